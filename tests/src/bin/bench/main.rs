@@ -38,16 +38,16 @@ pub enum BenchError {
     },
     /// The data directory is in memory, where fdatasync costs nothing.
     #[error(
-        "{0} is on tmpfs, where fdatasync is free and no figure is true; set TMPDIR to a directory on a disk"
+        "{0} is on tmpfs, where fdatasync is free and the results are meaningless; set TMPDIR to a directory on a disk"
     )]
     Memory(String),
     /// The subject did not come up.
-    #[error("{name} did not start: {words}")]
+    #[error("{name} did not start: {output}")]
     NotStarted {
         /// The subject's name.
         name: &'static str,
         /// The end of its output.
-        words: String,
+        output: String,
     },
     /// The generator printed nothing that can be read.
     #[error("the generator failed: {0}")]
@@ -57,7 +57,7 @@ pub enum BenchError {
         "{0} calls have failed or lack one file of the right length; the first are named above"
     )]
     WrongCalls(usize),
-    /// A command line that makes no sense.
+    /// The command line is invalid.
     #[error("{0}\n{USAGE}")]
     Usage(String),
 }
@@ -92,13 +92,13 @@ fn main() -> ExitCode {
         }
         ["tables", rest @ ..] => tables::run(rest),
         ["anchored", rest @ ..] => {
-            signalling::Settings::anchored(rest).and_then(|s| signalling::run(&s))
+            signalling::Settings::anchored(rest).and_then(|settings| signalling::run(&settings))
         }
         ["cluster", rest @ ..] => {
-            signalling::Settings::cluster(rest).and_then(|s| signalling::run(&s))
+            signalling::Settings::cluster(rest).and_then(|settings| signalling::run(&settings))
         }
         ["signalling", rest @ ..] | rest => {
-            signalling::Settings::parse(rest).and_then(|s| signalling::run(&s))
+            signalling::Settings::parse(rest).and_then(|settings| signalling::run(&settings))
         }
     };
     match outcome {

@@ -12,9 +12,9 @@ pub struct AtRate {
     pub rate: f64,
     /// CPU seconds per thousand calls.
     pub cpu_s_per_thousand: f64,
-    /// Post-dial delay, half of the calls.
+    /// Median post-dial delay.
     pub pdd_p50_ms: f64,
-    /// Post-dial delay, 99 of 100.
+    /// 99th percentile of the post-dial delay.
     pub pdd_p99_ms: f64,
     /// Calls lost in all rounds.
     pub lost: u64,
@@ -93,7 +93,7 @@ pub fn line(outcome: &Outcome) -> String {
     text
 }
 
-/// The table, and what is odd about it.
+/// Prints the table and its warnings.
 pub fn print(columns: &BTreeMap<Kind, Column>) {
     let kinds: Vec<_> = columns.keys().copied().collect();
     let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
@@ -169,7 +169,7 @@ fn warn(columns: &BTreeMap<Kind, Column>) {
         if !(0.12..=0.25).contains(&at.cpu_s_per_thousand) {
             println!(
                 "warning: kamailio took {:.3} CPU s per 1,000 calls at {}/s, outside 0.12 to 0.25: \
-                 it is mis-set, or this machine is not comparable",
+                 it is misconfigured, or this machine is not comparable",
                 at.cpu_s_per_thousand, at.rate
             );
         }

@@ -34,7 +34,7 @@ impl Options {
     /// Reads the command line.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
         let parts = PARTS.map(|(_, part)| part).to_vec();
         let mut options = Self {
@@ -47,14 +47,14 @@ impl Options {
             beside: None,
         };
         for pair in words.chunks(2) {
-            options.take(pair).ok_or_else(|| {
-                BenchError::Usage(format!("what does `{}` mean?", pair.join(" ")))
+            options.set_option(pair).ok_or_else(|| {
+                BenchError::Usage(format!("invalid arguments: `{}`", pair.join(" ")))
             })?;
         }
         Ok(options)
     }
 
-    fn take(&mut self, pair: &[&str]) -> Option<()> {
+    fn set_option(&mut self, pair: &[&str]) -> Option<()> {
         let part = |word| {
             PARTS
                 .iter()
@@ -198,15 +198,15 @@ fn costs(options: &Options, cluster: &Cluster) -> Result<Vec<f64>, BenchError> {
 /// The most calls a second of a lone node, on one core and on two. A second core relieves a node of its generator even if it
 /// has one thread, so that this is measured as well.
 fn cores(options: &Options) -> Result<String, BenchError> {
-    const WAYS: [(&str, u32, u32); 3] = [
+    const CONFIGURATIONS: [(&str, u32, u32); 3] = [
         ("one core", 1, 0),
         ("two cores, node.threads = 1", 2, 1),
         ("two cores", 2, 0),
     ];
-    let mut rounds = WAYS.map(|_| Vec::new());
+    let mut rounds = CONFIGURATIONS.map(|_| Vec::new());
     for _ in 0..options.rounds {
-        for ((name, cores, threads), rounds) in WAYS.iter().zip(&mut rounds) {
-            rounds.push(most_calls(name, *cores, *threads, options.seconds)?);
+        for ((name, cores, threads), rounds) in CONFIGURATIONS.iter().zip(&mut rounds) {
+            rounds.push(max_rate(name, *cores, *threads, options.seconds)?);
         }
     }
     let rates @ [one, ..] = rounds.map(median);
@@ -214,14 +214,14 @@ fn cores(options: &Options) -> Result<String, BenchError> {
         "{:36} {:>8} {:>6}\n",
         "a node and its generator, none lost", "calls/s", "ratio"
     );
-    for ((name, ..), rate) in WAYS.iter().zip(rates) {
+    for ((name, ..), rate) in CONFIGURATIONS.iter().zip(rates) {
         table += &format!("{name:36} {rate:8.0} {:6.2}\n", rate / one);
     }
     Ok(table)
 }
 
 /// The highest rate at which no call is lost or refused, by halving, to 3 %. A node that only falls behind does not carry it.
-fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64, BenchError> {
+fn max_rate(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64, BenchError> {
     const DELAY_MS_MAX: f64 = 100.0;
     let launcher = system::on_cores(cores);
     let mut good = 1_000.0_f64;
@@ -241,7 +241,7 @@ fn most_calls(name: &str, cores: u32, threads: u32, seconds: f64) -> Result<f64,
     Ok(good)
 }
 
-/// Nine nodes hold many calls, without media, while a dashboard looks on; then the leader is killed.
+/// Nine nodes hold many calls, without media, while a dashboard polls; then the leader is killed.
 fn held(options: &Options) -> Result<String, BenchError> {
     const RATE: f64 = 720.0;
     let mut subject = start_cluster(9, options.shard_size, Vec::new())?;
@@ -296,7 +296,7 @@ fn held(options: &Options) -> Result<String, BenchError> {
             memory.saturating_sub(idle) as f64 / up,
         ),
         ("slowest overview, ms", slowest.as_secs_f64() * 1_000.0),
-        ("living nodes held dead", evicted),
+        ("live nodes that were evicted", evicted),
         (
             "leader killed: all calls back, ms",
             back.map_or(f64::NAN, |back| back.as_secs_f64() * 1_000.0),

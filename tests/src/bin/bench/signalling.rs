@@ -27,7 +27,7 @@ impl Settings {
     /// Reads the command line.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn parse(words: &[&str]) -> Result<Self, BenchError> {
         Self::of(
             words,
@@ -39,7 +39,7 @@ impl Settings {
     /// Reads the command line of `bench cluster`: three nodes beside the same peer.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn cluster(words: &[&str]) -> Result<Self, BenchError> {
         Self::of(words, [Kind::Kamailio, Kind::Cluster], &["cost"])
     }
@@ -47,7 +47,7 @@ impl Settings {
     /// Reads the command line of `bench anchored`: a node with its relay beside Kamailio with rtpengine.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn anchored(words: &[&str]) -> Result<Self, BenchError> {
         Self::of(words, [Kind::Rtpengine, Kind::Anchored], &["cost"])
     }
@@ -60,22 +60,22 @@ impl Settings {
             parts: parts.iter().map(|part| (*part).to_owned()).collect(),
             kinds: kinds.into(),
         };
-        let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
+        let invalid = || BenchError::Usage(format!("invalid arguments: `{}`", words.join(" ")));
         let mut words = words.iter();
         while let Some(option) = words.next() {
-            let value = words.next().ok_or_else(wrong)?;
+            let value = words.next().ok_or_else(invalid)?;
             match *option {
                 "--rates" => {
                     let rates = value
                         .split(',')
-                        .map(|rate| rate.parse::<f64>().map_err(|_| wrong()));
+                        .map(|rate| rate.parse::<f64>().map_err(|_| invalid()));
                     settings.rates = rates.collect::<Result<_, _>>()?;
                 }
-                "--seconds" => settings.seconds = value.parse().map_err(|_| wrong())?,
-                "--rounds" => settings.rounds = value.parse().map_err(|_| wrong())?,
+                "--seconds" => settings.seconds = value.parse().map_err(|_| invalid())?,
+                "--rounds" => settings.rounds = value.parse().map_err(|_| invalid())?,
                 "--parts" => settings.parts = value.split(',').map(str::to_owned).collect(),
                 "--only" => settings.kinds.retain(|kind| kind.name() == *value),
-                _ => return Err(wrong()),
+                _ => return Err(invalid()),
             }
         }
         Ok(settings)

@@ -200,7 +200,7 @@ fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject,
     let mut node = Node::new();
     system::refuse_memory(node.dir())?;
     let quiet = format!("{}\n[log]\nfilter = \"warn\"\n", node.default_node_file());
-    // Ports rest after their call, so a high rate needs many.
+    // Ports are quarantined after their call, so a high rate needs many.
     let ports = quiet
         .lines()
         .find(|line| line.starts_with("ports = "))
@@ -244,9 +244,9 @@ pub fn start_cluster(
         ..Setup::default()
     };
     let trio = Trio::start(&setup, cluster_resources);
-    trio.nodes
-        .iter()
-        .try_for_each(|node| system::refuse_memory(node.dir()))?;
+    for node in &trio.nodes {
+        system::refuse_memory(node.dir())?;
+    }
     Ok(Subject::Cluster(Box::new(trio)))
 }
 
@@ -344,7 +344,7 @@ fn start_kamailio(real_time: bool, is_anchored: bool) -> Result<Subject, BenchEr
     if up != Some(true) {
         return Err(BenchError::NotStarted {
             name: "kamailio",
-            words: process.tail(20),
+            output: process.tail(20),
         });
     }
     wait::pass(Duration::from_millis(500));

@@ -17,7 +17,7 @@ use crate::{BenchError, system};
 /// Measures at each of the sizes, given as divisors of the full one.
 ///
 /// # Errors
-/// The command line makes no sense, or the nodes' data would be in memory.
+/// The command line is invalid, or the nodes' data would be in memory.
 pub fn run(words: &[&str]) -> Result<(), BenchError> {
     let divisors: Option<Vec<usize>> = match words {
         [] => Some(vec![10, 1]),
@@ -33,7 +33,10 @@ pub fn run(words: &[&str]) -> Result<(), BenchError> {
     };
     let divisors = divisors
         .ok_or_else(|| BenchError::Usage("--divisors takes numbers from 1 to 1000".to_owned()))?;
-    divisors.into_iter().try_for_each(measure)
+    for divisor in divisors {
+        measure(divisor)?;
+    }
+    Ok(())
 }
 
 fn measure(divisor: usize) -> Result<(), BenchError> {
@@ -42,13 +45,11 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     let rates = 300_000 / divisor;
     println!("\n{trunks} trunks, {numbers} numbers, five decks of {rates} rates");
     let mut trio = Trio::start(&setup(), office);
-    trio.nodes
-        .iter()
-        .try_for_each(|node| system::refuse_memory(node.dir()))?;
-    let before = (
-        highest(&trio, "banyan_raft_term"),
-        highest(&trio, "banyan_evictions_total"),
-    );
+    for node in &trio.nodes {
+        system::refuse_memory(node.dir())?;
+    }
+    let first_term = highest(&trio, "banyan_raft_term");
+    let first_evictions = highest(&trio, "banyan_evictions_total");
     let is_loaded = AtomicBool::new(false);
     let calls = [1, 2, 3].map(|home| call_args(&trio, home));
     let audio = thread::scope(|scope| {
@@ -81,11 +82,11 @@ fn measure(divisor: usize) -> Result<(), BenchError> {
     );
     println!(
         "  elections           {}",
-        highest(&trio, "banyan_raft_term") - before.0
+        highest(&trio, "banyan_raft_term") - first_term
     );
     println!(
         "  evictions           {}",
-        highest(&trio, "banyan_evictions_total") - before.1
+        highest(&trio, "banyan_evictions_total") - first_evictions
     );
     println!(
         "  peak memory, MiB    {:?}",

@@ -34,7 +34,8 @@ pub(super) fn run(options: &Options) -> Result<String, BenchError> {
         "CPU µs a second for", "banyan", "beside", "ratio"
     );
     for (name, kind) in KINDS {
-        let (mut own, mut other) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut other = Vec::new();
         for _ in 0..options.rounds {
             own.push(measure(options, kind, None)?);
             if let Some(program) = &options.beside {

@@ -20,7 +20,7 @@ use crate::{BenchError, system};
 
 /// The time for which an agent of the mix talks.
 const TALK: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 type Part = fn(&Options) -> Result<String, BenchError>;
 
@@ -41,7 +41,7 @@ impl Options {
     /// Reads the command line.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
         let parts = PARTS.map(|(_, part)| part).to_vec();
         let mut options = Options {
@@ -52,14 +52,14 @@ impl Options {
             beside: None,
         };
         for pair in words.chunks(2) {
-            options.take(pair).ok_or_else(|| {
-                BenchError::Usage(format!("what does `{}` mean?", pair.join(" ")))
+            options.set_option(pair).ok_or_else(|| {
+                BenchError::Usage(format!("invalid arguments: `{}`", pair.join(" ")))
             })?;
         }
         Ok(options)
     }
 
-    fn take(&mut self, pair: &[&str]) -> Option<()> {
+    fn set_option(&mut self, pair: &[&str]) -> Option<()> {
         let part = |word| {
             PARTS
                 .iter()
@@ -270,15 +270,15 @@ fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
             is_recorded: true,
         },
     )?;
-    // The first calls fill allocators and caches, and bring about the loans of the shards.
+    // The first calls fill allocators and caches, and make the shards borrow quota.
     site.centre.place(options.rate, options.rate.into(), None);
-    let first = site.centre.await_end(PATIENCE);
+    let first = site.centre.await_end(TIMEOUT);
     let before = site.cpu_s();
     let calls = options.rate * options.seconds;
     site.centre.place(calls, options.rate.into(), None);
     let counts = site
         .centre
-        .await_end(PATIENCE + Duration::from_secs(options.seconds.into()));
+        .await_end(TIMEOUT + Duration::from_secs(options.seconds.into()));
     // The last recordings are stored a little later, and belong to these calls.
     wait::pass(Duration::from_millis(500));
     let cost = 1_000.0 * (site.cpu_s() - before) / f64::from(calls);
@@ -336,7 +336,7 @@ fn connect(site: &Site, length: u32) -> Result<f64, BenchError> {
     const CONNECTED: u64 = 200;
     site.centre.hold_agents(true);
     site.centre.place(length + 30, 60.0, None);
-    let is_full = wait::within(PATIENCE, || {
+    let is_full = wait::within(TIMEOUT, || {
         wait::pass(Duration::from_secs(1));
         (site.waiting().len() == length as usize).then_some(())
     });
@@ -351,7 +351,7 @@ fn connect(site: &Site, length: u32) -> Result<f64, BenchError> {
     let before = site.cpu_s();
     let began = wait::now();
     site.centre.hold_agents(false);
-    wait::within(PATIENCE, || {
+    wait::within(TIMEOUT, || {
         (site.centre.counts().connected >= first + CONNECTED).then_some(())
     });
     site.centre.hold_agents(true);

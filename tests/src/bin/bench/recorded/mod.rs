@@ -37,20 +37,20 @@ impl Options {
     /// Reads the command line.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
         let mut options = Options {
             calls: 300,
             seconds: 180,
             nodes: 3,
         };
-        let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
+        let invalid = || BenchError::Usage(format!("invalid arguments: `{}`", words.join(" ")));
         for pair in words.chunks(2) {
             match pair {
-                ["--calls", value] => options.calls = value.parse().map_err(|_| wrong())?,
-                ["--seconds", value] => options.seconds = value.parse().map_err(|_| wrong())?,
-                ["--nodes", value] => options.nodes = value.parse().map_err(|_| wrong())?,
-                _ => return Err(wrong()),
+                ["--calls", value] => options.calls = value.parse().map_err(|_| invalid())?,
+                ["--seconds", value] => options.seconds = value.parse().map_err(|_| invalid())?,
+                ["--nodes", value] => options.nodes = value.parse().map_err(|_| invalid())?,
+                _ => return Err(invalid()),
             }
         }
         if !(10..=1_500).contains(&options.calls)

@@ -98,9 +98,9 @@ impl Template {
         for (name, _) in SyntheticCall(1).fields() {
             let begin = format!("\"{name}\":");
             let at = rest.find(&begin)? + begin.len();
-            let (piece, behind) = rest.split_at(at);
+            let (piece, after) = rest.split_at(at);
             pieces.push(piece.to_owned());
-            rest = behind.strip_prefix(&record.get(name)?.to_string())?;
+            rest = after.strip_prefix(&record.get(name)?.to_string())?;
         }
         pieces.push(rest.to_owned());
         Some(Template(pieces))
@@ -138,7 +138,7 @@ pub fn fill(directory: &Path, count: u64) -> Result<(), BenchError> {
     let disk =
         node::disk::FileDisk::open(directory).map_err(system("opening the data directory"))?;
     let projection = cluster::Projection::open(Arc::new(disk), FILE_LEN);
-    let projection = settle(projection).map_err(|error| BenchError::System {
+    let projection = block_on(projection).map_err(|error| BenchError::System {
         what: "opening the records",
         error: io::Error::other(error.to_string()),
     })?;
@@ -180,7 +180,7 @@ fn name(first: u64) -> PathBuf {
 }
 
 /// Waits for what a disk's thread does.
-fn settle<T>(work: impl Future<Output = T>) -> T {
+fn block_on<T>(work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     loop {
         if let Poll::Ready(done) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {

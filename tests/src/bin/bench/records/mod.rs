@@ -39,7 +39,7 @@ impl Options {
     /// Reads the command line.
     ///
     /// # Errors
-    /// With the usage when it makes no sense.
+    /// When the arguments are invalid.
     pub fn parse(words: &[&str]) -> Result<Options, BenchError> {
         let mut options = Options {
             count: 1_000_000,
@@ -47,16 +47,16 @@ impl Options {
             rate: 200.0,
             seconds: 10.0,
         };
-        let wrong = || BenchError::Usage(format!("what does `{}` mean?", words.join(" ")));
+        let invalid = || BenchError::Usage(format!("invalid arguments: `{}`", words.join(" ")));
         let mut words = words.iter();
         while let Some(option) = words.next() {
-            let value = words.next().ok_or_else(wrong)?;
+            let value = words.next().ok_or_else(invalid)?;
             match *option {
-                "--count" => options.count = value.parse().map_err(|_| wrong())?,
-                "--readers" => options.readers = value.parse().map_err(|_| wrong())?,
-                "--rate" => options.rate = value.parse().map_err(|_| wrong())?,
-                "--seconds" => options.seconds = value.parse().map_err(|_| wrong())?,
-                _ => return Err(wrong()),
+                "--count" => options.count = value.parse().map_err(|_| invalid())?,
+                "--readers" => options.readers = value.parse().map_err(|_| invalid())?,
+                "--rate" => options.rate = value.parse().map_err(|_| invalid())?,
+                "--seconds" => options.seconds = value.parse().map_err(|_| invalid())?,
+                _ => return Err(invalid()),
             }
         }
         Ok(options)
@@ -136,7 +136,7 @@ fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
     );
     for (what, query) in cases {
         let path = format!("/v1/cdrs?{query}");
-        let ask = || {
+        let search = || {
             let began = wait::now();
             let answer = http::get(node.http(), &path);
             let answer = answer.map_err(|error| BenchError::System {
@@ -146,9 +146,9 @@ fn searches(node: &Node, count: u64) -> Result<(), BenchError> {
             Ok::<_, BenchError>((began.elapsed().as_secs_f64(), answer))
         };
         reader::evict_page_cache(&node.data_dir());
-        let (cold, answer) = ask()?;
+        let (cold, answer) = search()?;
         let warm = (0..5)
-            .map(|_| Ok(ask()?.0))
+            .map(|_| Ok(search()?.0))
             .collect::<Result<Vec<_>, BenchError>>()?;
         let records = answer.body.matches("{\"seq\":").count();
         println!("| {what} | {records} | {:.3} | {cold:.3} |", median(warm));

@@ -217,17 +217,19 @@ impl Generator {
         Ok(())
     }
 
-    /// Counts what has come.
+    /// Counts the packets that have arrived.
     fn receive(&mut self, counted: &std::ops::Range<u64>) {
         for socket in &self.sockets {
             while syscall::recv_batch(socket.as_fd(), &mut self.batch).is_ok() {
                 let now = now_ns();
                 for (_, packet) in self.batch.iter() {
-                    let Some(sent_at) = self
-                        .voices
-                        .as_ref()
-                        .map_or_else(|| read(packet), |_| Some(now))
-                    else {
+                    // Transcoded packets carry no send time.
+                    let sent_at = if self.voices.is_some() {
+                        Some(now)
+                    } else {
+                        read(packet)
+                    };
+                    let Some(sent_at) = sent_at else {
                         continue;
                     };
                     if counted.contains(&sent_at) {
@@ -302,6 +304,8 @@ fn fill(packet: &mut Vec<u8>, call: u64, frame: u64, side: u32, sent_at: u64) {
 fn read(packet: &[u8]) -> Option<u64> {
     let mark = packet.get(12..16)?;
     let sent_at = packet.get(20..28)?;
-    (mark == MARK.to_be_bytes()).then_some(())?;
+    if mark != MARK.to_be_bytes() {
+        return None;
+    }
     Some(u64::from_be_bytes(sent_at.try_into().ok()?))
 }

@@ -137,7 +137,11 @@ impl Options {
                 ("--calls", [_, ..]) => options.calls = numbers,
                 ("--rounds", [rounds]) => options.rounds = (*rounds).max(1),
                 ("--seconds", [seconds]) => options.duration = Duration::from_secs(*seconds as u64),
-                _ => return Err(BenchError::Usage(format!("rtp: what is {word} {value}?"))),
+                _ => {
+                    return Err(BenchError::Usage(format!(
+                        "rtp: invalid option `{word} {value}`"
+                    )));
+                }
             }
         }
         if options.srtp && options.transcode.is_some() {
@@ -187,8 +191,13 @@ fn compare(calls: usize, options: &Options) -> io::Result<Comparison> {
 }
 
 /// Drives one relay and takes its CPU time meanwhile.
-fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Result<Figures> {
-    let before = sut.cpu()?;
+fn measure(
+    relay_process: &Party,
+    calls: usize,
+    ports: &str,
+    options: &Options,
+) -> io::Result<Figures> {
+    let before = relay_process.cpu()?;
     let words = [
         "rtp-generate",
         &options.duration.as_millis().to_string(),
@@ -197,7 +206,7 @@ fn measure(sut: &Party, calls: usize, ports: &str, options: &Options) -> io::Res
     let mut generator = Party::this(&words, system::GENERATOR_CORE)?;
     generator.write_input(ports)?;
     let report = Report::read(&generator.read_all()?)?;
-    let cpu = sut.cpu()?.saturating_sub(before);
+    let cpu = relay_process.cpu()?.saturating_sub(before);
     let forwards = report.sent_in_all * if options.srtp { 2 } else { 1 };
     Ok(Figures::new(
         calls,
