@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::time::VirtualSpawn;
 
-/// The API of one life of a node. It serves all but the endless `/v1/events`.
+/// The API of one process of a node. It serves all but the endless `/v1/events`.
 #[derive(Clone)]
 pub struct Api {
     router: ::api::InMemory,

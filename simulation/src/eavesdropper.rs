@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use machine::Instant;
 
-use crate::life::Life;
 use crate::network::{Hop, Wire};
 use crate::plan::{self, Plan};
+use crate::process::Process;
 use crate::sip_text::{SipText, Start, header};
 use crate::variety::Variety;
 
@@ -65,7 +65,7 @@ impl Eavesdropper {
                 let server = plan::sip_of(plan::node(other));
                 self.wire.schedule(
                     at,
-                    Box::new(move || wire.send(&Life::of_peers(), address(), server, copy)),
+                    Box::new(move || wire.send(&Process::of_peers(), address(), server, copy)),
                 );
             }
             Start::Request(_) if plan::is_caller(hop.from.ip()) && hop.from != address() => {

@@ -15,8 +15,8 @@ use cluster::fence::{Act, Fence};
 use env::{Addresses, BoxFuture, Clock as _, Keeping};
 use machine::Instant;
 
-use crate::life::Life;
 use crate::links::Links;
+use crate::process::Process;
 use crate::time::{NodeClock, VirtualClock};
 
 /// All guards of a world, and the interfaces that they keep.
@@ -45,7 +45,7 @@ struct State {
 }
 
 struct Guard {
-    life: Arc<Life>,
+    process: Arc<Process>,
     fence: Fence,
     /// The end of the server's last lease.
     until: Instant,
@@ -75,7 +75,10 @@ pub(crate) struct Holding {
 impl State {
     /// Lets the guards act on the ends of their servers and on their deadlines up to now.
     fn advance(&mut self, now: Instant) {
-        for (node, guard) in self.guards.extract_if(.., |_, guard| guard.life.is_over()) {
+        for (node, guard) in self
+            .guards
+            .extract_if(.., |_, guard| guard.process.is_over())
+        {
             self.interfaces.retain(|(machine, address), _| {
                 *machine != node || !guard.put.contains_key(address)
             });
@@ -133,7 +136,7 @@ impl State {
                 self.conflicts.push(format!(
                     "{address} is on node {node} and comes to node {from}"
                 ));
-            } else if guard.life.is_halted()
+            } else if guard.process.is_halted()
                 || links
                     .as_ref()
                     .is_none_or(|links| links.are_connected(from, *node))
@@ -260,15 +263,15 @@ impl Guards {
     }
 
     /// Passes a server's request to its guard. Returns the addresses that stay without a lease.
-    fn hold(&self, life: &Arc<Life>, order: &Order) -> BTreeSet<IpAddr> {
+    fn hold(&self, process: &Arc<Process>, order: &Order) -> BTreeSet<IpAddr> {
         let (now, mut state) = self.current();
-        let node = life.node();
+        let node = process.node();
         // Without a guard no address is added or removed.
-        if life.is_over() || state.unguarded.get(&node).is_some_and(|until| *until > now) {
+        if process.is_over() || state.unguarded.get(&node).is_some_and(|until| *until > now) {
             return BTreeSet::new();
         }
         let guard = state.guards.entry(node).or_insert_with(|| Guard {
-            life: life.clone(),
+            process: process.clone(),
             fence: Fence::default(),
             until: Instant::default(),
             put: BTreeMap::new(),
@@ -319,7 +322,7 @@ pub(crate) struct Order {
 pub(crate) struct MemoryAddresses {
     pub(crate) guards: Arc<Guards>,
     pub(crate) clock: Arc<NodeClock>,
-    pub(crate) life: Arc<Life>,
+    pub(crate) process: Arc<Process>,
     pub(crate) wanted: Arc<Mutex<Order>>,
 }
 
@@ -327,7 +330,7 @@ impl MemoryAddresses {
     fn order(&self, change: impl FnOnce(&mut Order)) -> BTreeSet<IpAddr> {
         let mut order = self.wanted.lock().expect("no holder of this lock panics");
         change(&mut order);
-        self.guards.hold(&self.life, &order)
+        self.guards.hold(&self.process, &order)
     }
 }
 
@@ -378,12 +381,12 @@ mod tests {
 
     const HOME: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 9, 1));
 
-    fn server(guards: &Arc<Guards>, life: &Arc<Life>) -> MemoryAddresses {
+    fn server(guards: &Arc<Guards>, process: &Arc<Process>) -> MemoryAddresses {
         let clock = Arc::new(NodeClock::exact(guards.clock.clone()));
         MemoryAddresses {
             guards: guards.clone(),
             clock,
-            life: life.clone(),
+            process: process.clone(),
             wanted: Arc::default(),
         }
     }
@@ -395,9 +398,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_address_expires_with_its_lease() {
         let guards = Arc::new(Guards::new(Arc::new(VirtualClock::start()), [HOME]));
-        let life = Life::new(1, 1);
-        let other = Life::new(2, 1);
-        let one = server(&guards, &life);
+        let process = Process::new(1, 1);
+        let other = Process::new(2, 1);
+        let one = server(&guards, &process);
         let two = server(&guards, &other);
         one.renew(at(250));
         one.add(HOME).await.expect("it comes");
@@ -432,19 +435,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_dead_servers_addresses_are_removed_unless_its_guard_was_killed() {
         let guards = Arc::new(Guards::new(Arc::new(VirtualClock::start()), [HOME]));
-        let life = Life::new(1, 1);
-        let one = server(&guards, &life);
+        let process = Process::new(1, 1);
+        let one = server(&guards, &process);
         one.renew(at(9_000));
         one.add(HOME).await.expect("it comes");
         guards.kill(1);
-        life.end();
+        process.end();
         assert!(
             !guards.guards(1) && guards.has(1, HOME),
             "the kernel keeps it"
         );
         tokio::time::sleep(LIFETIME).await;
         assert!(guards.guards(1) && !guards.has(1, HOME));
-        let next = Life::new(1, 2);
+        let next = Process::new(1, 2);
         let again = server(&guards, &next);
         again.renew(at(9_000));
         again.add(HOME).await.expect("it comes");

@@ -9,7 +9,7 @@ use node::{Node, NodeConfig, NodeHandle, StartError};
 
 use crate::api::Api;
 use crate::disk::MemDisk;
-use crate::life::Life;
+use crate::process::Process;
 use crate::services::{MemorySpool, Services};
 use crate::time::{NodeClock, VirtualSpawn};
 use crate::world::World;
@@ -27,13 +27,13 @@ struct Machine {
     clock: Arc<NodeClock>,
     disk: MemDisk,
     spool: MemorySpool,
-    life: Arc<Life>,
+    process: Arc<Process>,
     /// `None` while it is down or starting.
     handle: Option<NodeHandle>,
     /// Whether an operator task holds the machine, which prevents automatic restarts.
     is_held: bool,
     services: Arc<Services>,
-    /// The API of its present life, once it is used.
+    /// The API of its present process, once it is used.
     api: OnceLock<Api>,
 }
 
@@ -43,13 +43,13 @@ impl Machine {
         config: NodeConfig,
         links: SocketAddr,
         clock: Arc<NodeClock>,
-        life: Arc<Life>,
+        process: Arc<Process>,
     ) -> Machine {
         Machine {
             config,
             links,
             clock,
-            life,
+            process,
             disk: MemDisk::default(),
             spool: world.services.new_spool(),
             handle: None,
@@ -65,7 +65,7 @@ impl Machine {
         self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
         let environment = world.node_with_clock(
             self.clock.clone(),
-            &self.life,
+            &self.process,
             &self.disk,
             Some(self.links),
             &self.config,
@@ -81,7 +81,7 @@ impl Machine {
     fn spawn(&self) -> VirtualSpawn {
         VirtualSpawn {
             clock: self.clock.clone(),
-            life: self.life.clone(),
+            process: self.process.clone(),
         }
     }
 }
@@ -104,7 +104,7 @@ impl Members {
         for (links, ppm, config) in configs {
             let node = config.id.0;
             let clock = Arc::new(NodeClock::exact(world.clock.clone()).drifting(ppm));
-            let mut machine = Machine::new(world, config, links, clock, Life::new(node, 1));
+            let mut machine = Machine::new(world, config, links, clock, Process::new(node, 1));
             starts.push(machine.start(world));
             members.machines.insert(node, machine);
         }
@@ -128,7 +128,7 @@ impl Members {
         let up = self
             .machines
             .iter()
-            .filter(|(_, machine)| !machine.life.is_over() && !machine.life.is_halted());
+            .filter(|(_, machine)| !machine.process.is_over() && !machine.process.is_halted());
         up.map(|(node, _)| *node).collect()
     }
 
@@ -137,7 +137,7 @@ impl Members {
         let starting = self
             .machines
             .iter()
-            .filter(|(_, machine)| machine.handle.is_none() && !machine.life.is_over());
+            .filter(|(_, machine)| machine.handle.is_none() && !machine.process.is_over());
         starting
             .map(|(node, machine)| (*node, machine.config.waiting.message()))
             .collect()
@@ -165,9 +165,9 @@ impl Members {
         )
     }
 
-    /// The present, last or next life of a node.
-    pub fn life(&self, node: u64) -> Option<&Arc<Life>> {
-        self.machines.get(&node).map(|machine| &machine.life)
+    /// The present, last or next process of a node.
+    pub fn process(&self, node: u64) -> Option<&Arc<Process>> {
+        self.machines.get(&node).map(|machine| &machine.process)
     }
 
     /// Empties the spool of a node that is down, as the loss of its disk does.
@@ -177,7 +177,7 @@ impl Members {
         }
     }
 
-    /// The disk of a node, as its present life sees it.
+    /// The disk of a node, as its present process sees it.
     pub fn disk(&self, node: u64) -> Option<&MemDisk> {
         self.machines.get(&node).map(|machine| &machine.disk)
     }
@@ -197,7 +197,7 @@ impl Members {
         let Some(machine) = self
             .machines
             .get_mut(&node)
-            .filter(|machine| !machine.life.is_over())
+            .filter(|machine| !machine.process.is_over())
         else {
             return false;
         };
@@ -210,8 +210,8 @@ impl Members {
                 others,
             );
         }
-        machine.disk = world.kill(&machine.life, &machine.disk);
-        // Tasks that libraries spawned do not end with the life. Their I/O handles are dead; let them shut down.
+        machine.disk = world.kill(&machine.process, &machine.disk);
+        // Tasks that libraries spawned do not end with the process. Their I/O handles are dead; let them shut down.
         if let Some(handle) = machine.handle.take() {
             tokio::spawn(async move { handle.stop().await });
         }
@@ -223,11 +223,11 @@ impl Members {
         let machine = self
             .machines
             .get_mut(&node)
-            .filter(|machine| machine.life.is_over() && !machine.is_held)?;
-        machine.life = Life::new(node, machine.life.number() + 1);
+            .filter(|machine| machine.process.is_over() && !machine.is_held)?;
+        machine.process = Process::new(node, machine.process.number() + 1);
         world.trace.note(
             world.clock.now(),
-            &format!("node {node} begins its life {}", machine.life.number()),
+            &format!("node {node} begins its life {}", machine.process.number()),
         );
         let starting = machine.start(world);
         if machine
@@ -241,13 +241,13 @@ impl Members {
         Some(starting)
     }
 
-    /// Records that this life of a node has started. Returns whether that life is still the current one.
+    /// Records that this process of a node has started. Returns whether that process is still the current one.
     pub fn started(&mut self, node: u64, process_number: u64, handle: NodeHandle) -> bool {
         let machine = self.machines.get_mut(&node);
         // It may have been killed as it started.
-        let Some(machine) = machine
-            .filter(|machine| machine.life.number() == process_number && !machine.life.is_over())
-        else {
+        let Some(machine) = machine.filter(|machine| {
+            machine.process.number() == process_number && !machine.process.is_over()
+        }) else {
             return false;
         };
         machine.started(handle);
@@ -274,15 +274,17 @@ impl Members {
         }
         let node = config.id.0;
         let before = self.machines.remove(&node);
-        let number = before.as_ref().map_or(0, |machine| machine.life.number());
+        let number = before
+            .as_ref()
+            .map_or(0, |machine| machine.process.number());
         let clock = before.map_or_else(
             || Arc::new(NodeClock::exact(world.clock.clone())),
             |machine| machine.clock,
         );
-        let life = Life::new(node, number);
-        life.end();
+        let process = Process::new(node, number);
+        process.end();
         self.machines
-            .insert(node, Machine::new(world, config, links, clock, life));
+            .insert(node, Machine::new(world, config, links, clock, process));
     }
 
     /// Kills a node, and removes its machine and disk.

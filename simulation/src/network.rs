@@ -20,8 +20,8 @@ use crate::dead_links::DeadLinks;
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
 use crate::guards::Guards;
-use crate::life::Life;
 use crate::packet_faults::{PacketFault, PacketFaults};
+use crate::process::Process;
 use crate::streams::{Backlog, Connections, MemoryListener, Segment};
 use crate::time::VirtualClock;
 use crate::trace::Trace;
@@ -55,7 +55,7 @@ pub struct Wire {
 }
 
 /// Observes each datagram and each stream message as it is sent: the time, sender, addresses, connection and bytes.
-pub type Tap = Arc<dyn Fn(Instant, &Life, Hop, &[u8]) + Send + Sync>;
+pub type Tap = Arc<dyn Fn(Instant, &Process, Hop, &[u8]) + Send + Sync>;
 
 /// The addresses and connection of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,8 +106,8 @@ impl std::fmt::Debug for Wire {
 type Bindings<T> = BTreeMap<SocketAddr, Vec<Binding<T>>>;
 
 struct Binding<T> {
-    life: Arc<Life>,
-    /// Distinguishes the sockets that one life bound.
+    process: Arc<Process>,
+    /// Distinguishes the sockets that one process bound.
     number: u64,
     receiver: T,
 }
@@ -122,21 +122,21 @@ fn receiver_at<T: Clone>(
         .get(&at)?
         .iter()
         .rev()
-        .filter(|binding| !binding.life.is_over());
+        .filter(|binding| !binding.process.is_over());
     let alive = match guards.receiver_of(at.ip()) {
         None => bound.next(),
-        Some(machine) => bound.find(|binding| Some(binding.life.node()) == machine),
+        Some(machine) => bound.find(|binding| Some(binding.process.node()) == machine),
     }?;
-    Some((alive.life.node(), alive.receiver.clone()))
+    Some((alive.process.node(), alive.receiver.clone()))
 }
 
 /// Binds an address, unless the same host has it already.
 fn bind<T>(bindings: &mut Bindings<T>, at: SocketAddr, binding: Binding<T>) -> io::Result<()> {
     let bound = bindings.entry(at).or_default();
-    bound.retain(|other| !other.life.is_over());
+    bound.retain(|other| !other.process.is_over());
     if bound
         .iter()
-        .any(|other| binding.life.shares_host(&other.life))
+        .any(|other| binding.process.shares_host(&other.process))
     {
         return Err(io::ErrorKind::AddrInUse.into());
     }
@@ -390,22 +390,22 @@ impl Wire {
     }
 
     /// Sends a datagram, unless its sender is dead.
-    pub fn send(&self, life: &Life, from: SocketAddr, to: SocketAddr, bytes: Bytes) {
-        if life.is_over() {
+    pub fn send(&self, process: &Process, from: SocketAddr, to: SocketAddr, bytes: Bytes) {
+        if process.is_over() {
             return;
         }
         if node::is_probe(&bytes) {
             // Probes are exempt from the call oracles and from datagram faults.
-            if !self.crosses_dead_link(life, to) {
+            if !self.crosses_dead_link(process, to) {
                 self.launch_datagram(from, to, bytes);
             }
             return;
         }
         let now = self.clock.now();
-        if !self.guards.has(life.node(), from.ip()) {
+        if !self.guards.has(process.node(), from.ip()) {
             // The address is on no interface of this machine: ENETUNREACH.
             self.trace
-                .datagram(now, ("unsent", life.node()), from, to, &bytes);
+                .datagram(now, ("unsent", process.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return;
         }
@@ -413,12 +413,12 @@ impl Wire {
             .get(&from)
             .map_or(from, |port| SocketAddr::new(from.ip(), *port));
         self.trace
-            .datagram(now, ("put", life.node()), from, to, &bytes);
+            .datagram(now, ("put", process.node()), from, to, &bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
             tap(
                 now,
-                life,
+                process,
                 Hop {
                     from,
                     to,
@@ -429,18 +429,18 @@ impl Wire {
         }
         let Some(to) = self.through_nat(to) else {
             self.trace
-                .datagram(now, ("lost", life.node()), from, to, &bytes);
+                .datagram(now, ("lost", process.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::NatRebinding, &bytes);
         };
         let Some((from, to)) = self.route(from, to) else {
             return self
                 .trace
-                .datagram(now, ("lost", life.node()), from, to, &bytes);
+                .datagram(now, ("lost", process.node()), from, to, &bytes);
         };
-        if self.crosses_dead_link(life, to) {
+        if self.crosses_dead_link(process, to) {
             self.trace
-                .datagram(now, ("lost", life.node()), from, to, &bytes);
+                .datagram(now, ("lost", process.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
             return self.effects.harm(crate::fault::Kind::DeadLink, &bytes);
         }
@@ -458,7 +458,7 @@ impl Wire {
             .transmitted(now, to, &bytes, copies.iter().map(|(late, _)| *late).min());
         if copies.is_empty() {
             self.trace
-                .datagram(now, ("lost", life.node()), from, to, &bytes);
+                .datagram(now, ("lost", process.node()), from, to, &bytes);
         }
         for (late, bytes) in copies {
             if late.is_zero() {
@@ -473,12 +473,12 @@ impl Wire {
     }
 
     /// Whether the sender of a datagram, or the machine that has its destination, has a dead link.
-    fn crosses_dead_link(&self, life: &Life, to: SocketAddr) -> bool {
+    fn crosses_dead_link(&self, process: &Process, to: SocketAddr) -> bool {
         if !self.has_any_dead_link() {
             return false;
         }
         let receiver = receiver_at(&lock(&self.state).sockets, to, &self.guards);
-        self.has_dead_link(life.node())
+        self.has_dead_link(process.node())
             || receiver.is_some_and(|(node, _)| self.has_dead_link(node))
     }
 
@@ -501,13 +501,13 @@ impl Wire {
     }
 
     /// Traces and taps a message that is sent on a stream.
-    pub(crate) fn note_stream_message(&self, life: &Life, hop: Hop, bytes: &[u8]) {
+    pub(crate) fn note_stream_message(&self, process: &Process, hop: Hop, bytes: &[u8]) {
         let now = self.clock.now();
         self.trace
-            .datagram(now, ("put", life.node()), hop.from, hop.to, bytes);
+            .datagram(now, ("put", process.node()), hop.from, hop.to, bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
-            tap(now, life, hop, bytes);
+            tap(now, process, hop, bytes);
         }
     }
 
@@ -521,9 +521,9 @@ impl Wire {
         receiver_at(&lock(&self.state).listeners, at, &self.guards)
     }
 
-    /// Whether a life's own machine has an address, judging by the listener there: a node that replaces another has its
+    /// Whether a process's own machine has an address, judging by the listener there: a node that replaces another has its
     /// predecessor's.
-    pub(crate) fn owns_address(&self, life: &Life, ip: IpAddr) -> bool {
+    pub(crate) fn owns_address(&self, process: &Process, ip: IpAddr) -> bool {
         let state = lock(&self.state);
         [
             crate::plan::sip_of(ip),
@@ -531,7 +531,7 @@ impl Wire {
         ]
         .into_iter()
         .filter_map(|at| receiver_at(&state.listeners, at, &self.guards))
-        .any(|(node, _)| node == life.node())
+        .any(|(node, _)| node == process.node())
     }
 
     /// Removes the listener with this number from an address.
@@ -554,21 +554,31 @@ impl Wire {
     /// Passes the datagrams that arrive at an address to a handler.
     ///
     /// # Errors
-    /// The address is taken, or the life over.
-    pub fn attach(&self, life: &Arc<Life>, at: SocketAddr, handler: Handler) -> io::Result<()> {
-        self.take_socket(life, at, Receiver::Handler(handler))
+    /// The address is taken, or the process has ended.
+    pub fn attach(
+        &self,
+        process: &Arc<Process>,
+        at: SocketAddr,
+        handler: Handler,
+    ) -> io::Result<()> {
+        self.take_socket(process, at, Receiver::Handler(handler))
             .map(drop)
     }
 
-    /// Unbinds this life's socket at an address.
-    pub fn detach(&self, life: &Arc<Life>, at: SocketAddr) {
+    /// Unbinds this process's socket at an address.
+    pub fn detach(&self, process: &Arc<Process>, at: SocketAddr) {
         unbind(&mut lock(&self.state).sockets, at, |binding| {
-            Arc::ptr_eq(&binding.life, life)
+            Arc::ptr_eq(&binding.process, process)
         });
     }
 
-    fn take_socket(&self, life: &Arc<Life>, at: SocketAddr, receiver: Receiver) -> io::Result<u64> {
-        if life.is_over() {
+    fn take_socket(
+        &self,
+        process: &Arc<Process>,
+        at: SocketAddr,
+        receiver: Receiver,
+    ) -> io::Result<u64> {
+        if process.is_over() {
             return Err(io::ErrorKind::NotConnected.into());
         }
         let mut state = lock(&self.state);
@@ -578,7 +588,7 @@ impl Wire {
             &mut state.sockets,
             at,
             Binding {
-                life: life.clone(),
+                process: process.clone(),
                 number,
                 receiver,
             },
@@ -601,8 +611,8 @@ impl Wire {
 pub struct MemoryNetwork {
     /// The wire.
     pub wire: Arc<Wire>,
-    /// The life that owns these sockets.
-    pub life: Arc<Life>,
+    /// The process that owns these sockets.
+    pub process: Arc<Process>,
 }
 
 impl Network for MemoryNetwork {
@@ -611,15 +621,15 @@ impl Network for MemoryNetwork {
         let inbox = Arc::new(Mutex::new(Inbox::default()));
         let number = self
             .wire
-            .take_socket(&self.life, at, Receiver::Queue(inbox.clone()))?;
+            .take_socket(&self.process, at, Receiver::Queue(inbox.clone()))?;
         let wire = self.wire.clone();
-        let life = self.life.clone();
+        let process = self.process.clone();
         Ok(Arc::new(MemorySocket {
             at,
             number,
             inbox,
             wire,
-            life,
+            process,
         }))
     }
 
@@ -630,19 +640,19 @@ impl Network for MemoryNetwork {
         state.bound += 1;
         let number = state.bound;
         let binding = Binding {
-            life: self.life.clone(),
+            process: self.process.clone(),
             number,
             receiver: backlog.clone(),
         };
         bind(&mut state.listeners, at, binding)?;
         let wire = self.wire.clone();
-        let life = self.life.clone();
+        let process = self.process.clone();
         Ok(Box::new(MemoryListener {
             at,
             number,
             backlog,
             wire,
-            life,
+            process,
         }))
     }
 
@@ -653,11 +663,13 @@ impl Network for MemoryNetwork {
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         // Use an ephemeral port: a host does not dial from its listening port.
         let from = self.wire.free_port(SocketAddr::new(from.ip(), 0));
-        self.wire.clone().dial_stream(self.life.clone(), from, to)
+        self.wire
+            .clone()
+            .dial_stream(self.process.clone(), from, to)
     }
 
     fn reset(&self, connections: &[LostConnection]) -> io::Result<()> {
-        self.wire.reset_streams(&self.life, connections);
+        self.wire.reset_streams(&self.process, connections);
         Ok(())
     }
 
@@ -665,7 +677,7 @@ impl Network for MemoryNetwork {
         self.wire
             .deployment
             .get()?
-            .source_towards(crate::plan::node(self.life.node()), peer.ip())
+            .source_towards(crate::plan::node(self.process.node()), peer.ip())
     }
 }
 
@@ -674,7 +686,7 @@ struct MemorySocket {
     number: u64,
     inbox: Arc<Mutex<Inbox>>,
     wire: Arc<Wire>,
-    life: Arc<Life>,
+    process: Arc<Process>,
 }
 
 impl Drop for MemorySocket {
@@ -705,7 +717,7 @@ impl Datagrams for MemorySocket {
     fn send(&self, datagrams: &[Outgoing]) -> usize {
         for datagram in datagrams {
             self.wire
-                .send(&self.life, self.at, datagram.to, datagram.bytes.clone());
+                .send(&self.process, self.at, datagram.to, datagram.bytes.clone());
         }
         datagrams.len()
     }

@@ -31,7 +31,7 @@ pub struct MemoryRelay {
 }
 
 impl MemoryRelay {
-    /// The relay of one life of a node. It uses that node's clock, in which the end of a lease is given.
+    /// The relay of one process of a node. It uses that node's clock, in which the end of a lease is given.
     pub(crate) fn start(
         world: &World,
         services: NodeServices,
@@ -115,7 +115,7 @@ impl MemoryRelay {
             if let Err(error) =
                 self.worker
                     .wire
-                    .attach(&self.worker.spawn.life, at, Arc::new(handler))
+                    .attach(&self.worker.spawn.process, at, Arc::new(handler))
             {
                 self.close(bound);
                 return Err(error);
@@ -129,7 +129,7 @@ impl MemoryRelay {
 
     fn close(&self, addresses: impl IntoIterator<Item = SocketAddr>) {
         for at in addresses {
-            self.worker.wire.detach(&self.worker.spawn.life, at);
+            self.worker.wire.detach(&self.worker.spawn.process, at);
         }
     }
 

@@ -12,8 +12,8 @@ use machine::Instant;
 use peer::media::Label;
 use peer::{CallRef, MediaPorts, Side};
 
-use crate::life::Life;
 use crate::network::Wire;
+use crate::process::Process;
 use crate::time::VirtualClock;
 
 /// The RTP transport between all peers of a world, with a record of the packets received.
@@ -21,7 +21,7 @@ use crate::time::VirtualClock;
 pub struct RtpNetwork {
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
-    life: Arc<Life>,
+    process: Arc<Process>,
     received: Arc<Mutex<ReceivedRtp>>,
 }
 
@@ -99,12 +99,16 @@ impl RtpReception {
 }
 
 impl RtpNetwork {
-    /// Creates the RTP transport over a wire, owned by the peers' life.
-    pub(crate) fn new(wire: Arc<Wire>, clock: Arc<VirtualClock>, life: Arc<Life>) -> RtpNetwork {
+    /// Creates the RTP transport over a wire, owned by the peers' process.
+    pub(crate) fn new(
+        wire: Arc<Wire>,
+        clock: Arc<VirtualClock>,
+        process: Arc<Process>,
+    ) -> RtpNetwork {
         RtpNetwork {
             wire,
             clock,
-            life,
+            process,
             received: Arc::default(),
         }
     }
@@ -123,7 +127,7 @@ impl RtpNetwork {
         let handler = move |from: SocketAddr, bytes: &[u8]| {
             rtp_network.receive((number, side), local, from, bytes)
         };
-        if let Err(error) = self.wire.attach(&self.life, local, Arc::new(handler)) {
+        if let Err(error) = self.wire.attach(&self.process, local, Arc::new(handler)) {
             self.received()
                 .misdirected
                 .push((now, number, format!("{local} is taken: {error}")));
@@ -248,7 +252,7 @@ impl RtpSenders {
         if ended {
             self.rtp_network
                 .wire
-                .detach(&self.rtp_network.life, rtp_sender.local);
+                .detach(&self.rtp_network.process, rtp_sender.local);
             self.rtp_senders.remove(&call);
         }
     }
@@ -286,7 +290,7 @@ impl RtpSenders {
             let bytes = Bytes::copy_from_slice(&label.write(payload));
             self.rtp_network
                 .wire
-                .send(&self.rtp_network.life, rtp_sender.local, remote, bytes);
+                .send(&self.rtp_network.process, rtp_sender.local, remote, bytes);
         }
     }
 }

@@ -15,9 +15,9 @@ use machine::museum::planted;
 
 use crate::deployment::is_server;
 use crate::fault::Kind;
-use crate::life::Life;
 use crate::network::{Hop, InTransit, Wire, lock, wake};
 use crate::plan::node_at;
+use crate::process::Process;
 use crate::sip_text::{SipText, Start, message_length};
 
 /// Connections that wait to be accepted.
@@ -150,14 +150,15 @@ impl Wire {
     /// Dials from one address to another.
     pub(crate) fn dial_stream(
         self: Arc<Wire>,
-        life: Arc<Life>,
+        process: Arc<Process>,
         from: SocketAddr,
         to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             // A node can dial only from its own address, or from a guarded one that it holds.
-            let is_foreign = node_at(from.ip()).is_some() && !self.owns_address(&life, from.ip());
-            if is_foreign || !self.guards.has(life.node(), from.ip()) {
+            let is_foreign =
+                node_at(from.ip()).is_some() && !self.owns_address(&process, from.ip());
+            if is_foreign || !self.guards.has(process.node(), from.ip()) {
                 return Err(io::ErrorKind::AddrNotAvailable.into());
             }
             let Some((source, destination)) = self.route(from, to) else {
@@ -170,7 +171,7 @@ impl Wire {
             let (acceptor, backlog) = loop {
                 self.clock.sleep_until(self.arrival()).await;
                 let listener = self.listener(destination);
-                let is_ignored = self.has_dead_link(life.node())
+                let is_ignored = self.has_dead_link(process.node())
                     || listener.as_ref().is_some_and(|(node, backlog)| {
                         lock(backlog).ignores_attempts || self.has_dead_link(*node)
                     });
@@ -191,14 +192,14 @@ impl Wire {
                 self.clock.sleep_until(self.clock.now() + syn_timeout).await;
                 syn_timeout *= 2;
             };
-            let connection = lock(&self.connections).add(from, to, acceptor.max(life.node()));
+            let connection = lock(&self.connections).add(from, to, acceptor.max(process.node()));
             let near = MemoryStream {
                 connection: connection.clone(),
                 side: 0,
                 local: from,
                 remote: to,
                 wire: self,
-                life,
+                process,
                 read_at: None,
             };
             let mut backlog = lock(&backlog);
@@ -232,7 +233,7 @@ impl Wire {
     /// Resets those of a node's lost connections that are orphaned.
     pub(crate) fn reset_streams(
         self: &Arc<Wire>,
-        life: &Life,
+        process: &Process,
         lost_connections: &[LostConnection],
     ) {
         let connections = lock(&self.connections).live();
@@ -241,8 +242,8 @@ impl Wire {
                 continue;
             };
             if lost_connections.contains(&lost)
-                && !life.is_over()
-                && self.guards.has(life.node(), lost.local.ip())
+                && !process.is_over()
+                && self.guards.has(process.node(), lost.local.ip())
             {
                 self.reset_when_held(self.arrival(), Arc::downgrade(&connection));
             }
@@ -365,7 +366,7 @@ struct MemoryStream {
     local: SocketAddr,
     remote: SocketAddr,
     wire: Arc<Wire>,
-    life: Arc<Life>,
+    process: Arc<Process>,
     /// The time of the last read.
     read_at: Option<Instant>,
 }
@@ -385,20 +386,20 @@ impl MemoryStream {
 
     /// Whether this end belongs to a running node that has the address.
     fn is_held_by_node(&self) -> bool {
-        self.life.node() != 0
-            && !self.life.is_over()
-            && self.wire.guards.has(self.life.node(), self.local.ip())
-            && self.wire.owns_address(&self.life, self.local.ip())
+        self.process.node() != 0
+            && !self.process.is_over()
+            && self.wire.guards.has(self.process.node(), self.local.ip())
+            && self.wire.owns_address(&self.process, self.local.ip())
     }
 
     /// Records that the node closed a peer's connection because of its data, unless the node also releases the address.
     fn record_close_for_data(&self) {
-        let life = self.life.clone();
+        let process = self.process.clone();
         let wire = self.wire.clone();
         let local = self.local.ip();
         let remote = self.remote;
         let judge = move || {
-            if !life.is_over() && wire.guards.has(life.node(), local) {
+            if !process.is_over() && wire.guards.has(process.node(), local) {
                 wire.effects.record_close_for_data(remote);
             }
         };
@@ -417,7 +418,7 @@ impl MemoryStream {
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
             self.wire.effects.lose(number);
-            if self.life.node() == 0
+            if self.process.node() == 0
                 && message.is_some_and(|message| message.start == Start::Request("BYE"))
             {
                 self.wire.effects.lose_bye(number);
@@ -436,7 +437,7 @@ impl MemoryStream {
             now
         };
         if let Some(number) = number
-            && self.life.node() != 0
+            && self.process.node() != 0
         {
             self.wire
                 .effects
@@ -475,9 +476,9 @@ impl Drop for MemoryStream {
         connection.interrupt_calls(&self.wire);
         self.wire.effects.record_disconnect(connection.serial);
         if connection.state == State::Intact
-            && (!self.wire.guards.has(self.life.node(), self.local.ip())
-                || self.wire.has_dead_link(self.life.node()))
-            && self.life.node() != 0
+            && (!self.wire.guards.has(self.process.node(), self.local.ip())
+                || self.wire.has_dead_link(self.process.node()))
+            && self.process.node() != 0
         {
             connection.state = State::Orphaned(LostConnection {
                 local: self.local,
@@ -524,10 +525,10 @@ impl Stream for MemoryStream {
     fn poll_write(&mut self, _cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let connection = self.connection.clone();
         let mut connection = lock(&connection);
-        if self.life.is_over() || self.is_over(&connection) {
+        if self.process.is_over() || self.is_over(&connection) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        if !self.wire.guards.has(self.life.node(), self.local.ip()) {
+        if !self.wire.guards.has(self.process.node(), self.local.ip()) {
             return Poll::Ready(Err(io::ErrorKind::NetworkUnreachable.into()));
         }
         let mut written = std::mem::take(&mut connection.pipes[1 - self.side].partial);
@@ -541,7 +542,7 @@ impl Stream for MemoryStream {
                 to: self.remote,
                 connection: Some(serial),
             };
-            self.wire.note_stream_message(&self.life, hop, &piece);
+            self.wire.note_stream_message(&self.process, hop, &piece);
             if connection.state == State::Intact {
                 self.launch(&mut connection, Some(piece));
             } else {
@@ -571,7 +572,7 @@ pub(crate) struct MemoryListener {
     pub(crate) number: u64,
     pub(crate) backlog: Arc<Mutex<Backlog>>,
     pub(crate) wire: Arc<Wire>,
-    pub(crate) life: Arc<Life>,
+    pub(crate) process: Arc<Process>,
 }
 
 impl Drop for MemoryListener {
@@ -590,14 +591,14 @@ impl Listener for MemoryListener {
         match backlog.streams.pop_front() {
             Some((connection, local, remote)) => {
                 let wire = self.wire.clone();
-                let life = self.life.clone();
+                let process = self.process.clone();
                 Poll::Ready(Ok(Box::new(MemoryStream {
                     connection,
                     side: 1,
                     local,
                     remote,
                     wire,
-                    life,
+                    process,
                     read_at: None,
                 })))
             }
@@ -633,7 +634,7 @@ mod tests {
         let world = World::new(1);
         let to = plan::sip_of(plan::home(0));
         let dialled = tokio::spawn(world.wire.clone().dial_stream(
-            Life::of_peers(),
+            Process::of_peers(),
             plan::caller(0),
             to,
         ));

@@ -21,7 +21,7 @@ pub(crate) struct LateThread {
 const LATE_MS_MAX: u64 = 12;
 
 impl LateThread {
-    /// A thread of the same life as `spawn`.
+    /// A thread of the same process as `spawn`.
     pub(crate) fn new(spawn: VirtualSpawn, rng: Rng) -> LateThread {
         LateThread {
             spawn,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use env::{BoxFuture, Clock, Spawn, Task};
 use machine::{Instant, WallTime};
 
-use crate::life::Life;
+use crate::process::Process;
 
 /// The clock of a world: it does not advance while any task has work to do, and then jumps to the next deadline.
 #[derive(Clone, Copy, Debug)]
@@ -117,13 +117,13 @@ impl Clock for NodeClock {
     }
 }
 
-/// Tasks of a world: they end with the life that spawned them, and pause with it.
+/// Tasks of a world: they end with the process that spawned them, and pause with it.
 #[derive(Clone, Debug)]
 pub struct VirtualSpawn {
     /// The clock of the tasks.
     pub clock: Arc<NodeClock>,
-    /// The life that owns the tasks.
-    pub life: Arc<Life>,
+    /// The process that owns the tasks.
+    pub process: Arc<Process>,
 }
 
 struct VirtualTask(tokio::task::AbortHandle);
@@ -134,9 +134,9 @@ impl Task for VirtualTask {
     }
 }
 
-/// A task that is not polled while its life is paused.
+/// A task that is not polled while its process is paused.
 struct Pausable {
-    life: Arc<Life>,
+    process: Arc<Process>,
     task: BoxFuture<'static, ()>,
 }
 
@@ -144,11 +144,11 @@ impl Future for Pausable {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        if self.life.must_wait(cx.waker()) {
+        if self.process.must_wait(cx.waker()) {
             return Poll::Pending;
         }
         let before = RUNNING.get();
-        RUNNING.set(before.map(|(clock, _)| (clock, self.life.node())));
+        RUNNING.set(before.map(|(clock, _)| (clock, self.process.node())));
         let polled = self.task.as_mut().poll(cx);
         RUNNING.set(before);
         polled
@@ -158,11 +158,11 @@ impl Future for Pausable {
 impl Spawn for VirtualSpawn {
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
         let handle = tokio::spawn(Pausable {
-            life: self.life.clone(),
+            process: self.process.clone(),
             task,
         })
         .abort_handle();
-        self.life.track_task(handle.clone());
+        self.process.track_task(handle.clone());
         Box::new(VirtualTask(handle))
     }
 
@@ -205,11 +205,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_halted_process_does_nothing_until_it_resumes() {
-        let life = Life::new(1, 1);
+        let process = Process::new(1, 1);
         let clock = Arc::new(NodeClock::exact(Arc::new(VirtualClock::start())));
         let spawn = VirtualSpawn {
             clock: clock.clone(),
-            life: life.clone(),
+            process: process.clone(),
         };
         let done = Arc::new(AtomicI64::new(0));
         let noted = done.clone();
@@ -222,14 +222,14 @@ mod tests {
         };
         spawn.spawn("sleeper", Box::pin(task));
         tokio::time::sleep(Duration::from_millis(500)).await;
-        life.halt();
+        process.halt();
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(
             done.load(Ordering::Relaxed),
             0,
             "its time came while it stood still"
         );
-        life.resume();
+        process.resume();
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert_eq!(done.load(Ordering::Relaxed), 1);
     }

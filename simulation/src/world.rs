@@ -14,10 +14,10 @@ use crate::disk::MemDisk;
 use crate::entropy::SeededEntropy;
 use crate::fault::Effects;
 use crate::guards::{Guards, MemoryAddresses};
-use crate::life::Life;
 use crate::links::Links;
 use crate::names::{Names, NodeResolver};
 use crate::network::{Latency, MemoryNetwork, Wire};
+use crate::process::Process;
 use crate::relay::MemoryRelay;
 use crate::rtp::RtpNetwork;
 use crate::services::{NodeServices, Services};
@@ -49,7 +49,7 @@ pub struct World {
     pub resolve: Arc<dyn Resolve>,
     /// The number of call threads per node.
     pub threads: u64,
-    peers: Arc<Life>,
+    peers: Arc<Process>,
     world_rng: WorldRng,
 }
 
@@ -131,7 +131,7 @@ impl World {
             kernel_relay: false,
             resolve,
             threads: 1,
-            peers: Life::of_peers(),
+            peers: Process::of_peers(),
             world_rng,
         }
     }
@@ -139,27 +139,27 @@ impl World {
     /// The environment of a node's process with this disk. `at` is the address of its cluster links.
     pub fn node(
         &mut self,
-        life: &Arc<Life>,
+        process: &Arc<Process>,
         disk: &MemDisk,
         at: Option<SocketAddr>,
         config: &NodeConfig,
     ) -> node::World {
         let clock = NodeClock::exact(self.clock.clone());
-        self.node_with_clock(Arc::new(clock), life, disk, at, config)
+        self.node_with_clock(Arc::new(clock), process, disk, at, config)
     }
 
     /// The same, for a node with a clock of its own.
     pub fn node_with_clock(
         &mut self,
         clock: Arc<NodeClock>,
-        life: &Arc<Life>,
+        process: &Arc<Process>,
         disk: &MemDisk,
         at: Option<SocketAddr>,
         config: &NodeConfig,
     ) -> node::World {
         let spawn = VirtualSpawn {
             clock: clock.clone(),
-            life: life.clone(),
+            process: process.clone(),
         };
         let wakers = [Arc::new(Notify::new()), Arc::new(Notify::new())];
         for (lane, waker) in [Lane::Log, Lane::Bulk].into_iter().zip(&wakers) {
@@ -171,7 +171,7 @@ impl World {
         }));
         let frames = at.map(|at| {
             self.links.open(Peer {
-                node: life.node(),
+                node: process.node(),
                 at,
             }) as Arc<dyn Frames>
         });
@@ -193,23 +193,27 @@ impl World {
             spawn,
             network: Arc::new(MemoryNetwork {
                 wire: self.wire.clone(),
-                life: life.clone(),
+                process: process.clone(),
             }),
             disk: Arc::new(disk.clone()),
             relay,
             documents: Some(Arc::new(services)),
             frames,
-            addresses: self.addresses(clock, life),
+            addresses: self.addresses(clock, process),
         }
     }
 
     /// The handle that puts a node's floating addresses on its machine, if the world has guards.
-    fn addresses(&self, clock: Arc<NodeClock>, life: &Arc<Life>) -> Option<Arc<dyn Addresses>> {
+    fn addresses(
+        &self,
+        clock: Arc<NodeClock>,
+        process: &Arc<Process>,
+    ) -> Option<Arc<dyn Addresses>> {
         let guards = self.guards.clone();
         let addresses = MemoryAddresses {
             guards,
             clock,
-            life: life.clone(),
+            process: process.clone(),
             wanted: Arc::default(),
         };
         self.guards
@@ -218,14 +222,18 @@ impl World {
     }
 
     /// Kills a node abruptly: its tasks and handles go dead, and writes that are not yet durable are lost or torn.
-    /// Returns the disk as its next life finds it.
-    pub fn kill(&mut self, life: &Life, disk: &MemDisk) -> MemDisk {
+    /// Returns the disk as its next process finds it.
+    pub fn kill(&mut self, process: &Process, disk: &MemDisk) -> MemDisk {
         self.trace.note(
             self.clock.now(),
-            &format!("node {} dies in its life {}", life.node(), life.number()),
+            &format!(
+                "node {} dies in its life {}",
+                process.node(),
+                process.number()
+            ),
         );
-        life.end();
-        self.links.kill(life.node());
+        process.end();
+        self.links.kill(process.node());
         disk.crash(&mut self.world_rng.rng)
     }
 
@@ -257,11 +265,11 @@ impl World {
             clock: self.clock.clone(),
             spawn: Arc::new(VirtualSpawn {
                 clock: Arc::new(NodeClock::exact(self.clock.clone())),
-                life: self.peers.clone(),
+                process: self.peers.clone(),
             }),
             network: Arc::new(MemoryNetwork {
                 wire: self.wire.clone(),
-                life: self.peers.clone(),
+                process: self.peers.clone(),
             }),
         }
     }

@@ -11,8 +11,8 @@ use machine::{Instant, Rng};
 
 use super::text::{field, response};
 use super::{DESK, password};
-use crate::life::Life;
 use crate::network::{Wire, lock};
+use crate::process::Process;
 use crate::sip_text::header;
 use crate::time::VirtualClock;
 use crate::world::World;
@@ -24,7 +24,7 @@ pub struct Pbx {
     servers: Vec<SocketAddr>,
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
-    life: Arc<Life>,
+    process: Arc<Process>,
     registration: Mutex<Registration>,
 }
 
@@ -44,7 +44,7 @@ impl Pbx {
             servers,
             wire: world.wire.clone(),
             clock: world.clock.clone(),
-            life: Life::of_peers(),
+            process: Process::of_peers(),
             registration: Mutex::new(Registration {
                 rng,
                 cseq: 0,
@@ -56,7 +56,7 @@ impl Pbx {
         let handler = Arc::new(move |_: SocketAddr, bytes: &[u8]| receive.receive(bytes));
         world
             .wire
-            .attach(&desk.life, desk.from(), handler)
+            .attach(&desk.process, desk.from(), handler)
             .expect("nobody else is there");
         desk.clone().register_at(FIRST_REGISTER);
         desk
@@ -105,7 +105,7 @@ impl Pbx {
             .unwrap_or_default();
         let bytes = self.register(registration.cseq, &credentials);
         drop(registration);
-        self.wire.send(&self.life, self.from(), server, bytes);
+        self.wire.send(&self.process, self.from(), server, bytes);
     }
 
     fn register(&self, cseq: u32, credentials: &str) -> Bytes {

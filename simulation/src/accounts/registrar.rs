@@ -11,8 +11,8 @@ use machine::{Instant, Rng};
 
 use super::text::{answer, field, response};
 use super::{Accounts, ELSEWHERE, REALM, Trouble, password};
-use crate::life::Life;
 use crate::network::{Wire, lock};
+use crate::process::Process;
 use crate::sip_text::{header, headers};
 use crate::time::VirtualClock;
 use crate::world::World;
@@ -31,7 +31,7 @@ pub struct Registrar {
     accounts: Accounts,
     wire: Arc<Wire>,
     clock: Arc<VirtualClock>,
-    life: Arc<Life>,
+    process: Arc<Process>,
     database: Mutex<Database>,
 }
 
@@ -86,14 +86,14 @@ impl Registrar {
             accounts,
             wire: world.wire.clone(),
             clock: world.clock.clone(),
-            life: Life::of_peers(),
+            process: Process::of_peers(),
             database: Mutex::new(Database::new(rng)),
         });
         let receive = registrar.clone();
         let handler = Arc::new(move |from: SocketAddr, bytes: &[u8]| receive.receive(from, bytes));
         world
             .wire
-            .attach(&registrar.life, super::at(), handler)
+            .attach(&registrar.process, super::at(), handler)
             .expect("nobody else is there");
         registrar
     }
@@ -122,7 +122,7 @@ impl Registrar {
         };
         if let Some(reply) = reply {
             self.wire
-                .send(&self.life, super::at(), from, reply.into_bytes().into());
+                .send(&self.process, super::at(), from, reply.into_bytes().into());
         }
     }
 

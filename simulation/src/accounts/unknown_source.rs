@@ -7,7 +7,7 @@ use bytes::Bytes;
 use machine::{Instant, Rng};
 
 use super::stranger as at;
-use crate::life::Life;
+use crate::process::Process;
 use crate::world::World;
 
 /// The number that it calls.
@@ -15,7 +15,7 @@ pub const NUMBER: &str = "+32470999999";
 
 /// Schedules its messages to these cluster addresses.
 pub(super) fn schedule_messages(servers: &[SocketAddr], world: &World, mut rng: Rng) {
-    let life = Life::of_peers();
+    let process = Process::of_peers();
     for number in 0..20 + rng.below(40) {
         let when = Instant::ZERO + Duration::from_millis(1_000 + rng.below(24_000));
         let Some(server) = servers
@@ -26,11 +26,11 @@ pub(super) fn schedule_messages(servers: &[SocketAddr], world: &World, mut rng: 
         };
         let bytes = draw_message(number, server, &mut rng);
         let wire = world.wire.clone();
-        let life = life.clone();
+        let process = process.clone();
         let sender = wire.clone();
         wire.schedule(
             when,
-            Box::new(move || sender.send(&life, at(), server, bytes)),
+            Box::new(move || sender.send(&process, at(), server, bytes)),
         );
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::sink::{MemoryClient, MemorySink};
 use crate::VirtualSpawn;
 
-/// The host of one life of a node.
+/// The host of one process of a node.
 pub(super) struct VirtualHost {
     spawn: VirtualSpawn,
     sink: Arc<Mutex<MemorySink>>,

@@ -22,14 +22,14 @@ use self::sink::MemorySink;
 use crate::fault::Injector;
 use crate::invariants::Oracle;
 use crate::network::lock;
-use crate::{Life, Members, Plan, VirtualSpawn, World};
+use crate::{Members, Plan, Process, VirtualSpawn, World};
 
 /// The export of a world.
 pub(crate) struct Export {
     name: Name,
     sink: Arc<Mutex<MemorySink>>,
-    /// The life of each node in which its export was started.
-    started: BTreeMap<u64, Arc<Life>>,
+    /// The process of each node in which its export was started.
+    started: BTreeMap<u64, Arc<Process>>,
 }
 
 impl Export {
@@ -63,18 +63,21 @@ impl Export {
 
     fn start(&mut self, members: &Members, node: &NodeHandle) {
         let id = node.cluster().node().0;
-        let (life, clock) = members.life(id).zip(members.clock(id)).expect("a member");
+        let (process, clock) = members
+            .process(id)
+            .zip(members.clock(id))
+            .expect("a member");
         if self
             .started
             .get(&id)
-            .is_some_and(|started| Arc::ptr_eq(started, life))
+            .is_some_and(|started| Arc::ptr_eq(started, process))
         {
             return;
         }
-        self.started.insert(id, life.clone());
+        self.started.insert(id, process.clone());
         let spawn = VirtualSpawn {
             clock: clock.clone(),
-            life: life.clone(),
+            process: process.clone(),
         };
         let host = VirtualHost::new(spawn.clone(), self.sink.clone());
         spawn.spawn(

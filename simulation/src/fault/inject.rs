@@ -347,11 +347,15 @@ fn break_streams(injector: &mut Injector<'_>, fault: &Fault) {
 
 fn halt(injector: &mut Injector<'_>, index: usize, nodes: Vec<u64>) {
     for node in &nodes {
-        let Some(life) = injector.members.life(*node).filter(|life| !life.is_over()) else {
+        let Some(process) = injector
+            .members
+            .process(*node)
+            .filter(|process| !process.is_over())
+        else {
             continue;
         };
-        life.halt();
-        injector.before.insert(index, life.number());
+        process.halt();
+        injector.before.insert(index, process.number());
         set_links_of(injector, *node, crate::Links::cut);
     }
     injector.affected.insert(index, nodes);
@@ -360,13 +364,13 @@ fn halt(injector: &mut Injector<'_>, index: usize, nodes: Vec<u64>) {
 fn end_pause(injector: &mut Injector<'_>, kind: Kind, nodes: Vec<u64>, number: u64) {
     for node in nodes {
         set_links_of(injector, node, crate::Links::heal);
-        // If another pause of the same life is still on, the first to end ends both.
-        let life = injector
+        // If another pause of the same process is still on, the first to end ends both.
+        let process = injector
             .members
-            .life(node)
-            .filter(|life| life.number() == number && life.is_halted());
-        if let Some(life) = life
-            && life.resume() > 0
+            .process(node)
+            .filter(|process| process.number() == number && process.is_halted());
+        if let Some(process) = process
+            && process.resume() > 0
         {
             injector.world.effects.count(kind);
         }

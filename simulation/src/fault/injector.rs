@@ -52,9 +52,9 @@ pub struct Injector<'a> {
     pub(super) copies: BTreeMap<usize, (u64, MemDisk)>,
     /// Kills that wait until the first of their nodes writes its log.
     pub(super) armed: Vec<(usize, Vec<u64>)>,
-    /// Per fault, a node's counter, life number or link state, kept for when the fault ends.
+    /// Per fault, a node's counter, process number or link state, kept for when the fault ends.
     pub(super) before: BTreeMap<usize, u64>,
-    /// The nodes that were asked to stop, each with the number of that life.
+    /// The nodes that were asked to stop, each with the number of that process.
     stopping: BTreeSet<(u64, u64)>,
     checks: u64,
 }
@@ -175,8 +175,8 @@ impl<'a> Injector<'a> {
             } => {
                 if self
                     .members
-                    .life(node)
-                    .is_some_and(|life| life.number() == process_number)
+                    .process(node)
+                    .is_some_and(|process| process.number() == process_number)
                 {
                     let what = format!("node {node} does not start: {error}");
                     self.world.trace.note(self.world.clock.now(), &what);
@@ -193,8 +193,8 @@ impl<'a> Injector<'a> {
             } => {
                 if self
                     .members
-                    .life(node)
-                    .is_some_and(|life| life.number() == process_number && !life.is_over())
+                    .process(node)
+                    .is_some_and(|process| process.number() == process_number && !process.is_over())
                 {
                     self.members.kill(self.world, node);
                     self.world.effects.count(kind);
@@ -243,7 +243,10 @@ impl<'a> Injector<'a> {
         let Some(starting) = self.members.start(self.world, node) else {
             return;
         };
-        let process_number = self.members.life(node).map_or(0, |life| life.number());
+        let process_number = self
+            .members
+            .process(node)
+            .map_or(0, |process| process.number());
         self.pending.push(Box::pin(async move {
             Done::Started {
                 node,
@@ -280,10 +283,10 @@ impl<'a> Injector<'a> {
         let Some(handle) = self.members.handle(node).cloned() else {
             return;
         };
-        let Some(life) = self.members.life(node).cloned() else {
+        let Some(process) = self.members.process(node).cloned() else {
             return;
         };
-        self.stopping.insert((node, life.number()));
+        self.stopping.insert((node, process.number()));
         self.pending.push(Box::pin(async move {
             let mut ends = std::pin::pin!(async {
                 handle.drain(DRAIN_MAX).await;
@@ -291,7 +294,7 @@ impl<'a> Injector<'a> {
             });
             // If the process dies meanwhile, abandon its shutdown.
             poll_fn(|cx| {
-                if life.is_over() {
+                if process.is_over() {
                     Poll::Ready(())
                 } else {
                     ends.as_mut().poll(cx)
@@ -300,7 +303,7 @@ impl<'a> Injector<'a> {
             .await;
             Done::Ended {
                 node,
-                process_number: life.number(),
+                process_number: process.number(),
                 kind,
             }
         }));
@@ -344,8 +347,8 @@ impl<'a> Injector<'a> {
             .unwrap_or_default();
         drained.retain(|id| {
             self.members
-                .life(id.0)
-                .is_none_or(|life| !self.stopping.contains(&(id.0, life.number())))
+                .process(id.0)
+                .is_none_or(|process| !self.stopping.contains(&(id.0, process.number())))
         });
         for node in drained {
             self.propose(Command::Resume(node));
@@ -364,8 +367,8 @@ impl<'a> Injector<'a> {
                     disk.fail_next(lane, None);
                 }
             }
-            if let Some(life) = self.members.life(node) {
-                life.resume();
+            if let Some(process) = self.members.process(node) {
+                process.resume();
             }
             self.start(node);
             self.propose(Command::Resume(call::NodeId(node)));

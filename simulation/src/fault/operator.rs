@@ -196,7 +196,11 @@ impl Injector<'_> {
         let mut others = self.members.alive();
         others.retain(|other| {
             let id = other.cluster().node().0;
-            id != node && self.members.life(id).is_some_and(|life| !life.is_halted())
+            id != node
+                && self
+                    .members
+                    .process(id)
+                    .is_some_and(|process| !process.is_halted())
         });
         let contacted = match others.len() as u64 {
             0 => None,

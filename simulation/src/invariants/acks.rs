@@ -186,7 +186,7 @@ impl Invariant for Acknowledged {
         }
         let message = sent.message?;
         match (message.start, message.cseq) {
-            (Start::Request("ACK"), _) if sent.life.node() != 0 => {
+            (Start::Request("ACK"), _) if sent.process.node() != 0 => {
                 self.record_ack(&message);
                 None
             }
@@ -210,7 +210,7 @@ impl Invariant for Acknowledged {
                 self.check_reliable_18x(sent, &message)
             }
             (Start::Response(status @ 200..), (_, "INVITE"))
-                if sent.life.node() == 0 && !is_caller(sent.from.ip()) =>
+                if sent.process.node() == 0 && !is_caller(sent.from.ip()) =>
             {
                 let waited = self.record_retransmission(sent.at, &message)?;
                 let number = message.number?;

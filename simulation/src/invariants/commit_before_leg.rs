@@ -38,7 +38,7 @@ impl Invariant for CommitBeforeLeg {
         {
             return None;
         }
-        let sender = sent.node(sent.life.node())?;
+        let sender = sent.node(sent.process.node())?;
         let contradicting = |node: &NodeHandle| {
             records(node)
                 .into_iter()
@@ -67,7 +67,7 @@ impl Invariant for CommitBeforeLeg {
 
         Some(format!(
             "call #{number}: node {} sends {} a 200 to its {}",
-            sent.life.node(),
+            sent.process.node(),
             sent.to,
             message.cseq.1
         ))

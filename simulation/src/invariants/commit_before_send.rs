@@ -234,7 +234,7 @@ impl CommitBeforeSend {
             return Some(Exception::EmergencyWithoutMajority);
         }
         let record = sent
-            .node(sent.life.node())?
+            .node(sent.process.node())?
             .cluster()
             .read(|state| record_of(state, number).cloned());
         if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
@@ -266,7 +266,7 @@ impl Invariant for CommitBeforeSend {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        let node = sent.life.node();
+        let node = sent.process.node();
         let to_caller = is_caller(sent.to.ip());
         let to_callee = is_callee(sent.to.ip());
         // A callee's response to the CANCEL itself decides nothing.

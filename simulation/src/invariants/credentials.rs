@@ -76,7 +76,7 @@ impl Invariant for NoLeak {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             let message = sent.message?;
             if matches!(message.start, Start::Response(300..400)) {
                 self.redirected.insert((message.number?, sent.from.ip()));

@@ -71,7 +71,7 @@ impl Invariant for DrainedIsEmpty {
                 .message
                 .is_some_and(|message| message.cseq.1 == "INVITE")
         {
-            self.with_streams.insert(sent.life.node());
+            self.with_streams.insert(sent.process.node());
         }
         None
     }

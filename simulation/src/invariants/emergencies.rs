@@ -41,7 +41,7 @@ impl Invariant for EmergencyCallsPass {
         // The PBX of a trunk that the operator has deleted is an unknown source.
         let is_emergency = self.variety.is_emergency(number) && is_caller(sent.to.ip())
             || sent.is_of_emergency_conversation() && !rule.starts_with("access.auth");
-        if sent.life.node() == 0 || !is_emergency {
+        if sent.process.node() == 0 || !is_emergency {
             return None;
         }
         Some(format!("call #{number} receives {rule:?}"))

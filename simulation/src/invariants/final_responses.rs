@@ -95,7 +95,7 @@ impl OneFinal {
         sent: &Sent<'_>,
         message: &SipText<'_>,
     ) -> bool {
-        let sender = (sent.life.node(), sent.life.number());
+        let sender = (sent.process.node(), sent.process.number());
         let is_recorded = || {
             let mut all = sent.nodes.iter().flat_map(records);
             all.any(|record| {
@@ -153,7 +153,7 @@ impl Invariant for OneFinal {
         if message.start == Start::Request("BYE") {
             self.ended.insert(message.call_id.to_owned());
         }
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if matches!(message.is_final_to_invite(), Some(401 | 407)) {
                 let ids = self.challenged.entry((number, sent.from.ip())).or_default();
                 ids.insert(message.call_id.to_owned());

@@ -166,7 +166,7 @@ impl Invariant for Rehomed {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let node = sent.life.node();
+        let node = sent.process.node();
         let from = sent.from.ip();
         if let Some(machine) = node_at(from) {
             let owner = self.owners.entry(machine).or_insert(machine);

@@ -82,7 +82,7 @@ impl Invariant for NewFlow {
         if message.to_tag.is_empty() || matches!(method, "ACK" | "CANCEL") {
             return None;
         }
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if !sent.nodes.iter().any(|node| {
                 node.cluster()
                     .read(|state| is_in_transit(state, message.number))
@@ -92,7 +92,7 @@ impl Invariant for NewFlow {
             return None;
         }
         let newest = self.on_node_request(sent.at, (connection, sent.from.ip()), &message)?;
-        let node = sent.life.node();
+        let node = sent.process.node();
         let number = message.number.unwrap_or_default();
         let (_, since) = *self
             .newest

@@ -203,7 +203,7 @@ impl Invariant for RightNextHop {
             .number
             .filter(|number| !self.effects.is_corrupted(*number))?;
         let message = Message::read(sent.bytes).ok()?;
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             self.on_peer_message(sent.at, sent.from, &message);
             return None;
         }

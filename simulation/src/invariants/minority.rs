@@ -75,7 +75,7 @@ impl Invariant for SilentMinority {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        self.check_send(sent.at, sent.life.node(), sent.from.ip())
+        self.check_send(sent.at, sent.process.node(), sent.from.ip())
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {

@@ -75,10 +75,10 @@ use node::NodeHandle;
 use crate::accounts::{self, AccountParties};
 use crate::fault::Kind;
 use crate::known_failures;
-use crate::life::Life;
 use crate::links::Links;
 use crate::network::Hop;
 use crate::plan::{self, Plan};
+use crate::process::Process;
 use crate::sip_text::{SipText, header, number_in};
 use crate::trace::Trace;
 use crate::world::World;
@@ -137,7 +137,7 @@ pub struct Sent<'a> {
     /// The send time.
     pub at: Instant,
     /// The sender.
-    pub life: &'a Life,
+    pub process: &'a Process,
     /// The source address.
     pub from: SocketAddr,
     /// The destination address.
@@ -162,7 +162,7 @@ impl Sent<'_> {
     pub(crate) fn is_for_starting_node(&self, record: &CallRecord) -> bool {
         let holder =
             |node: &NodeHandle| node.cluster().read(|state| state.home(record.home)?.holder);
-        self.node(self.life.node())
+        self.node(self.process.node())
             .and_then(holder)
             .is_some_and(|holder| self.node(holder.0).is_none())
     }
@@ -420,7 +420,7 @@ impl Oracle {
     }
 
     /// Checks a message as it is sent.
-    pub fn sent(&self, at: Instant, life: &Life, hop: Hop, bytes: &[u8]) {
+    pub fn sent(&self, at: Instant, process: &Process, hop: Hop, bytes: &[u8]) {
         // A keep-alive pong concerns only its own connection; it is not sent for a home (RFC 5626 §3.5.1).
         if bytes.iter().all(|byte| matches!(byte, b'\r' | b'\n')) {
             return;
@@ -435,7 +435,7 @@ impl Oracle {
         } = hop;
         let sent = Sent {
             at,
-            life,
+            process,
             from,
             to,
             connection,

@@ -16,7 +16,7 @@ impl Invariant for FollowsRebinding {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        if sent.life.node() == 0 || !is_caller(sent.to.ip()) {
+        if sent.process.node() == 0 || !is_caller(sent.to.ip()) {
             return None;
         }
         let message = sent.message?;

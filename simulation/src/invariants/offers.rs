@@ -89,7 +89,7 @@ impl Invariant for OneOffer {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let call_id = || message.call_id.to_owned();
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if message.is_final_to_invite() == Some(491) {
                 self.crossed
                     .insert((call_id(), *self.offers.get(&(call_id(), message.cseq.0))?));

@@ -61,7 +61,8 @@ impl Invariant for Rates {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        let is_refusal = sent.life.node() != 0 && matches!(message.start, Start::Response(400..));
+        let is_refusal =
+            sent.process.node() != 0 && matches!(message.start, Start::Response(400..));
         if is_refusal
             && sent
                 .bytes

@@ -520,7 +520,7 @@ impl Invariant for Redirected {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let node = sent.life.node();
+        let node = sent.process.node();
         if node != 0 && plan::is_stranger(sent.to.ip()) {
             let first = head(sent.bytes).lines().next().unwrap_or("something");
             return Some(format!(

@@ -128,7 +128,7 @@ impl Invariant for NoFalseRefusal {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if message.start == Start::Request("INVITE") {
                 self.invited_at.entry(message.number?).or_insert(sent.at);
             }
@@ -148,7 +148,7 @@ impl Invariant for NoFalseRefusal {
         if is_placed || sent.is_of_conversation() {
             return None;
         }
-        let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.life.node();
+        let sender = |node: &&NodeHandle| node.cluster().node().0 == sent.process.node();
         // Skip a node that has not been checked since it started.
         sent.nodes.iter().find(sender)?;
         let has_skipped = |node: &NodeHandle| {

@@ -170,7 +170,7 @@ impl Invariant for OneRegistrant {
                 let has_credentials = header(sent.bytes, "Authorization").is_some();
                 self.check_register(
                     sent.at,
-                    (sent.life.node(), sent.from.ip()),
+                    (sent.process.node(), sent.from.ip()),
                     &message,
                     user,
                     has_credentials,

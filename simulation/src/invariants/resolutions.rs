@@ -54,7 +54,7 @@ impl Invariant for Resolutions {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message.number?;
-        if sent.life.node() == 0
+        if sent.process.node() == 0
             || !matches!(message.start, Start::Request("INVITE" | "CANCEL"))
             || !message.to_tag.is_empty()
         {

@@ -47,7 +47,7 @@ impl Invariant for OneSender {
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
-        let node = sent.life.node();
+        let node = sent.process.node();
         let home = sent.from.ip();
         if !self.last.contains_key(&home) {
             return None;

@@ -133,7 +133,7 @@ impl Invariant for Sequence {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if message.is_final_to_invite() == Some(200) {
                 let tags = self
                     .answered

@@ -58,7 +58,7 @@ impl Invariant for TopologyHidden {
             .filter(|number| !self.effects.is_corrupted(*number))?;
         let from = sent.from.ip();
         let to = sent.to.ip();
-        if sent.life.node() == 0 {
+        if sent.process.node() == 0 {
             if sent.is_of_conversation() {
                 self.parties.extend(
                     [5060, crate::deployment::TLS_PORT].map(|port| SocketAddr::new(from, port)),

@@ -14,7 +14,7 @@ impl Invariant for UnknownSourcesIgnored {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let is_answer = sent.to.ip() == accounts::stranger().ip();
-        is_answer.then(|| format!("node {} answers the stranger", sent.life.node()))
+        is_answer.then(|| format!("node {} answers the stranger", sent.process.node()))
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {

@@ -1,4 +1,4 @@
-//! A model of `crates/ebpf/bpf/relay.c`. Its rules work while the process is halted. They end with the life, because a
+//! A model of `crates/ebpf/bpf/relay.c`. Its rules work while the process is halted. They end with it, because a
 //! simulated kill is the crash of the machine.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use node::relay::RuleTable;
 
 use crate::network::lock;
 
-/// The rules of one life of a node.
+/// The rules of one process of a node.
 #[derive(Clone, Default)]
 pub(super) struct KernelModel(Arc<Mutex<Maps>>);
 

@@ -14,7 +14,7 @@ use super::kernel::KernelModel;
 use crate::network::{Wire, lock};
 use crate::time::VirtualSpawn;
 
-/// Serves the streams of one life of a node.
+/// Serves the streams of one process of a node.
 pub(super) struct Worker {
     pub(super) wire: Arc<Wire>,
     pub(super) spawn: VirtualSpawn,
@@ -108,7 +108,7 @@ impl Worker {
         let at = port.address(stream.locals);
         if let Some(rule) = self.kernel.forward(&*self.spawn.clock, from, at, bytes) {
             self.wire.send(
-                &self.spawn.life,
+                &self.spawn.process,
                 rule.sender,
                 rule.destination,
                 Bytes::copy_from_slice(bytes),
@@ -121,7 +121,7 @@ impl Worker {
             return;
         }
         let mut backlog = lock(&self.backlog);
-        if self.spawn.life.is_halted() || !backlog.is_empty() {
+        if self.spawn.process.is_halted() || !backlog.is_empty() {
             let queue = backlog.entry(at).or_default();
             if queue.len() < SOCKET_PACKETS_MAX {
                 queue.push(Queued {
@@ -137,7 +137,7 @@ impl Worker {
         }
     }
 
-    /// Runs the timers, as a task of the node's life.
+    /// Runs the timers, as a task of the node's process.
     pub(super) async fn run(self: Arc<Worker>) {
         let mut play_at = self.spawn.clock.now();
         let mut sweep_at = play_at + SWEEP;
@@ -245,7 +245,7 @@ impl Worker {
         }
         .address(stream.locals);
         self.wire.send(
-            &self.spawn.life,
+            &self.spawn.process,
             from,
             transmit.to,
             Bytes::copy_from_slice(packet),

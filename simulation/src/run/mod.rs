@@ -142,7 +142,7 @@ fn oracle(plan: &Plan, world: &World, account_parties: Option<&AccountParties>) 
     let eavesdropper = plan
         .account()
         .map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
-    world.wire.watch(Arc::new(move |at, life, hop, bytes| {
+    world.wire.watch(Arc::new(move |at, process, hop, bytes| {
         // Invariants know each node and home by one address.
         let hop = hop.with_primary_addresses();
         let message = SipText::read(bytes);
@@ -150,7 +150,7 @@ fn oracle(plan: &Plan, world: &World, account_parties: Option<&AccountParties>) 
             let found = eavesdropper
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .observe(at, life.node(), hop, (message, bytes));
+                .observe(at, process.node(), hop, (message, bytes));
             if let Some(found) = found {
                 watch.found(at, eavesdropper::CLAUSE, found);
             }
@@ -158,14 +158,14 @@ fn oracle(plan: &Plan, world: &World, account_parties: Option<&AccountParties>) 
         if Eavesdropper::is_party(hop) {
             return;
         }
-        watch.sent(at, life, hop, bytes);
+        watch.sent(at, process, hop, bytes);
         if let Some(message) = message
             && !crate::conversations::is_party(hop)
         {
             behaviour
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .observe(&message, life.node() == 0);
+                .observe(&message, process.node() == 0);
         }
     }));
     oracle

@@ -137,7 +137,7 @@ impl Services {
     }
 }
 
-/// The services as one life of a node uses them.
+/// The services as one process of a node uses them.
 #[derive(Clone)]
 pub(crate) struct NodeServices {
     services: Arc<Services>,

@@ -13,14 +13,14 @@ use tokio::time::Instant;
 use trunk::ServiceUrl;
 
 use super::{Health, NodeServices};
-use crate::life::Life;
 use crate::network::lock;
+use crate::process::Process;
 
 /// The end of a stream that a bot or a listener has.
 #[derive(Clone)]
 pub struct StreamPeer {
     stream: MediaStream,
-    life: Arc<Life>,
+    process: Arc<Process>,
     connection: Arc<Mutex<Connection>>,
 }
 
@@ -71,7 +71,7 @@ impl StreamPeer {
 
     /// False once either end has closed the stream, or the node has died. The node's close arrives after its last message.
     pub fn is_open(&self) -> bool {
-        !self.life.is_over() && !lock(&self.connection).is_closed
+        !self.process.is_over() && !lock(&self.connection).is_closed
     }
 
     fn write(&self, message: PeerMessage) {
@@ -91,7 +91,7 @@ pub(super) fn open(
 ) -> Box<dyn Consumer> {
     let peer = StreamPeer {
         stream: stream.clone(),
-        life: node.spawn.life.clone(),
+        process: node.spawn.process.clone(),
         connection: Arc::default(),
     };
     let queue = Queue(peer.connection.clone());

@@ -1,5 +1,5 @@
-//! The lifetime of one process of a node, from its start until it is killed. Each simulated socket, task and handle
-//! belongs to a [`Life`] and stops working with it, so that a killed process has no further effects.
+//! One simulated process of a node, from its start until it is killed. Each simulated socket, task and handle
+//! belongs to a [`Process`] and stops working with it, so that a killed process has no further effects.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,7 +9,7 @@ use tokio::task::AbortHandle;
 
 /// One simulated process of a node, or that of the peers, which never ends.
 #[derive(Debug, Default)]
-pub struct Life {
+pub struct Process {
     node: u64,
     number: u64,
     dead: AtomicBool,
@@ -18,18 +18,18 @@ pub struct Life {
     waiting: Mutex<Vec<Waker>>,
 }
 
-impl Life {
-    /// The life of all callers and callees; it never ends.
-    pub fn of_peers() -> Arc<Life> {
+impl Process {
+    /// The process of all callers and callees; it never ends.
+    pub fn of_peers() -> Arc<Process> {
         Arc::default()
     }
 
     /// A node's `number`th process, counted from 1.
-    pub fn new(node: u64, number: u64) -> Arc<Life> {
-        Arc::new(Life {
+    pub fn new(node: u64, number: u64) -> Arc<Process> {
+        Arc::new(Process {
             node,
             number,
-            ..Life::default()
+            ..Process::default()
         })
     }
 
@@ -79,7 +79,7 @@ impl Life {
         self.halted.load(Ordering::Relaxed)
     }
 
-    /// Whether a task of it must wait; it is woken when the life continues.
+    /// Whether a task of it must wait; it is woken when the process continues.
     pub(crate) fn must_wait(&self, waker: &Waker) -> bool {
         if !self.is_halted() {
             return false;
@@ -111,7 +111,7 @@ impl Life {
     }
 
     /// Whether two processes cannot both have one address: they are on the same host.
-    pub(crate) fn shares_host(&self, other: &Life) -> bool {
+    pub(crate) fn shares_host(&self, other: &Process) -> bool {
         self.node == other.node && !other.is_over()
     }
 }
