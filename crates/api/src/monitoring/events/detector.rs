@@ -10,7 +10,7 @@ use trunk::{Resources, SipTarget, TargetSpec, TenantId};
 use utoipa::ToSchema;
 
 use super::call_ended::{CallEnded, ended, ended_for};
-use super::feed::{Event, Feed, json};
+use super::feed::{Event, json};
 use super::queues::ReportedVisits;
 use crate::access::Client;
 use crate::calls::live;
@@ -38,10 +38,10 @@ pub(crate) struct AlertChange {
     alert: Alert,
 }
 
-/// The last known state, and the feed of its changes.
+/// The last known state, and the events that its changes have caused.
 #[derive(Default)]
 pub(super) struct Detector {
-    pub(super) feed: Feed,
+    events: Vec<Event>,
     calls: BTreeMap<CallId, &'static str>,
     /// The number of the last order of each call that has any.
     orders: BTreeMap<CallId, u32>,
@@ -54,14 +54,12 @@ pub(super) struct Detector {
 }
 
 impl Detector {
-    pub(super) fn new(run: u64) -> Detector {
-        Detector {
-            feed: Feed::new(run),
-            ..Detector::default()
-        }
+    /// The events since the last call.
+    pub(super) fn take_events(&mut self) -> impl Iterator<Item = Event> {
+        self.events.drain(..)
     }
 
-    /// Restarts the feed from the current state. Existing readers receive a `reset`.
+    /// Takes the current state as known, without events.
     pub(super) fn restart(&mut self, node: &NodeHandle) {
         let calls = node.cluster().read(cluster::State::live);
         self.alerts = current_alerts(node);
@@ -71,7 +69,6 @@ impl Detector {
             .read(|state| (targets_down(state), versions(state)));
         self.down = down;
         self.registration_versions = Some(versions);
-        self.feed.reset();
         self.calls.clear();
         self.orders.clear();
         self.visits = ReportedVisits::default();
@@ -115,8 +112,10 @@ impl Detector {
                 (id, live::call(node, call, owners, Some(&view)))
             };
             let tenants = view::tenants_in(owners, call).into_iter().map(for_tenant);
-            self.feed
-                .push_call(&live::call(node, call, owners, None), tenants);
+            self.events.push(Event::of_call(
+                &live::call(node, call, owners, None),
+                tenants,
+            ));
         }
         self.push_visits(call, owners);
     }
@@ -129,7 +128,7 @@ impl Detector {
         {
             let view = TenantView::new(id.clone(), owners.clone());
             let data = Some(json(&ended_for(&view, seq, cdr)));
-            self.feed.push_event(Event {
+            self.events.push(Event {
                 kind: "call",
                 data: String::new(),
                 tenants: BTreeMap::from([(id, data)]),
@@ -151,7 +150,7 @@ impl Detector {
             (id, ended_for(&view, seq, cdr))
         };
         let tenants = cdr.tenant_id().into_iter().chain(called).map(for_tenant);
-        self.feed.push_call(&ended(seq, cdr), tenants);
+        self.events.push(Event::of_call(&ended(seq, cdr), tenants));
     }
 
     /// Reports the orders that a call has decided since its last change, each to the tenant that has given it, or else to the call's.
@@ -169,11 +168,11 @@ impl Detector {
                     refusal: order.refusal.clone(),
                 };
                 let tenant = order.tenant.as_ref().or(record.admit.plan.tenant.as_ref());
-                self.feed.push(
+                self.events.push(Event::new(
                     "control",
                     tenant.map(|name| owners.tenant(record.id, name)),
                     &data,
-                );
+                ));
             }
         }
     }
@@ -193,7 +192,7 @@ impl Detector {
                     (id, Some(json(&event)))
                 });
             let data = json(&change.event(call.id(), call.numbers(), None));
-            self.feed.push_event(Event {
+            self.events.push(Event {
                 kind: "queue",
                 data,
                 tenants: for_tenant.into_iter().collect(),
@@ -213,7 +212,7 @@ impl Detector {
                 )
             });
             let data = json(&change.event(cdr.id, [&cdr.facts.from, &cdr.facts.to], None));
-            self.feed.push_event(Event {
+            self.events.push(Event {
                 kind: "queue",
                 data,
                 tenants: for_tenant.into_iter().collect(),
@@ -256,7 +255,8 @@ impl Detector {
             let tenant = registration
                 .tenant(resources)
                 .map(|name| resources.tenant_id(name));
-            self.feed.push("registration", tenant, &registration);
+            self.events
+                .push(Event::new("registration", tenant, &registration));
         }
     }
 
@@ -280,8 +280,11 @@ impl Detector {
                 state,
                 status,
             };
-            self.feed
-                .push("health", target_owners(&target, resources), &change);
+            self.events.push(Event::new(
+                "health",
+                target_owners(&target, resources),
+                &change,
+            ));
         }
     }
 
@@ -296,8 +299,8 @@ impl Detector {
                     .tenant(resources)
                     .filter(|name| resources.tenants.contains_key(name));
                 let tenant = tenant.map(|name| resources.tenant_id(&name));
-                self.feed
-                    .push("alert", tenant, &AlertChange { state, alert });
+                self.events
+                    .push(Event::new("alert", tenant, &AlertChange { state, alert }));
             }
         }
     }

@@ -18,6 +18,37 @@ pub(super) struct Event {
     pub(super) tenants: BTreeMap<TenantId, Option<String>>,
 }
 
+impl Event {
+    /// An event that all its tenants see alike.
+    pub(super) fn new(
+        kind: &'static str,
+        tenants: impl IntoIterator<Item = TenantId>,
+        data: &impl Serialize,
+    ) -> Event {
+        Event {
+            kind,
+            data: json(data),
+            tenants: tenants.into_iter().map(|id| (id, None)).collect(),
+        }
+    }
+
+    /// An event of a call, and what each of its tenants is shown of it.
+    pub(super) fn of_call<T: Serialize>(
+        data: &T,
+        tenants: impl IntoIterator<Item = (TenantId, T)>,
+    ) -> Event {
+        let tenants = tenants
+            .into_iter()
+            .map(|(id, shown)| (id, Some(json(&shown))))
+            .collect();
+        Event {
+            kind: "call",
+            data: json(data),
+            tenants,
+        }
+    }
+}
+
 /// The recent events of one node.
 #[derive(Default)]
 pub(super) struct Feed {
@@ -57,37 +88,7 @@ impl Feed {
         self.displaced = Displaced::after(self.last);
     }
 
-    pub(super) fn push(
-        &mut self,
-        kind: &'static str,
-        tenants: impl IntoIterator<Item = TenantId>,
-        data: &impl Serialize,
-    ) {
-        self.push_event(Event {
-            kind,
-            data: json(data),
-            tenants: tenants.into_iter().map(|id| (id, None)).collect(),
-        });
-    }
-
-    /// An event of a call, and what each of its tenants is shown of it.
-    pub(super) fn push_call<T: Serialize>(
-        &mut self,
-        data: &T,
-        tenants: impl IntoIterator<Item = (TenantId, T)>,
-    ) {
-        let tenants = tenants
-            .into_iter()
-            .map(|(id, shown)| (id, Some(json(&shown))))
-            .collect();
-        self.push_event(Event {
-            kind: "call",
-            data: json(data),
-            tenants,
-        });
-    }
-
-    pub(super) fn push_event(&mut self, event: Event) {
+    pub(super) fn push(&mut self, event: Event) {
         if self.kept.len() == KEPT_MAX {
             let Event {
                 kind,
@@ -186,11 +187,11 @@ mod tests {
             ..Feed::default()
         };
         for n in 1..=events {
-            feed.push(
+            feed.push(Event::new(
                 if n % 2 == 0 { "call" } else { "alert" },
                 (n % 3 == 0).then(|| name("house")),
                 &n,
-            );
+            ));
         }
         feed
     }
@@ -229,11 +230,11 @@ mod tests {
             run: 10,
             ..Feed::default()
         };
-        feed.push("call", [name("cafe")], &"old");
+        feed.push(Event::new("call", [name("cafe")], &"old"));
         for n in 0..3 * KEPT_MAX {
-            feed.push("call", [name("shop")], &n);
+            feed.push(Event::new("call", [name("shop")], &n));
         }
-        feed.push("call", [name("cafe")], &"new");
+        feed.push(Event::new("call", [name("cafe")], &"new"));
         let expected =
             "id: a-1\nevent: call\ndata: \"old\"\n\nid: a-30002\nevent: call\ndata: \"new\"\n\n";
         assert_eq!(

@@ -23,7 +23,7 @@ use trunk::TenantId;
 use utoipa::ToSchema;
 
 use self::detector::Detector;
-use self::feed::{Next, event_id};
+use self::feed::{Feed, Next, event_id};
 use crate::access::Client;
 use crate::http::Query;
 use crate::problem::Problem;
@@ -56,56 +56,80 @@ const KINDS: [&str; 6] = [
 #[derive(Clone)]
 pub(crate) struct Events {
     /// `None` while there has been no reader for a while.
-    detector: Arc<Mutex<Option<Detector>>>,
+    feed: Arc<Mutex<Option<Feed>>>,
     permits: Arc<Semaphore>,
 }
 
 impl Default for Events {
     fn default() -> Events {
         Events {
-            detector: Arc::default(),
+            feed: Arc::default(),
             permits: Arc::new(Semaphore::new(STREAMS_MAX)),
         }
     }
 }
 
 impl Events {
-    fn lock(&self) -> MutexGuard<'_, Option<Detector>> {
-        self.detector.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Feed>> {
+        self.feed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts the feed, unless it is running.
     fn start_feed(&self, node: &NodeHandle) {
-        if self.lock().is_some() {
+        // The lock is held throughout, so that two first readers start one collector.
+        let mut current = self.lock();
+        if current.is_some() {
             return;
         }
-        let mut detector = Detector::new(u64::from_le_bytes(node.draw()));
+        let mut feed = Feed::new(u64::from_le_bytes(node.draw()));
+        feed.reset();
         let changes = node.watch_calls(WAITING_MAX);
+        let mut detector = Detector::default();
         detector.restart(node);
-        *self.lock() = Some(detector);
-        tokio::spawn(self.clone().collect(node.clone(), changes));
+        *current = Some(feed);
+        tokio::spawn(self.clone().collect(node.clone(), detector, changes));
+    }
+
+    /// Moves new events to the feed. Readers wait only for this, never while the detector reads the cluster's state.
+    fn publish(&self, detector: &mut Detector) {
+        let events = detector.take_events();
+        if let Some(feed) = &mut *self.lock() {
+            for event in events {
+                feed.push(event);
+            }
+        }
     }
 
     /// Collects events while there are readers, and a while longer in case they reconnect.
-    async fn collect(self, node: NodeHandle, mut changes: Receiver<CallChange>) {
+    async fn collect(
+        self,
+        node: NodeHandle,
+        mut detector: Detector,
+        mut changes: Receiver<CallChange>,
+    ) {
         let mut idle = Duration::ZERO;
         for tick in 0u32.. {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if let Some(detector) = &mut *self.lock() {
-                loop {
-                    match changes.try_recv() {
-                        Ok(change) => detector.on_call_change(&node, change),
-                        Err(TryRecvError::Empty) => break,
-                        Err(TryRecvError::Disconnected) => {
-                            // The queue overflowed. Missed events are not recovered.
-                            changes = node.watch_calls(WAITING_MAX);
-                            detector.restart(&node);
+            loop {
+                match changes.try_recv() {
+                    Ok(change) => {
+                        detector.on_call_change(&node, change);
+                        self.publish(&mut detector);
+                    }
+                    Err(TryRecvError::Empty) => break,
+                    Err(TryRecvError::Disconnected) => {
+                        // The queue overflowed. Missed events are not recovered.
+                        changes = node.watch_calls(WAITING_MAX);
+                        detector.restart(&node);
+                        if let Some(feed) = &mut *self.lock() {
+                            feed.reset();
                         }
                     }
                 }
-                if tick % TICKS_PER_POLL == 0 {
-                    detector.poll(&node);
-                }
+            }
+            if tick % TICKS_PER_POLL == 0 {
+                detector.poll(&node);
+                self.publish(&mut detector);
             }
             let has_readers = self.permits.available_permits() < STREAMS_MAX;
             idle = if has_readers {
@@ -201,8 +225,8 @@ impl Reader {
     async fn next(mut self) -> Option<(Result<String, std::convert::Infallible>, Reader)> {
         loop {
             let next = {
-                let detector = self.events.lock();
-                let feed = &detector.as_ref()?.feed;
+                let feed = self.events.lock();
+                let feed = feed.as_ref()?;
                 if feed.run() != self.run {
                     // Its position is in another feed, so it gets a `reset`.
                     self.run = feed.run();
