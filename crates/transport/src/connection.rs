@@ -21,7 +21,7 @@ use crate::streams::{ClosedBy, OpenConnection, Peer, Shared, Standing};
 use crate::tls::{ClientCertificate, Names, Verified, is_alert};
 use crate::{Counters, StreamLimits, lock};
 
-/// One open stream. Its task owns the socket; everyone else has the queue and the flag.
+/// One open stream. Its task owns the socket; other tasks only queue messages or close it.
 pub(crate) struct Connection {
     pub(crate) id: u64,
     pub(crate) local: SocketAddr,
@@ -29,13 +29,13 @@ pub(crate) struct Connection {
     /// Our end. It differs from `local` if we have dialled, or listen on all addresses.
     bound: SocketAddr,
     is_dialled: bool,
-    far: FarEnd,
+    auth: RemoteAuth,
     waker: AtomicWaker,
     state: Mutex<State>,
 }
 
 /// The authentication state of the remote end.
-pub(crate) enum FarEnd {
+pub(crate) enum RemoteAuth {
     /// Plain TCP: only its address is known.
     Address,
     /// An inbound TLS connection, with the client's certificate if it has presented a valid one.
@@ -61,12 +61,12 @@ struct State {
     /// A message from a known source arrived, or we opened the connection.
     known: bool,
     /// The time of the last byte sent or received; initially, of opening.
-    active: Instant,
+    active_at: Instant,
     has_received: bool,
     /// The time since which a message has been incomplete.
-    partial: Option<Instant>,
+    partial_since: Option<Instant>,
     /// The time of the peer's end of stream.
-    ended: Option<Instant>,
+    ended_at: Option<Instant>,
     /// The messages written to an outbound TLS connection, until the peer sends its first bytes.
     unconfirmed: Option<VecDeque<Bytes>>,
 }
@@ -90,7 +90,7 @@ impl Connection {
     pub(crate) fn new(
         peer: Peer,
         bound: SocketAddr,
-        far: FarEnd,
+        auth: RemoteAuth,
         now: Instant,
         is_dialled: bool,
     ) -> Connection {
@@ -100,11 +100,11 @@ impl Connection {
             closed: false,
             has_failed: false,
             known: is_dialled,
-            active: now,
+            active_at: now,
             has_received: is_dialled,
-            partial: None,
-            ended: None,
-            unconfirmed: matches!(far, FarEnd::Outbound(..)).then(VecDeque::new),
+            partial_since: None,
+            ended_at: None,
+            unconfirmed: matches!(auth, RemoteAuth::Outbound(..)).then(VecDeque::new),
         };
         let Peer {
             connection: id,
@@ -118,7 +118,7 @@ impl Connection {
             remote,
             bound,
             is_dialled,
-            far,
+            auth,
             waker: AtomicWaker::new(),
             state: Mutex::new(state),
         }
@@ -138,22 +138,22 @@ impl Connection {
 
     /// Whether it is under TLS.
     pub(crate) fn is_secure(&self) -> bool {
-        !matches!(self.far, FarEnd::Address)
+        !matches!(self.auth, RemoteAuth::Address)
     }
 
     /// Whether this connection may carry a message for a peer at its address. Under TLS an address proves nothing: the
     /// message must be meant for the inbound connection, or name a host that the certificate covers (RFC 5923 §9.1).
-    pub(crate) fn carries(
+    pub(crate) fn may_carry_for(
         &self,
         peer: Peer,
         names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> bool {
         let is_for_inbound = peer.connection == Peer::INBOUND;
-        match &self.far {
-            FarEnd::Address => !peer.secure,
-            FarEnd::Inbound(_) => peer.secure && is_for_inbound,
-            FarEnd::Outbound(certificate, presented) => {
+        match &self.auth {
+            RemoteAuth::Address => !peer.secure,
+            RemoteAuth::Inbound(_) => peer.secure && is_for_inbound,
+            RemoteAuth::Outbound(certificate, presented) => {
                 !is_for_inbound
                     && presented == ours
                     && names.is_some_and(|names| names.match_certificate(certificate))
@@ -163,20 +163,20 @@ impl Connection {
 
     /// Whether the peer has presented a valid certificate for this name.
     pub(crate) fn is_certified_as(&self, name: &str) -> bool {
-        let certificate = match &self.far {
-            FarEnd::Address => None,
-            FarEnd::Inbound(verified) => verified.get(),
-            FarEnd::Outbound(certificate, _) => Some(certificate),
+        let certificate = match &self.auth {
+            RemoteAuth::Address => None,
+            RemoteAuth::Inbound(verified) => verified.get(),
+            RemoteAuth::Outbound(certificate, _) => Some(certificate),
         };
         certificate.is_some_and(|certificate| Names::host(name).match_certificate(certificate))
     }
 
-    /// Queues a message. A peer that does not read loses its connection, and the message comes back.
+    /// Queues a message. A peer that does not read loses its connection, and the message is reported as
+    /// unreachable.
     pub(crate) fn push(&self, shared: &Shared, message: Bytes) {
         let mut state = lock(&self.state);
-        if !state.closed
-            && state.queued_bytes + message.len() <= shared.limits.write_queue_bytes_max
-        {
+        let fits = state.queued_bytes + message.len() <= shared.limits.write_queue_bytes_max;
+        if !state.closed && fits {
             state.queued_bytes += message.len();
             state.queue.push_back(message);
             drop(state);
@@ -194,7 +194,7 @@ impl Connection {
         shared.sink.unreachable(self.peer(), message);
     }
 
-    /// Closes it at its task's next turn.
+    /// Closes the connection when its task next runs.
     pub(crate) fn close(&self) {
         lock(&self.state).closed = true;
         self.waker.wake();
@@ -202,28 +202,29 @@ impl Connection {
 
     /// Whether the connection can still carry a message. A peer that has closed its side may be waiting for a response,
     /// but if it closed fully, a request written to it would be lost silently.
-    pub(crate) fn takes(&self, message: &[u8]) -> bool {
-        message.starts_with(RESPONSE) || lock(&self.state).ended.is_none()
+    pub(crate) fn can_send(&self, message: &[u8]) -> bool {
+        message.starts_with(RESPONSE) || lock(&self.state).ended_at.is_none()
     }
 
     /// Whether the peer has closed its side and the time for sending our remaining data has passed.
-    pub(crate) fn is_done(&self, now: Instant, limits: &StreamLimits) -> bool {
+    pub(crate) fn has_lingered(&self, now: Instant, limits: &StreamLimits) -> bool {
         let state = lock(&self.state);
         let limit = if state.queue.is_empty() {
             limits.linger
         } else {
             limits.message
         };
-        state.ended.is_some_and(|ended| now.since(ended) > limit)
+        state
+            .ended_at
+            .is_some_and(|ended_at| now.since(ended_at) > limit)
     }
 
-    /// Whether the peer has taken too long for whatever it is doing.
+    /// Whether the peer has exceeded the time limit for a message, or the idle limit.
     pub(crate) fn is_overdue(&self, now: Instant, limits: &StreamLimits) -> bool {
         let mut state = lock(&self.state);
-        let over = |since: Instant, limit: Duration| now.since(since) > limit;
-        if state
-            .partial
-            .is_some_and(|since| over(since, limits.message))
+        let exceeds = |since: Instant, limit: Duration| now.since(since) > limit;
+        if let Some(since) = state.partial_since
+            && exceeds(since, limits.message)
         {
             state.has_failed = true;
             return true;
@@ -233,10 +234,10 @@ impl Connection {
             (false, true) => limits.stranger_idle,
             (false, false) => limits.first_byte,
         };
-        over(state.active, idle)
+        exceeds(state.active_at, idle)
     }
 
-    /// Serves the stream until it ends.
+    /// Serves the stream until it ends. Returns a refusal if the peer has rejected our TLS handshake.
     pub(crate) async fn run(
         self: Arc<Connection>,
         shared: Arc<Shared>,
@@ -330,7 +331,7 @@ impl Connection {
                 Poll::Ready(Err(_) | Ok(0)) => return Poll::Ready(Close::Gone),
                 Poll::Ready(Ok(n)) => {
                     *written += n;
-                    state.active = shared.clock.now();
+                    state.active_at = shared.clock.now();
                     if n == rest.len() {
                         *written = 0;
                         let done = state.queue.pop_front().unwrap_or_default();
@@ -351,7 +352,7 @@ impl Connection {
         }
     }
 
-    /// Reads what is there, a bounded amount at once, and gives its messages to the sink.
+    /// Reads a bounded amount of the available bytes, and passes their messages to the sink.
     fn poll_read(
         &self,
         cx: &mut Context<'_>,
@@ -362,7 +363,8 @@ impl Connection {
         {
             let state = lock(&self.state);
             // A peer that does not read its answers is not read from either.
-            if state.ended.is_some() || state.queued_bytes > shared.limits.write_queue_bytes_max / 2
+            if state.ended_at.is_some()
+                || state.queued_bytes > shared.limits.write_queue_bytes_max / 2
             {
                 return Poll::Pending;
             }
@@ -376,23 +378,23 @@ impl Connection {
                 return Poll::Ready(Close::Refused(error));
             }
             Poll::Ready(Err(error)) => {
-                if error
+                let is_tls_error = error
                     .get_ref()
-                    .is_some_and(|inner| inner.is::<rustls::Error>())
-                {
+                    .is_some_and(|inner| inner.is::<rustls::Error>());
+                if is_tls_error {
                     Counters::count(&shared.counters.handshakes_failed);
                     tracing::debug!(remote = %self.remote, %error, "TLS failed");
                 }
                 return Poll::Ready(Close::Gone);
             }
             Poll::Ready(Ok(0)) => {
-                lock(&self.state).ended = Some(shared.clock.now());
+                lock(&self.state).ended_at = Some(shared.clock.now());
                 shared.sink.closed(self.peer(), ClosedBy::Peer(Vec::new()));
                 return Poll::Pending;
             }
             Poll::Ready(Ok(_)) => {}
         }
-        let result = self.take(shared, reader);
+        let result = self.deliver_messages(shared, reader);
         // More may be waiting. Yield to other tasks before reading it.
         cx.waker().wake_by_ref();
         match result {
@@ -401,8 +403,8 @@ impl Connection {
         }
     }
 
-    /// Frames what was read.
-    fn take(&self, shared: &Shared, reader: &mut Reader) -> Result<(), Close> {
+    /// Frames what was read, and passes each message to the sink.
+    fn deliver_messages(&self, shared: &Shared, reader: &mut Reader) -> Result<(), Close> {
         reader.framer.push(&reader.buffer);
         let mut messages = 0;
         let mut known = false;
@@ -427,14 +429,14 @@ impl Connection {
         Counters::add(&shared.counters.stream_messages_in, messages);
         let now = shared.clock.now();
         let mut state = lock(&self.state);
-        state.active = now;
+        state.active_at = now;
         state.unconfirmed = None;
         state.has_received |= messages > 0;
-        state.partial = match (reader.framer.pending(), messages) {
+        state.partial_since = match (reader.framer.pending(), messages) {
             (0, _) => None,
             // A new message has begun since the last whole one.
             (_, 1..) => Some(now),
-            (_, 0) => state.partial.or(Some(now)),
+            (_, 0) => state.partial_since.or(Some(now)),
         };
         if known && !state.known {
             state.known = true;

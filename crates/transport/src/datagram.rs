@@ -11,11 +11,11 @@ use machine::Instant;
 
 use crate::Counters;
 
-/// A batch of this size may have left more behind.
+/// After a batch of this size, more datagrams may be waiting in the socket.
 pub const BATCH_FULL: usize = 64;
 
-/// Receives until the socket is gone, passing every datagram and its source to `take`, and the size of each batch to
-/// `done`. Then the task yields, so that the work triggered by the datagrams runs before the next batch is read.
+/// Receives until the socket is gone, passing every datagram and its source to `on_datagram`, and the size of each batch to
+/// `on_batch`. Then the task yields, so that the work triggered by the datagrams runs before the next batch is read.
 ///
 /// # Errors
 /// The socket is gone for good.
@@ -23,8 +23,8 @@ pub async fn receive(
     socket: Arc<dyn Datagrams>,
     (clock, spawn): (Arc<dyn Clock>, Arc<dyn Spawn>),
     counters: Arc<Counters>,
-    take: impl Fn(SocketAddr, &[u8]) + Send,
-    mut done: impl FnMut(usize) + Send,
+    on_datagram: impl Fn(SocketAddr, &[u8]) + Send,
+    mut on_batch: impl FnMut(usize) + Send,
 ) -> io::Result<()> {
     let mut batch = Batch::default();
     let mut pacing = Pacing::default();
@@ -38,9 +38,9 @@ pub async fn receive(
         next = pacing.after(clock.now(), batch.len());
         Counters::add(&counters.datagrams_in, batch.len());
         for (from, bytes) in batch.iter() {
-            take(from, bytes);
+            on_datagram(from, bytes);
         }
-        done(batch.len());
+        on_batch(batch.len());
         match next {
             Read::At(at) => spawn.sleep_until(at).await,
             Read::OnArrival | Read::Now => tokio::task::yield_now().await,
@@ -56,7 +56,7 @@ enum Read {
     At(Instant),
 }
 
-/// Decides that. Waking a thread costs more than handling a SIP message, so a busy socket is read at intervals.
+/// Decides when to read. Waking a thread costs more than handling a SIP message, so a busy socket is read at intervals.
 #[derive(Default)]
 struct Pacing {
     window_ends: Instant,
@@ -66,7 +66,7 @@ struct Pacing {
 }
 
 impl Pacing {
-    /// `count` datagrams were read now.
+    /// When to read next, after a batch of `count` datagrams.
     fn after(&mut self, now: Instant, count: usize) -> Read {
         if now >= self.window_ends {
             self.count_before = if now < self.window_ends + WINDOW {

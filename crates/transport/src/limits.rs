@@ -11,7 +11,7 @@ pub struct StreamLimits {
     pub strangers_max: usize,
     /// Strangers' connections from one address; the oldest makes room for the newest.
     pub strangers_per_address_max: usize,
-    /// Handshakes of TLS that are made in a second with peers that connect to us.
+    /// Inbound TLS handshakes per second.
     pub handshakes_per_second: u32,
     /// From accepting a connection to its first byte; under TLS, to the first byte after the handshake.
     pub first_byte: Duration,
@@ -29,7 +29,7 @@ pub struct StreamLimits {
     pub write_queue_bytes_max: usize,
     /// Messages that may wait for a connection that is being opened.
     pub dial_queue_max: usize,
-    /// Bytes read at once from one connection before others get their turn.
+    /// Bytes read at once from one connection before its task yields.
     pub read_bytes_max: usize,
 }
 

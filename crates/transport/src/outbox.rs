@@ -16,46 +16,46 @@ use crate::{Counters, lock};
 /// The send queue for all datagrams of a thread. `push` queues; the task of [`Outbox::run`] is woken once and runs
 /// after everything that was already ready, so that one burst leaves in one batch.
 pub struct Outbox {
-    lanes: Mutex<Vec<Lane>>,
+    sockets: Mutex<Vec<SocketQueue>>,
     waker: AtomicWaker,
     counters: Arc<Counters>,
     may_send: MaySend,
     witness: Option<Arc<dyn Witness>>,
 }
 
-/// Whether anything may leave from an address of ours now.
+/// Whether the node may send from a local address now.
 pub type MaySend = Box<dyn Fn(SocketAddr) -> bool + Send + Sync>;
 
-/// Sees the datagrams that the network has taken.
+/// Observes the datagrams that were sent.
 pub trait Witness: Send + Sync {
-    /// The witness's time, read before sending: another thread may read the response before the system call returns.
+    /// The current time, read before sending: another thread may read the response before the system call returns.
     fn now(&self) -> u64;
-    /// These left from an address of ours at that time.
+    /// These datagrams were sent from `local` at the time `at`.
     fn saw(&self, at: u64, local: SocketAddr, datagrams: &[Outgoing]);
 }
 
-struct Lane {
+struct SocketQueue {
     socket: Arc<dyn Datagrams>,
     local: SocketAddr,
     queue: Mutex<Vec<Outgoing>>,
     /// Whether what is queued waits for [`Outbox::open`].
     held: AtomicBool,
     /// The number of `tick` calls for which the queue has waited for the right to send.
-    waits: AtomicU32,
+    ticks_waited: AtomicU32,
 }
 
-/// A batch of this size leaves at once: longer ones gain nothing.
-const FULL: usize = 64;
+/// A batch of this size is sent at once: longer ones gain nothing.
+const BATCH_MAX: usize = 64;
 /// When this many datagrams are waiting for the right to send, all are dropped.
 const WAITING_MAX: usize = 1024;
 
 /// Whether a message is still worth sending late. An ACK has no retransmission timer; and a retransmitted BYE may reach
 /// another node at this address, which does not know the call.
 fn is_worth_sending_late(message: &[u8]) -> bool {
-    let is_of_bye = |line: &[u8]| line.starts_with(b"CSeq:") && line.ends_with(b" BYE\r");
+    let is_bye_cseq = |line: &[u8]| line.starts_with(b"CSeq:") && line.ends_with(b" BYE\r");
     message.starts_with(b"ACK ")
         || (message.starts_with(b"SIP/2.0 200 ")
-            && message.split(|byte| *byte == b'\n').any(is_of_bye))
+            && message.split(|byte| *byte == b'\n').any(is_bye_cseq))
 }
 
 impl Outbox {
@@ -64,7 +64,7 @@ impl Outbox {
     /// calls of [`Outbox::tick`].
     pub fn new(counters: Arc<Counters>, may_send: MaySend) -> Outbox {
         Outbox {
-            lanes: Mutex::default(),
+            sockets: Mutex::default(),
             waker: AtomicWaker::new(),
             counters,
             may_send,
@@ -72,7 +72,7 @@ impl Outbox {
         }
     }
 
-    /// The same, seen by this witness.
+    /// Sets the observer of sent datagrams.
     #[must_use]
     pub fn seen_by(self, witness: Option<Arc<dyn Witness>>) -> Outbox {
         Outbox { witness, ..self }
@@ -82,24 +82,24 @@ impl Outbox {
     /// assigned to this machine yet.
     pub fn add(&self, socket: Arc<dyn Datagrams>) {
         let local = socket.local();
-        let queue = Mutex::new(Vec::with_capacity(FULL));
+        let queue = Mutex::new(Vec::with_capacity(BATCH_MAX));
         let held = AtomicBool::new(true);
-        let waits = AtomicU32::new(0);
-        lock(&self.lanes).push(Lane {
+        let ticks_waited = AtomicU32::new(0);
+        lock(&self.sockets).push(SocketQueue {
             local,
             socket,
             queue,
             held,
-            waits,
+            ticks_waited,
         });
     }
 
-    /// From now on, what is queued from this address leaves.
+    /// Starts sending from this address, beginning with the queued datagrams.
     pub fn open(&self, local: SocketAddr) {
-        let lanes = lock(&self.lanes);
-        for lane in lanes.iter() {
-            if lane.local == local {
-                lane.held.store(false, Ordering::Relaxed);
+        let sockets = lock(&self.sockets);
+        for entry in sockets.iter() {
+            if entry.local == local {
+                entry.held.store(false, Ordering::Relaxed);
             }
         }
         self.waker.wake();
@@ -107,21 +107,21 @@ impl Outbox {
 
     /// Stops sending from this address and drops its queue.
     pub fn remove(&self, local: SocketAddr) {
-        lock(&self.lanes).retain(|lane| lane.local != local);
+        lock(&self.sockets).retain(|entry| entry.local != local);
     }
 
     /// Queues a datagram from our address `local`; false if no socket is bound there.
     pub fn push(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
-        let lanes = lock(&self.lanes);
-        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else {
+        let sockets = lock(&self.sockets);
+        let Some(entry) = sockets.iter().find(|entry| entry.local == local) else {
             return false;
         };
-        let mut queue = lock(&lane.queue);
+        let mut queue = lock(&entry.queue);
         queue.push(Outgoing { to, bytes });
         match queue.len() {
             // The first of a burst wakes the task; the rest finds it awake.
             1 => self.waker.wake(),
-            FULL.. if !lane.held.load(Ordering::Relaxed) => self.send(lane, &mut queue),
+            BATCH_MAX.. if !entry.held.load(Ordering::Relaxed) => self.send(entry, &mut queue),
             _ => {}
         }
         true
@@ -130,21 +130,21 @@ impl Outbox {
     /// Sends a datagram at once, without asking `may_send`. It must commit to nothing. False if no
     /// socket is bound there.
     pub fn send_unleased(&self, local: SocketAddr, to: SocketAddr, bytes: Bytes) -> bool {
-        let lanes = lock(&self.lanes);
-        let Some(lane) = lanes.iter().find(|lane| lane.local == local) else {
+        let sockets = lock(&self.sockets);
+        let Some(entry) = sockets.iter().find(|entry| entry.local == local) else {
             return false;
         };
         Counters::count(&self.counters.sends);
-        self.transmit(lane, &[Outgoing { to, bytes }]);
+        self.transmit(entry, &[Outgoing { to, bytes }]);
         true
     }
 
-    /// Hands over everything that is queued.
+    /// Sends all queued datagrams, except those of sockets that are not opened yet.
     pub fn flush(&self) {
-        for lane in lock(&self.lanes).iter() {
-            let mut queue = lock(&lane.queue);
-            if !queue.is_empty() && !lane.held.load(Ordering::Relaxed) {
-                self.send(lane, &mut queue);
+        for entry in lock(&self.sockets).iter() {
+            let mut queue = lock(&entry.queue);
+            if !queue.is_empty() && !entry.held.load(Ordering::Relaxed) {
+                self.send(entry, &mut queue);
             }
         }
     }
@@ -153,21 +153,19 @@ impl Outbox {
     /// calls without it. Otherwise the ACK for an answer committed just before the node got its lease would be sent
     /// only on the callee's next retransmission, up to 4 s later, or after the BYE.
     pub fn tick(&self, ticks_max: u32) {
-        for lane in lock(&self.lanes)
-            .iter()
-            .filter(|lane| !lane.held.load(Ordering::Relaxed))
-        {
-            let mut queue = lock(&lane.queue);
+        for entry in lock(&self.sockets).iter() {
+            if entry.held.load(Ordering::Relaxed) {
+                continue;
+            }
+            let mut queue = lock(&entry.queue);
             if queue.is_empty() {
                 continue;
             }
-            self.send(lane, &mut queue);
-            if lane
-                .waits
-                .fetch_add(u32::from(!queue.is_empty()), Ordering::Relaxed)
-                >= ticks_max
-            {
-                self.forget(lane, &mut queue);
+            self.send(entry, &mut queue);
+            let still_waits = u32::from(!queue.is_empty());
+            let ticks_waited = entry.ticks_waited.fetch_add(still_waits, Ordering::Relaxed);
+            if ticks_waited >= ticks_max {
+                self.discard(entry, &mut queue);
             }
         }
     }
@@ -182,43 +180,47 @@ impl Outbox {
         .await;
     }
 
-    fn send(&self, lane: &Lane, queue: &mut Vec<Outgoing>) {
-        if !(self.may_send)(lane.local) {
+    fn send(&self, entry: &SocketQueue, queue: &mut Vec<Outgoing>) {
+        if !(self.may_send)(entry.local) {
             let before = queue.len();
             queue.retain(|datagram| is_worth_sending_late(&datagram.bytes));
             Counters::add(&self.counters.datagrams_dropped, before - queue.len());
             if queue.len() >= WAITING_MAX {
-                self.forget(lane, queue);
+                self.discard(entry, queue);
             }
             return;
         }
         Counters::count(&self.counters.sends);
-        let taken = self.transmit(lane, queue);
+        let accepted = self.transmit(entry, queue);
         Counters::add(
             &self.counters.datagrams_dropped,
-            queue.len().saturating_sub(taken),
+            queue.len().saturating_sub(accepted),
         );
         queue.clear();
-        lane.waits.store(0, Ordering::Relaxed);
+        entry.ticks_waited.store(0, Ordering::Relaxed);
     }
 
-    fn transmit(&self, lane: &Lane, datagrams: &[Outgoing]) -> usize {
+    fn transmit(&self, entry: &SocketQueue, datagrams: &[Outgoing]) -> usize {
         let witness = self
             .witness
             .as_ref()
             .map(|witness| (witness, witness.now()));
-        let taken = lane.socket.send(datagrams);
-        Counters::add(&self.counters.datagrams_out, taken);
+        let accepted = entry.socket.send(datagrams);
+        Counters::add(&self.counters.datagrams_out, accepted);
         if let Some((witness, at)) = witness {
-            witness.saw(at, lane.local, datagrams.get(..taken).unwrap_or(datagrams));
+            witness.saw(
+                at,
+                entry.local,
+                datagrams.get(..accepted).unwrap_or(datagrams),
+            );
         }
-        taken
+        accepted
     }
 
-    fn forget(&self, lane: &Lane, queue: &mut Vec<Outgoing>) {
+    fn discard(&self, entry: &SocketQueue, queue: &mut Vec<Outgoing>) {
         Counters::add(&self.counters.datagrams_dropped, queue.len());
         queue.clear();
-        lane.waits.store(0, Ordering::Relaxed);
+        entry.ticks_waited.store(0, Ordering::Relaxed);
     }
 }
 
@@ -260,7 +262,7 @@ mod tests {
         });
         let outbox = Outbox::new(Arc::new(Counters::default()), Box::new(|_| true));
         outbox.add(wire.clone());
-        let count = FULL + 6;
+        let count = BATCH_MAX + 6;
         for _ in 0..count {
             assert!(outbox.push(local, local, Bytes::from_static(b"held")));
         }
@@ -270,10 +272,10 @@ mod tests {
         outbox.flush();
         assert_eq!(lock(&wire.sent).len(), count);
         // From now on a full batch leaves at once.
-        for _ in 0..FULL {
+        for _ in 0..BATCH_MAX {
             assert!(outbox.push(local, local, Bytes::from_static(b"open")));
         }
-        assert_eq!(lock(&wire.sent).len(), count + FULL);
+        assert_eq!(lock(&wire.sent).len(), count + BATCH_MAX);
     }
 
     #[test]

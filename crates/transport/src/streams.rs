@@ -15,7 +15,7 @@ use futures::future::{Either, select};
 use machine::Instant;
 use sip::ParseError;
 
-use crate::connection::{Connection, FarEnd, Refusal};
+use crate::connection::{Connection, Refusal, RemoteAuth};
 use crate::listeners::{Listeners, SharedListener};
 use crate::table::Table;
 use crate::tls::{Budget, ClientCertificate, Names, Tls, Verified, advice, is_alert};
@@ -149,7 +149,7 @@ impl DialKey {
 }
 
 /// The interval between checks for slow connections.
-const SWEEP: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after an accept that failed, for lack of descriptors most likely.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause where peers connect faster than handshakes may be made; they wait in the listener's queue.
@@ -160,7 +160,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const WARNED_PEERS_MAX: usize = 256;
 
 impl Streams {
-    /// No stream yet. Without `tls` there are plain ones only.
+    /// Creates an empty set of streams. Without `tls`, only plain TCP is available.
     pub fn new(
         network: Arc<dyn Network>,
         clock: Arc<dyn Clock>,
@@ -204,13 +204,13 @@ impl Streams {
         self.0.listeners.remove(is_ours);
     }
 
-    /// Looks for slow connections. Never ends.
+    /// Closes slow and idle connections once a second. Never returns.
     pub async fn sweep(&self) {
         self.0.clone().sweep().await;
     }
 
     /// Sends a message on the peer's connection if it is open, else on another one to the same address,
-    /// else on a new one. What can't be sent comes back through [`Sink::unreachable`].
+    /// else on a new one. A message that can't be sent is reported to [`Sink::unreachable`].
     pub fn send(&self, peer: Peer, message: Bytes) {
         match self.find(peer, &message) {
             Some(connection) => connection.push(&self.0, message),
@@ -219,12 +219,12 @@ impl Streams {
         }
     }
 
-    /// As [`Streams::send`]; where no connection to the peer is open, to the address that `elsewhere` gives.
-    pub fn send_or(&self, peer: Peer, message: Bytes, elsewhere: impl FnOnce(&[u8]) -> SocketAddr) {
+    /// As [`Streams::send`]; where no connection to the peer is open, to the address that `fallback` returns.
+    pub fn send_or(&self, peer: Peer, message: Bytes, fallback: impl FnOnce(&[u8]) -> SocketAddr) {
         match self.find(peer, &message) {
             Some(connection) => connection.push(&self.0, message),
             None => {
-                let remote = elsewhere(&message);
+                let remote = fallback(&message);
                 self.send(Peer { remote, ..peer }, message);
             }
         }
@@ -244,7 +244,7 @@ impl Streams {
     pub fn is_open(&self, connection: u64) -> bool {
         lock(&self.0.table)
             .by_id(connection)
-            .is_some_and(|connection| connection.takes(&[]))
+            .is_some_and(|connection| connection.can_send(&[]))
     }
 
     /// Whether a connection between these addresses is open, and its peer has not ended it.
@@ -257,7 +257,7 @@ impl Streams {
         };
         lock(&self.0.table)
             .between(peer)
-            .any(|connection| connection.takes(&[]))
+            .any(|connection| connection.can_send(&[]))
     }
 
     /// The numbers of the open connections between two addresses, the newest first.
@@ -270,12 +270,12 @@ impl Streams {
         };
         lock(&self.0.table)
             .between(peer)
-            .filter(|connection| connection.takes(&[]))
+            .filter(|connection| connection.can_send(&[]))
             .map(|connection| connection.id)
             .collect()
     }
 
-    /// Whether this message for this peer needs no new connection.
+    /// Whether an open connection can carry this message to this peer.
     pub fn reaches(&self, peer: Peer, message: &[u8]) -> bool {
         self.find(peer, message).is_some()
     }
@@ -339,19 +339,23 @@ impl Streams {
 
     fn find(&self, peer: Peer, message: &[u8]) -> Option<Arc<Connection>> {
         let numbered = lock(&self.0.table).numbered(peer, message).cloned();
-        numbered.or_else(|| {
-            let certificate = self.client_certificate(peer, message);
-            let names = self.names(peer, message);
-            lock(&self.0.table)
-                .find(peer, message, names.as_ref(), &certificate)
-                .cloned()
-        })
+        if numbered.is_some() {
+            return numbered;
+        }
+        let certificate = self.client_certificate(peer, message);
+        let names = self.names(peer, message);
+        lock(&self.0.table)
+            .find(peer, message, names.as_ref(), &certificate)
+            .cloned()
     }
 
     /// Under TLS, the names of which the peer's certificate must have one.
     fn names(&self, peer: Peer, message: &[u8]) -> Option<Names> {
-        peer.secure
-            .then(|| Names::of(message).with_party(&self.0.sink.party_names(peer, message)))
+        if !peer.secure {
+            return None;
+        }
+        let party = self.0.sink.party_names(peer, message);
+        Some(Names::of(message).with_party(&party))
     }
 
     fn client_certificate(&self, peer: Peer, message: &[u8]) -> ClientCertificate {
@@ -408,9 +412,9 @@ impl Shared {
                         secure,
                     };
                     if !secure {
-                        self.admit(stream, peer, FarEnd::Address);
+                        self.admit(stream, peer, RemoteAuth::Address);
                     } else if let Some((stream, verified)) = self.accept_tls(stream, peer).await {
-                        self.admit(stream, peer, FarEnd::Inbound(verified));
+                        self.admit(stream, peer, RemoteAuth::Inbound(verified));
                     }
                 }
                 Err(error) => {
@@ -456,26 +460,26 @@ impl Shared {
     }
 
     /// Adds an accepted connection. At a limit, the oldest one of an unknown source is closed first.
-    fn admit(self: &Arc<Shared>, stream: Box<dyn Stream>, peer: Peer, far: FarEnd) {
+    fn admit(self: &Arc<Shared>, stream: Box<dyn Stream>, peer: Peer, auth: RemoteAuth) {
         let mut table = lock(&self.table);
         for connection in table.make_room(&self.limits, peer.remote.ip()) {
             Counters::count(&self.counters.evicted);
             table.remove(&connection);
             connection.close();
         }
-        let connection = self.insert_connection(&mut table, peer, stream.local(), far, false);
+        let connection = self.insert_connection(&mut table, peer, stream.local(), auth, false);
         drop(table);
         let task = connection.run(self.clone(), stream).map(drop);
         self.spawn.spawn("tcp connection", Box::pin(task));
     }
 
-    /// A new connection in the table, whose end is at `bound`.
+    /// Adds a connection to the table. `bound` is its local socket address.
     fn insert_connection(
         &self,
         table: &mut Table,
         peer: Peer,
         bound: SocketAddr,
-        far: FarEnd,
+        auth: RemoteAuth,
         is_dialled: bool,
     ) -> Arc<Connection> {
         let peer = Peer {
@@ -485,7 +489,7 @@ impl Shared {
         let connection = Arc::new(Connection::new(
             peer,
             bound,
-            far,
+            auth,
             self.clock.now(),
             is_dialled,
         ));
@@ -493,7 +497,8 @@ impl Shared {
         connection
     }
 
-    /// Opens a connection and sends what waits for it. A peer that refuses us without a certificate gets the node's.
+    /// Opens a connection and sends its queued messages. If the peer refuses us for lack of a client certificate,
+    /// retries with the node's.
     async fn open(self: Arc<Shared>, key: DialKey) {
         let Some(mut refusal) = self.connect(&key, &key.certificate).await else {
             return;
@@ -523,7 +528,7 @@ impl Shared {
         }
     }
 
-    /// Opens a connection and serves it until it ends. Gives the messages for it if it was never established.
+    /// Opens a connection and serves it until it ends. Returns its queued messages if it was never established.
     async fn connect(
         self: &Arc<Shared>,
         key: &DialKey,
@@ -536,7 +541,7 @@ impl Shared {
         };
         // The entry is gone if its local address was released meanwhile.
         let messages = lock(&self.dialling).remove(key)?;
-        let (stream, far) = match opened {
+        let (stream, auth) = match opened {
             Ok(opened) => opened,
             Err(error) => return Some(Refusal { error, messages }),
         };
@@ -545,7 +550,7 @@ impl Shared {
             &mut lock(&self.table),
             key.peer(),
             stream.local(),
-            far,
+            auth,
             true,
         );
         for message in messages {
@@ -554,28 +559,31 @@ impl Shared {
         connection.run(self.clone(), stream).await
     }
 
-    /// Connects, and under TLS makes the handshake.
+    /// Connects, and performs the TLS handshake if there is one.
     async fn establish(
         &self,
         key: &DialKey,
         certificate: &ClientCertificate,
-    ) -> io::Result<(Box<dyn Stream>, FarEnd)> {
+    ) -> io::Result<(Box<dyn Stream>, RemoteAuth)> {
         let stream = self.network.dial(key.local, key.remote).await?;
         let Some(names) = &key.names else {
-            return Ok((stream, FarEnd::Address));
+            return Ok((stream, RemoteAuth::Address));
         };
         let tls = self
             .tls
             .as_ref()
             .ok_or_else(|| io::Error::other("[sip.tls] is not set"))?;
-        let (stream, proof) = tls.connect(stream, names, certificate).await?;
-        Ok((stream, FarEnd::Outbound(proof, key.certificate.clone())))
+        let (stream, peer_certificate) = tls.connect(stream, names, certificate).await?;
+        Ok((
+            stream,
+            RemoteAuth::Outbound(peer_certificate, key.certificate.clone()),
+        ))
     }
 
     /// Logs why a connection can't be opened, as a rate-limited warning if an operator must act.
     fn log_failure(&self, key: &DialKey, error: &io::Error) {
         let remote = key.remote;
-        let Some((names, advice)) = key.names.as_ref().zip(advice(error)) else {
+        let (Some(names), Some(advice)) = (&key.names, advice(error)) else {
             tracing::debug!(%remote, %error, "cannot connect");
             return;
         };
@@ -585,7 +593,7 @@ impl Shared {
         warned_at.retain(|_, logged_at| now.since(*logged_at) < WARNING_INTERVAL);
         if warned_at.len() < WARNED_PEERS_MAX && !warned_at.contains_key(&remote) {
             warned_at.insert(remote, now);
-            let called = names.words();
+            let called = names.describe();
             tracing::warn!(
                 "no TLS with {remote}, called {called}: {error}; {advice}. It counts as unreachable"
             );
@@ -594,11 +602,13 @@ impl Shared {
 
     async fn sweep(self: Arc<Shared>) {
         loop {
-            self.spawn.sleep_until(self.clock.now() + SWEEP).await;
+            self.spawn
+                .sleep_until(self.clock.now() + SWEEP_INTERVAL)
+                .await;
             let now = self.clock.now();
             let all = lock(&self.table).all();
             for connection in all {
-                if connection.is_done(now, &self.limits) {
+                if connection.has_lingered(now, &self.limits) {
                     connection.close();
                 } else if connection.is_overdue(now, &self.limits) {
                     Counters::count(&self.counters.timed_out);

@@ -13,7 +13,7 @@ use crate::tls::{ClientCertificate, Names};
 /// All open connections. Ids rise, so the smallest id is the oldest connection.
 #[derive(Default)]
 pub(crate) struct Table {
-    last: u64,
+    last_id: u64,
     by_id: BTreeMap<u64, Arc<Connection>>,
     by_peer: BTreeSet<(SocketAddr, SocketAddr, u64)>,
     strangers: BTreeSet<u64>,
@@ -39,27 +39,30 @@ const PROTECTED_MAX: usize = RESERVE / 2;
 impl Table {
     /// The id for a new connection.
     pub(crate) fn next_id(&mut self) -> u64 {
-        self.last += 1;
-        self.last
+        self.last_id += 1;
+        self.last_id
     }
 
-    /// The connections that must go before one more from `address` may come in.
+    /// The connections to evict before another one from `address` is admitted.
     pub(crate) fn make_room(&self, limits: &StreamLimits, address: IpAddr) -> Vec<Arc<Connection>> {
-        let mut out: Vec<u64> = Vec::new();
+        let mut evicted: Vec<u64> = Vec::new();
         let same = self.strangers_by_address.get(&source_key(address));
-        if let Some(same) = same.filter(|same| same.len() >= limits.strangers_per_address_max) {
-            out.extend(same.first());
+        if let Some(same) = same
+            && same.len() >= limits.strangers_per_address_max
+        {
+            evicted.extend(same.first());
         } else if self.strangers.len() >= limits.strangers_max {
-            out.extend(self.strangers.first());
+            evicted.extend(self.strangers.first());
         }
         if self.by_id.len() >= limits.connections_max
             && self.strangers.len() >= RESERVE
-            && out.is_empty()
+            && evicted.is_empty()
         {
-            out.extend(self.strangers.first());
+            evicted.extend(self.strangers.first());
         }
-        out.extend(self.beyond_reserve());
-        out.iter()
+        evicted.extend(self.beyond_reserve());
+        evicted
+            .iter()
             .filter_map(|id| self.by_id.get(id).cloned())
             .collect()
     }
@@ -117,7 +120,7 @@ impl Table {
         self.protected.insert(peer.connection);
     }
 
-    /// Takes in a connection.
+    /// Adds a connection.
     pub(crate) fn insert(&mut self, connection: Arc<Connection>, known: bool) {
         let id = connection.id;
         self.by_peer
@@ -136,14 +139,14 @@ impl Table {
         self.by_id.insert(id, connection);
     }
 
-    /// A message of a known source came on it: it no longer has to make room for others, unless it is in the reserve.
+    /// Notes that a known source has sent a message on a connection. It is no longer evicted, unless it is in the reserve.
     pub(crate) fn promote(&mut self, limits: &StreamLimits, connection: &Connection) {
         self.known_version += 1;
         let is_full = self.by_id.len() - self.strangers.len() >= limits.connections_max;
         if !self.strangers.contains(&connection.id) {
             return;
         }
-        if !is_full || self.free_place_for(connection.remote.ip()) {
+        if !is_full || self.free_slot_for(connection.remote.ip()) {
             self.add_regular(connection.id, connection.remote.ip());
         } else {
             self.surplus.insert(connection.id);
@@ -152,8 +155,8 @@ impl Table {
     }
 
     /// Moves the newest connection of the address that has the most to the reserve, if it then still has as many as `address`.
-    /// So one address may fill the table, but only while no other needs a place.
-    fn free_place_for(&mut self, address: IpAddr) -> bool {
+    /// So one address may fill the table, but only while no other needs a slot.
+    fn free_slot_for(&mut self, address: IpAddr) -> bool {
         let own = self
             .regular_by_address
             .get(&source_key(address))
@@ -168,12 +171,8 @@ impl Table {
         if largest.len() < own + 2 {
             return false;
         }
-        let Some(newest) = largest
-            .iter()
-            .rev()
-            .copied()
-            .find(|id| !self.pinned.contains(id))
-        else {
+        let mut newest_first = largest.iter().rev().copied();
+        let Some(newest) = newest_first.find(|id| !self.pinned.contains(id)) else {
             return false;
         };
         largest.remove(&newest);
@@ -197,16 +196,18 @@ impl Table {
         }
     }
 
-    /// Forgets a connection.
+    /// Removes a connection.
     pub(crate) fn remove(&mut self, connection: &Connection) {
         let was_known =
             self.by_id.remove(&connection.id).is_some() && !self.strangers.contains(&connection.id);
-        self.known_version += u64::from(was_known);
+        if was_known {
+            self.known_version += 1;
+        }
         self.protected.remove(&connection.id);
         self.pinned.remove(&connection.id);
         if was_known && !self.surplus.remove(&connection.id) {
             remove_from(&mut self.regular_by_address, connection);
-            // The oldest of the reserve now has a place within the limit.
+            // The oldest of the reserve now has a slot within the limit.
             if let Some(oldest) = self.surplus.pop_first().and_then(|id| self.by_id.get(&id)) {
                 self.add_regular(oldest.id, oldest.remote.ip());
             }
@@ -242,7 +243,7 @@ impl Table {
         };
         self.by_id(peer.connection)
             .filter(is_same_peer)
-            .filter(|connection| connection.takes(message))
+            .filter(|connection| connection.can_send(message))
     }
 
     /// Any connection that may carry a message to a peer.
@@ -253,8 +254,9 @@ impl Table {
         names: Option<&Names>,
         ours: &ClientCertificate,
     ) -> Option<&Arc<Connection>> {
-        self.between(peer)
-            .find(|connection| connection.carries(peer, names, ours) && connection.takes(message))
+        self.between(peer).find(|connection| {
+            connection.may_carry_for(peer, names, ours) && connection.can_send(message)
+        })
     }
 
     /// The connections of known peers.
@@ -269,7 +271,7 @@ impl Table {
         self.known_version
     }
 
-    /// All of them, oldest first.
+    /// All connections, oldest first.
     pub(crate) fn all(&self) -> Vec<Arc<Connection>> {
         self.by_id.values().cloned().collect()
     }

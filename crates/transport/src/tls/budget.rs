@@ -9,8 +9,8 @@ use crate::Standing;
 /// A rate limit with a burst of one second's worth; unknown sources get half of it.
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
-    /// Until when what was granted is paid for.
-    paid: Instant,
+    /// The time at which the granted handshakes would have ended at the steady rate (GCRA).
+    busy_until: Instant,
 }
 
 impl Budget {
@@ -20,10 +20,10 @@ impl Budget {
             Standing::Known => SECOND,
             Standing::Unknown => SECOND / 2,
         };
-        let paid = self.paid.max(now);
-        let granted = paid.since(now) < burst;
+        let busy_until = self.busy_until.max(now);
+        let granted = busy_until.since(now) < burst;
         if granted {
-            self.paid = paid + SECOND / per_second.max(1);
+            self.busy_until = busy_until + SECOND / per_second.max(1);
         }
         granted
     }

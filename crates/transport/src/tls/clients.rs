@@ -54,7 +54,7 @@ impl ClientRoots {
         let Err(error) = self.verifier.verify_client_cert(certificate, chain, now) else {
             return Ok(());
         };
-        if self.pinned.excuses(certificate, &error) {
+        if self.pinned.overrides(certificate, &error) {
             return Ok(());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
@@ -66,14 +66,14 @@ impl ClientRoots {
 
 /// The verifier of one connection.
 #[derive(Debug)]
-pub(super) struct Client {
+pub(super) struct ClientVerifier {
     pub(super) roots: Arc<ClientRoots>,
     /// If not, a client without a valid certificate connects too: it may belong to a trunk that demands none.
     pub(super) is_required: bool,
     pub(super) verified: Verified,
 }
 
-impl ClientCertVerifier for Client {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use env::Clock;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -16,15 +15,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig,
-    SignatureScheme,
-};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use thiserror::Error;
 
 use super::Names;
-use super::clients::{Client, ClientRoots, Verified};
+use super::clients::{ClientRoots, ClientVerifier, Verified};
 use super::pinned::Pinned;
+use super::servers::ServerVerifier;
 use super::validity::{Validity, lacks_client_auth};
 
 /// The contents of the files named in `[sip.tls]`.
@@ -141,8 +138,8 @@ impl TlsError {
 pub(super) struct Credentials {
     provider: Arc<CryptoProvider>,
     wall_clock: Arc<dyn TimeProvider>,
-    own: Own,
-    clients: BTreeMap<String, Own>,
+    own: OwnCertificate,
+    clients: BTreeMap<String, OwnCertificate>,
     client_roots: Option<Arc<ClientRoots>>,
     requires_client_certificate: bool,
     verifier: Option<Arc<WebPkiServerVerifier>>,
@@ -152,21 +149,25 @@ pub(super) struct Credentials {
 }
 
 /// A certificate of ours with its key.
-struct Own {
+struct OwnCertificate {
     pair: Arc<SingleCertAndKey>,
     validity: Option<Validity>,
     /// The first of its chain.
     leaf: Option<CertificateDer<'static>>,
 }
 
-impl Own {
-    fn read(certificate: &[u8], key: &[u8], provider: &CryptoProvider) -> Result<Own, TlsError> {
-        let chain = certificates(certificate).ok_or(TlsError::Certificate)?;
+impl OwnCertificate {
+    fn read(
+        certificate: &[u8],
+        key: &[u8],
+        provider: &CryptoProvider,
+    ) -> Result<OwnCertificate, TlsError> {
+        let chain = read_certificates(certificate).ok_or(TlsError::Certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
         let leaf = chain.first().cloned();
         let validity = leaf.as_ref().and_then(|leaf| Validity::of(leaf));
         let pair = CertifiedKey::from_der(chain, key, provider).map_err(mismatch)?;
-        Ok(Own {
+        Ok(OwnCertificate {
             pair: Arc::new(pair.into()),
             validity,
             leaf,
@@ -177,14 +178,14 @@ impl Own {
 impl Credentials {
     pub(super) fn read(files: &TlsFiles, clock: &Arc<dyn Clock>) -> Result<Credentials, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let own = Own::read(&files.certificate, &files.key, &provider)?;
+        let own = OwnCertificate::read(&files.certificate, &files.key, &provider)?;
         let client_ca = files
             .client_ca
             .as_deref()
-            .map(|file| authorities(file, "client_ca"))
+            .map(|file| read_authorities(file, "client_ca"))
             .transpose()?;
         let servers = Arc::new(match &files.authorities {
-            Authorities::File(file) => authorities(file, "ca")?,
+            Authorities::File(file) => read_authorities(file, "ca")?,
             Authorities::System(known) => {
                 let mut roots = client_ca.clone().unwrap_or_else(RootCertStore::empty);
                 roots.add_parsable_certificates(
@@ -194,7 +195,7 @@ impl Credentials {
             }
         });
         let pinned_in =
-            |file: Option<&[u8]>| Pinned::new(file.and_then(certificates).unwrap_or_default());
+            |file: Option<&[u8]>| Pinned::new(file.and_then(read_certificates).unwrap_or_default());
         let pinned = pinned_in(match &files.authorities {
             Authorities::File(file) => Some(file),
             Authorities::System(_) => files.client_ca.as_deref(),
@@ -210,15 +211,16 @@ impl Credentials {
             }
             None => ClientRoots::new(servers.clone(), pinned.clone(), provider.clone()),
         };
-        let clients = files.clients.iter().map(|(name, (certificate, key))| {
-            let own = Own::read(certificate, key, &provider)
+        let mut clients = BTreeMap::new();
+        for (name, (certificate, key)) in &files.clients {
+            let client = OwnCertificate::read(certificate, key, &provider)
                 .map_err(|_| TlsError::Client(name.clone()))?;
-            Ok((name.clone(), own))
-        });
+            clients.insert(name.clone(), client);
+        }
         Ok(Credentials {
             wall_clock: Arc::new(WallClock(clock.clone())),
             own,
-            clients: clients.collect::<Result<_, TlsError>>()?,
+            clients,
             client_roots: client_roots.map(Arc::new),
             requires_client_certificate: files.client_ca.is_some()
                 && files.requires_client_certificate,
@@ -264,7 +266,7 @@ impl Credentials {
             None
         };
         let verifier = match roots {
-            Some(roots) => Arc::new(Client {
+            Some(roots) => Arc::new(ClientVerifier {
                 roots,
                 is_required,
                 verified,
@@ -305,7 +307,7 @@ impl Credentials {
                     .ok_or_else(|| io::Error::other(TlsError::NoClient(name.clone())))?,
             ),
         };
-        let verifier = OneOf {
+        let verifier = ServerVerifier {
             names: names.clone(),
             verifier,
             pinned: self.pinned.clone(),
@@ -332,16 +334,16 @@ fn mismatch(error: rustls::Error) -> TlsError {
     }
 }
 
-fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
+fn read_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let found = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<Vec<_>, _>>()
         .ok()?;
     (!found.is_empty()).then_some(found)
 }
 
-fn authorities(pem: &[u8], key: &'static str) -> Result<RootCertStore, TlsError> {
+fn read_authorities(pem: &[u8], key: &'static str) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for authority in certificates(pem).ok_or(TlsError::Authority(key))? {
+    for authority in read_certificates(pem).ok_or(TlsError::Authority(key))? {
         roots.add(authority).map_err(|_| TlsError::Authority(key))?;
     }
     Ok(roots)
@@ -360,70 +362,5 @@ impl TimeProvider for WallClock {
     fn current_time(&self) -> Option<UnixTime> {
         let ms = u64::try_from(self.0.wall().0).ok()?;
         Some(UnixTime::since_unix_epoch(Duration::from_millis(ms)))
-    }
-}
-
-/// Accepts a peer whose certificate has one of the names that it is called by (RFC 5922 §7.1, D-011).
-#[derive(Debug)]
-struct OneOf {
-    names: Names,
-    verifier: Arc<WebPkiServerVerifier>,
-    pinned: Pinned,
-}
-
-impl ServerCertVerifier for OneOf {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let mut result = Err(rustls::Error::InvalidCertificate(
-            CertificateError::NotValidForName,
-        ));
-        for name in self.names.iter() {
-            result = self
-                .verifier
-                .verify_server_cert(certificate, intermediates, &name, ocsp, now);
-            if result.is_ok() {
-                break;
-            }
-        }
-        match result {
-            Err(error) if self.pinned.excuses(certificate, &error) => {
-                if self.names.match_certificate(certificate) {
-                    Ok(ServerCertVerified::assertion())
-                } else {
-                    Err(CertificateError::NotValidForName.into())
-                }
-            }
-            result => result,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier
-            .verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.verifier
-            .verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.supported_verify_schemes()
     }
 }

@@ -9,6 +9,7 @@ mod handshake;
 mod names;
 mod network;
 mod pinned;
+mod servers;
 mod stream;
 mod validity;
 
@@ -98,9 +99,11 @@ impl Tls {
 
     /// The validity period of our certificate; `None` for an interim one.
     pub fn validity(&self) -> Option<Validity> {
-        Some(self.current())
-            .filter(|credentials| !credentials.is_interim)?
-            .validity()
+        let credentials = self.current();
+        if credentials.is_interim {
+            return None;
+        }
+        credentials.validity()
     }
 
     /// Whether our certificate is valid for a host name or an address.
@@ -144,7 +147,8 @@ impl Tls {
         ))
     }
 
-    /// Our side of a connection that we opened, once its peer has proved to have one of these names; and how.
+    /// Our side of a connection that we opened, once its peer has proved to have one of these names.
+    /// Also returns the peer's certificate.
     pub(crate) async fn connect(
         &self,
         stream: Box<dyn Stream>,
@@ -158,8 +162,8 @@ impl Tls {
         let connection = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(stream, connection.into());
         stream.handshake().await?;
-        let proof = stream.certificate().ok_or(io::ErrorKind::InvalidData)?;
-        Ok((Box::new(stream), proof))
+        let certificate = stream.certificate().ok_or(io::ErrorKind::InvalidData)?;
+        Ok((Box::new(stream), certificate))
     }
 
     fn current(&self) -> Arc<Credentials> {

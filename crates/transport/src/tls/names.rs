@@ -56,7 +56,7 @@ impl Names {
         self
     }
 
-    /// Of a host.
+    /// The name of a single host.
     pub(crate) fn host(host: &str) -> Names {
         let mut names = Names::default();
         names.push(host.as_bytes());
@@ -76,19 +76,19 @@ impl Names {
         }
     }
 
-    /// The one that the peer is asked for.
+    /// The name to send as SNI.
     pub(crate) fn first(&self) -> Option<ServerName<'static>> {
         self.iter().next()
     }
 
-    /// All of them.
+    /// All names.
     pub(crate) fn iter(&self) -> impl Iterator<Item = ServerName<'static>> {
         self.0
             .iter()
             .filter_map(|name| ServerName::try_from(name.clone()).ok())
     }
 
-    /// All of them, as text.
+    /// All names, as text.
     pub(crate) fn as_slice(&self) -> &[String] {
         &self.0
     }
@@ -103,7 +103,7 @@ impl Names {
     }
 
     /// The names for a log line.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         self.0.join(" or ")
     }
 }

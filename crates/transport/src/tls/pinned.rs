@@ -16,7 +16,7 @@ impl Pinned {
     }
 
     /// Whether a certificate is one of these, and was refused only for being a CA. webpki has checked its validity by then.
-    pub(super) fn excuses(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
+    pub(super) fn overrides(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
         is_ca_as_end_entity(error) && self.0.iter().any(|pinned| pinned == certificate)
     }
 }

@@ -16,12 +16,12 @@ pub(crate) struct TlsStream {
     /// Received bytes that are not decrypted yet.
     incoming: Vec<u8>,
     /// The number of those bytes already consumed.
-    taken: usize,
+    consumed: usize,
     /// Encrypted bytes waiting to be sent.
     outgoing: Vec<u8>,
     /// The number of those bytes already sent.
     sent: usize,
-    /// The peer's end of the stream came.
+    /// Whether the peer has closed its side.
     ended: bool,
 }
 
@@ -36,7 +36,7 @@ impl TlsStream {
             stream,
             tls,
             incoming,
-            taken: 0,
+            consumed: 0,
             outgoing,
             sent: 0,
             ended: false,
@@ -62,8 +62,8 @@ impl TlsStream {
         Some(self.tls.peer_certificates()?.first()?.clone().into_owned())
     }
 
-    /// Gives what is decrypted; `None` if nothing is.
-    fn decrypted(&mut self, into: &mut Vec<u8>, max: usize) -> io::Result<Option<usize>> {
+    /// Appends at most `max` decrypted bytes and returns their number; `None` if there are none yet.
+    fn read_plaintext(&mut self, into: &mut Vec<u8>, max: usize) -> io::Result<Option<usize>> {
         let mut reader = self.tls.reader();
         match reader.fill_buf() {
             Ok(bytes) => {
@@ -82,13 +82,13 @@ impl TlsStream {
 
     /// Reads from the network and feeds TLS. All decrypted data must have been consumed before.
     fn poll_fetch(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.taken >= self.incoming.len() {
+        if self.consumed >= self.incoming.len() {
             self.incoming = Vec::new();
-            self.taken = 0;
+            self.consumed = 0;
             if ready!(self.stream.poll_read(cx, &mut self.incoming, CHUNK))? == 0 {
                 self.ended = true;
-                let cut = self.tls.is_handshaking();
-                return Poll::Ready(if cut {
+                let is_mid_handshake = self.tls.is_handshaking();
+                return Poll::Ready(if is_mid_handshake {
                     Err(io::ErrorKind::UnexpectedEof.into())
                 } else {
                     Ok(())
@@ -96,8 +96,8 @@ impl TlsStream {
             }
         }
         let handshaking = self.tls.is_handshaking();
-        let mut rest = self.incoming.get(self.taken..).unwrap_or_default();
-        self.taken += self.tls.read_tls(&mut rest)?;
+        let mut rest = self.incoming.get(self.consumed..).unwrap_or_default();
+        self.consumed += self.tls.read_tls(&mut rest)?;
         if let Err(error) = self.tls.process_new_packets() {
             // Send the alert.
             let _ = self.poll_flush(cx);
@@ -127,7 +127,7 @@ impl Stream for TlsStream {
         max: usize,
     ) -> Poll<io::Result<usize>> {
         loop {
-            if let Some(count) = self.decrypted(into, max)? {
+            if let Some(count) = self.read_plaintext(into, max)? {
                 return Poll::Ready(Ok(count));
             }
             if self.ended {
