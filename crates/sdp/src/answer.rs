@@ -54,26 +54,26 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
     }
     if answer.is_irregular {
         let normal = normalized(answer.body());
-        let again = match Session::parse(&normal) {
+        let repaired = match Session::parse(&normal) {
             Ok(session) if !session.is_irregular => Some(fitted(offer, &session)?),
             _ => None,
         };
-        if let Some(arranged) = again {
+        if let Some(arranged) = repaired {
+            // If the normalised answer needs no further repair, it is the result.
             return Ok(Some(arranged.unwrap_or(normal)));
         }
     }
     let matches = match_streams(offered, answered);
-    let takes = |matched: &Option<usize>| {
+    let is_accepted = |matched: &Option<usize>| {
         matched
             .and_then(|at| answered.get(at))
             .is_some_and(Media::is_active)
     };
-    if answered.iter().any(Media::is_active) && !matches.iter().any(takes) {
-        let pairs = offered.iter().zip(answered).enumerate();
-        let first = pairs
-            .filter_map(|(index, (offered, answered))| check(index, offered, answered).err())
-            .next();
-        return Err(first.unwrap_or(AnswerError::Kind { index: 0 }));
+    if answered.iter().any(Media::is_active) && !matches.iter().any(is_accepted) {
+        for (index, (offered, answered)) in offered.iter().zip(answered).enumerate() {
+            check(index, offered, answered)?;
+        }
+        return Err(AnswerError::Kind { index: 0 });
     }
     Ok(Some(arranged(offer, answer, &matches)))
 }
@@ -81,17 +81,17 @@ pub fn fitted(offer: &Session<'_>, answer: &Session<'_>) -> Result<Option<Vec<u8
 /// Adds the dialog's earlier streams that a new offer omits, as refused (RFC 3264 §8 forbids removing an `m=` line).
 /// `None` if none was omitted.
 pub fn continued(offer: &Session<'_>, before: &Session<'_>) -> Option<Vec<u8>> {
-    let gone = before
+    let omitted = before
         .media()
         .get(offer.media().len()..)
-        .filter(|gone| !gone.is_empty())?;
+        .filter(|omitted| !omitted.is_empty())?;
     let mut out = if offer.is_irregular {
         normalized(offer.body())
     } else {
         offer.body().to_vec()
     };
     end_line(&mut out);
-    for media in gone.iter() {
+    for media in omitted {
         refuse(media, &mut out);
     }
     Some(out)
@@ -103,7 +103,7 @@ fn match_streams(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Opt
     let mut used = SmallVec::<[bool; 4]>::from_elem(false, answered.len());
     for (is_exact, in_place) in [(true, true), (true, false), (false, true), (false, false)] {
         for (index, (matched, offered)) in matches.iter_mut().zip(offered).enumerate() {
-            let suits = |at: &usize| {
+            let is_match = |at: &usize| {
                 if used.get(*at) != Some(&false) {
                     return false;
                 }
@@ -117,9 +117,9 @@ fn match_streams(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Opt
                 continue;
             }
             *matched = if in_place {
-                Some(index).filter(suits)
+                Some(index).filter(is_match)
             } else {
-                (0..answered.len()).find(suits)
+                (0..answered.len()).find(is_match)
             };
             if let Some(used) = matched.and_then(|at| used.get_mut(at)) {
                 *used = true;
@@ -132,13 +132,13 @@ fn match_streams(offered: &[Media<'_>], answered: &[Media<'_>]) -> SmallVec<[Opt
 /// The answer with its streams in the offer's order. An offered stream without a match is rejected.
 fn arranged(offer: &Session<'_>, answer: &Session<'_>, matches: &[Option<usize>]) -> Vec<u8> {
     let body = answer.body();
-    let streams = answer
+    let session_end = answer
         .media()
         .first()
         .and_then(|first| crate::media::offset(body, first.line));
     let mut out = Vec::with_capacity(body.len() + 64);
     out.extend_from_slice(
-        body.get(..streams.unwrap_or(body.len()))
+        body.get(..session_end.unwrap_or(body.len()))
             .unwrap_or_default(),
     );
     for (matched, offered) in matches.iter().zip(offer.media()) {
@@ -173,14 +173,14 @@ fn check(index: usize, offered: &Media<'_>, answered: &Media<'_>) -> Result<(), 
         return Err(AnswerError::Refused { index });
     }
     // Many peers answer RTP/SAVP with plain RTP. Whether to accept that is decided outside this module.
-    let in_clear = offered.is_sdes() && answered.transport == Transport::Rtp;
+    let is_downgraded = offered.is_sdes() && answered.transport == Transport::Rtp;
     // And many accept keys that were offered with RTP/AVP by RTP/SAVP.
     let is_upgraded = offered.is_opportunistic() && answered.is_sdes();
-    if offered.transport != answered.transport && !in_clear && !is_upgraded {
+    if offered.transport != answered.transport && !is_downgraded && !is_upgraded {
         return Err(AnswerError::Kind { index });
     }
     let is_secured = answered.is_sdes() || (answered.has_crypto && offered.is_opportunistic());
-    if is_secured && !names_a_key(offered, answered) {
+    if is_secured && !selects_offered_key(offered, answered) {
         return Err(AnswerError::Crypto { index });
     }
     if offered.transport.is_rtp() && !share_codec(offered, answered) {
@@ -190,7 +190,7 @@ fn check(index: usize, offered: &Media<'_>, answered: &Media<'_>) -> Result<(), 
 }
 
 /// Whether an answer takes one of the offered keys: its tag and its suite.
-fn names_a_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
+fn selects_offered_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     let chosen = answered.cryptos().next();
     chosen.is_some_and(|chosen| {
         offered

@@ -34,6 +34,7 @@ mod direction;
 mod line;
 mod media;
 mod normalize;
+mod reader;
 mod recode;
 mod rewrite;
 mod session;

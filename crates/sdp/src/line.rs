@@ -51,7 +51,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn check(&mut self) -> Option<Result<Line<'a>, ParseError>> {
+    fn read_line(&mut self) -> Option<Result<Line<'a>, ParseError>> {
         while !self.rest.is_empty() {
             // A value may not contain NUL or CR (byte-string, RFC 4566 §9), so most lines need only one scan.
             let stop = memchr::memchr3(b'\n', b'\r', 0, self.rest).unwrap_or(self.rest.len());
@@ -69,13 +69,13 @@ impl<'a> Lines<'a> {
             self.number = self.number.saturating_add(1);
             let text = raw.strip_suffix(b"\n").unwrap_or(raw);
             let text = text.strip_suffix(b"\r").unwrap_or(text);
-            // An empty line, and the NUL behind a text that was a string in C, hide nothing.
+            // Skip blank lines, and the NUL that ends a C string.
             if text.iter().all(|b| matches!(b, b' ' | b'\t' | b'\r' | 0)) {
                 continue;
             }
             let is_clean = is_clean || memchr::memchr2(0, b'\r', text).is_none();
             return Some(if is_clean {
-                shaped(text, raw, self.number)
+                parse_line(text, raw, self.number)
             } else {
                 Err(ParseError::ForbiddenByte { line: self.number })
             });
@@ -84,7 +84,7 @@ impl<'a> Lines<'a> {
     }
 }
 
-fn shaped<'a>(text: &'a [u8], raw: &'a [u8], number: u16) -> Result<Line<'a>, ParseError> {
+fn parse_line<'a>(text: &'a [u8], raw: &'a [u8], number: u16) -> Result<Line<'a>, ParseError> {
     let [kind @ b'a'..=b'z', b'=', value @ ..] = text else {
         return Err(ParseError::NotALine { line: number });
     };
@@ -100,7 +100,7 @@ impl<'a> Iterator for Lines<'a> {
     type Item = Result<Line<'a>, ParseError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let item = self.check();
+        let item = self.read_line();
         if !matches!(item, Some(Ok(_))) {
             self.rest = &[];
         }

@@ -31,7 +31,7 @@ impl Streams {
     }
 }
 
-/// More streams than there are bits are never read (`MEDIA_MAX`).
+/// The bit of a stream. `MEDIA_MAX` keeps every parsed index within 32 bits.
 fn bit(index: usize) -> u32 {
     u32::try_from(index)
         .ok()
@@ -63,7 +63,7 @@ pub enum Transport {
     Udptl,
     /// Other datagrams (udp).
     Udp,
-    /// Something that is no bare datagram, or is unknown.
+    /// A transport that is not plain UDP, or is unknown.
     Other,
 }
 
@@ -105,7 +105,7 @@ impl Connection {
         Connection::address(network, family, address)
     }
 
-    /// The address that network type, address type and address name.
+    /// Parses `<nettype> <addrtype> <connection-address>`.
     pub(crate) fn address(network: &[u8], family: &[u8], address: &[u8]) -> Option<Connection> {
         let host = address.split(|b| *b == b'/').next()?;
         let text = std::str::from_utf8(host).ok()?;
@@ -137,7 +137,7 @@ fn is_name(host: &[u8]) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
 }
 
-const RTPMAPS_KEPT: usize = 6;
+const RTPMAPS_CACHED: usize = 6;
 
 /// One `m=` line with the attributes of its section; session-level values are filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,7 +151,7 @@ pub struct Media<'a> {
     pub(crate) line: &'a [u8],
     pub(crate) section: &'a [u8],
     /// The codecs of its first `a=rtpmap` lines, if it is RTP. Further ones are parsed when they are needed.
-    rtpmaps: [Option<Codec<'a>>; RTPMAPS_KEPT],
+    rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED],
     pub(crate) connection: Option<Connection>,
     pub(crate) direction: Direction,
     pub(crate) rtcp: Option<(u16, Option<IpAddr>)>,
@@ -161,7 +161,7 @@ pub struct Media<'a> {
 }
 
 impl<'a> Media<'a> {
-    /// Reads the value of an `m=` line. One that is refused may name no format, though it should.
+    /// Reads the value of an `m=` line. A refused stream may lack formats, although RFC 3264 §6 requires one.
     pub(crate) fn read(value: &'a [u8]) -> Option<Media<'a>> {
         let mut words = words(value);
         let kind = words.next()?;
@@ -198,7 +198,7 @@ impl<'a> Media<'a> {
             formats,
             line: &[],
             section: &[],
-            rtpmaps: [None; RTPMAPS_KEPT],
+            rtpmaps: [None; RTPMAPS_CACHED],
             connection: None,
             direction: Direction::SendRecv,
             rtcp: None,
@@ -224,7 +224,7 @@ impl<'a> Media<'a> {
         self.rtpmaps
             .iter()
             .map_while(|codec| *codec)
-            .chain(rtpmaps(section).skip(RTPMAPS_KEPT))
+            .chain(rtpmaps(section).skip(RTPMAPS_CACHED))
     }
 
     /// The media type.
@@ -319,7 +319,7 @@ impl<'a> Media<'a> {
         (self.is_active() && matches!(self.connection, Some(Connection::Name))).then_some(endpoint)
     }
 
-    /// Whether its author wants it at an unspecified address: the hold of RFC 2543.
+    /// Whether its address is unspecified: the hold of RFC 2543.
     pub(crate) fn is_unaddressed(&self) -> bool {
         matches!(self.connection, Some(Connection::Ip(ip)) if ip.is_unspecified())
     }

@@ -2,20 +2,22 @@
 
 use crate::line::{Line, Lines};
 use crate::media::Media;
-use crate::session::{MANDATORY, is_readable, may_repeat, media_rank, session_rank};
+use crate::reader::{MANDATORY, is_readable, may_repeat, media_rank, session_rank};
 
 /// Sorts the lines of a parsed body, adds missing mandatory ones, and omits unreadable ones.
 pub(crate) fn normalized(body: &[u8]) -> Vec<u8> {
     let mut lines: Vec<(Position, Line<'_>)> = Vec::new();
     let mut stream = 0;
     for line in Lines::of(body).map_while(Result::ok).filter(is_readable) {
-        stream += u8::from(line.kind == b'm');
+        if line.kind == b'm' {
+            stream += 1;
+        }
         let position = Position::of(line.kind, stream);
-        let again =
+        let is_duplicate =
             |(known, before): &(Position, Line<'_>)| *known == position && before.kind == line.kind;
         if may_repeat(line.kind, position.stream > 0)
             || line.kind == b'm'
-            || !lines.iter().any(again)
+            || !lines.iter().any(is_duplicate)
         {
             lines.push((position, line));
         }

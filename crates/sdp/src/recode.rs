@@ -12,10 +12,13 @@ impl Session<'_> {
         let mut out = Vec::with_capacity(self.body().len() + 128);
         let mut streams = 0;
         for line in Lines::of(self.body()).map_while(Result::ok) {
-            streams += usize::from(line.kind == b'm');
+            if line.kind == b'm' {
+                streams += 1;
+            }
+            let is_replaced = streams == index + 1;
             let name = line.attribute().map(|(name, _)| name);
             match line.kind {
-                b'm' if streams == index + 1 => {
+                b'm' if is_replaced => {
                     out.extend_from_slice(b"m=");
                     out.extend(words(line.value).take(3).collect::<Vec<_>>().join(&b' '));
                     for codec in codecs {
@@ -23,39 +26,37 @@ impl Session<'_> {
                     }
                     out.extend_from_slice(b"\r\n");
                 }
+                // The next stream begins, so the new attributes end the replaced one.
                 b'm' if streams == index + 2 => {
-                    describe(&mut out, codecs);
+                    write_format_attributes(&mut out, codecs);
                     out.extend_from_slice(line.raw);
                 }
-                b'b' if streams == index + 1 => {}
-                b'a' if streams == index + 1
-                    && name.is_some_and(|name| OF_FORMATS.contains(&name)) => {}
+                b'b' if is_replaced => {}
+                b'a' if is_replaced
+                    && name.is_some_and(|name| FORMAT_ATTRIBUTES.contains(&name)) => {}
                 _ => out.extend_from_slice(line.raw),
             }
         }
         if streams == index + 1 {
-            describe(&mut out, codecs);
+            write_format_attributes(&mut out, codecs);
         }
         out
     }
 }
 
-fn describe(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
+fn write_format_attributes(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
     if !out.ends_with(b"\n") {
         out.extend_from_slice(b"\r\n");
     }
-    for codec @ Codec {
-        payload,
-        name,
-        clock_rate,
-    } in codecs
-    {
+    for codec in codecs {
+        let Codec {
+            payload,
+            name,
+            clock_rate,
+        } = codec;
         // RFC 7587 §7: Opus always names two channels.
-        let _ = write!(
-            out,
-            "a=rtpmap:{payload} {name}/{clock_rate}{}\r\n",
-            if codec.is("opus") { "/2" } else { "" }
-        );
+        let channels = if codec.is("opus") { "/2" } else { "" };
+        let _ = write!(out, "a=rtpmap:{payload} {name}/{clock_rate}{channels}\r\n");
         if codec.is("opus") {
             let _ = write!(
                 out,
@@ -69,7 +70,7 @@ fn describe(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
 }
 
 /// The attributes that describe the author's formats and sources.
-const OF_FORMATS: [&[u8]; 9] = [
+const FORMAT_ATTRIBUTES: [&[u8]; 9] = [
     b"rtpmap",
     b"fmtp",
     b"ptime",

@@ -104,15 +104,14 @@ impl Session<'_> {
     /// # Errors
     /// A stream has no port, or no audio or fax stream is left because no codec is allowed.
     pub fn rewritten(&self, rewrite: &Rewrite<'_>) -> Result<Vec<u8>, RewriteError> {
-        let mut is_odd = self.is_irregular;
+        let mut is_irregular = self.is_irregular;
         if planted("odd-lines-passed-on") {
-            is_odd = false;
+            is_irregular = false;
         }
-        if is_odd {
+        if is_irregular {
             let normal = normalized(self.body());
-            if let Some(normal) = Session::parse(&normal)
-                .ok()
-                .filter(|normal| !normal.is_irregular)
+            if let Ok(normal) = Session::parse(&normal)
+                && !normal.is_irregular
             {
                 return normal.rewritten(rewrite);
             }
@@ -134,7 +133,7 @@ impl Session<'_> {
                     .next()
                     .map(|(index, media)| Stream::new(index, media));
             }
-            writer.line(line)?;
+            writer.write_line(line)?;
         }
         writer.close_stream();
         if writer.lacks_codec && !writer.has_audio_or_fax {
@@ -168,7 +167,7 @@ impl<'s, 'a> Stream<'s, 'a> {
             media,
             kept: None,
             refused: false,
-            fax_rate: SLOW_FAX,
+            fax_rate: SLOW_FAX_RATE,
             events: None,
         }
     }
@@ -184,37 +183,45 @@ struct Writer<'r, 's, 'a> {
     has_audio_or_fax: bool,
 }
 
-impl Writer<'_, '_, '_> {
-    fn line(&mut self, line: Line<'_>) -> Result<(), RewriteError> {
+impl<'s, 'a> Writer<'_, 's, 'a> {
+    fn write_line(&mut self, line: Line<'_>) -> Result<(), RewriteError> {
         let rewrite = self.rewrite;
         if line.kind != b'm' && self.media.as_ref().is_some_and(|stream| stream.refused) {
             return Ok(());
         }
         match (line.kind, rewrite.origin, rewrite.anchor) {
-            (b'o', Some(origin), _) => self.origin(line, origin),
+            (b'o', Some(origin), _) => self.write_origin(line, origin),
             (b'c', _, Some(anchor)) => {
                 self.out.extend_from_slice(b"c=");
-                self.address(anchor.address);
+                self.write_address(anchor.address);
                 self.out.extend_from_slice(line.end());
             }
-            (b'm', ..) => self.media(line)?,
-            (b'a', ..) => self.attribute(line),
+            (b'm', ..) => self.write_media(line)?,
+            (b'a', ..) => self.write_attribute(line),
             _ => self.out.extend_from_slice(line.raw),
         }
         Ok(())
     }
 
+    /// The stream that is being written, unless its author or we have refused it.
+    fn active_stream(&self) -> Option<&Stream<'s, 'a>> {
+        self.media
+            .as_ref()
+            .filter(|stream| !stream.refused && stream.media.is_active())
+    }
+
     /// The security for the current stream. It is unchanged if the stream is refused, is not RTP, or has keys that are
     /// exchanged outside the SDP.
     fn security(&self) -> &Security {
-        let stream = self.media.as_ref().filter(|stream| {
-            let media = stream.media;
-            !stream.refused
-                && media.is_active()
-                && (media.is_sdes() || media.transport == Transport::Rtp)
-        });
-        stream
-            .and_then(|stream| self.rewrite.security.get(stream.index))
+        let Some(stream) = self.active_stream() else {
+            return &Security::Keep;
+        };
+        if !stream.media.is_sdes() && stream.media.transport != Transport::Rtp {
+            return &Security::Keep;
+        }
+        self.rewrite
+            .security
+            .get(stream.index)
             .unwrap_or(&Security::Keep)
     }
 
@@ -236,10 +243,7 @@ impl Writer<'_, '_, '_> {
     /// The direction to write, if it overrides the original. Anchoring replaces an unspecified address, so that kind of
     /// hold must become a direction attribute.
     fn direction(&self) -> Option<Direction> {
-        let stream = self
-            .media
-            .as_ref()
-            .filter(|stream| !stream.refused && stream.media.is_active())?;
+        let stream = self.active_stream()?;
         let mut held = self.rewrite.anchor.is_some() && stream.media.is_unaddressed();
         if planted("zero-hold-unseen") {
             held = false;
@@ -250,10 +254,7 @@ impl Writer<'_, '_, '_> {
 
     /// The rate of the stream that is being written, if it is a fax that is to be limited.
     fn slow_fax(&self) -> Option<u32> {
-        let stream = self
-            .media
-            .as_ref()
-            .filter(|stream| !stream.refused && stream.media.is_active())?;
+        let stream = self.active_stream()?;
         (self.rewrite.slow_fax && stream.media.kind == MediaKind::Image).then_some(stream.fax_rate)
     }
 
@@ -274,11 +275,11 @@ impl Writer<'_, '_, '_> {
         }
         if let Some((payload, clock_rate)) = events {
             self.out.extend_from_slice(b"a=rtpmap:");
-            self.number(u64::from(payload));
+            self.write_number(u64::from(payload));
             self.out.extend_from_slice(b" telephone-event/");
-            self.number(u64::from(clock_rate));
+            self.write_number(u64::from(clock_rate));
             self.out.extend_from_slice(b"\r\na=fmtp:");
-            self.number(u64::from(payload));
+            self.write_number(u64::from(payload));
             self.out.extend_from_slice(b" 0-15\r\n");
         }
         if let Some(direction) = direction {
@@ -288,7 +289,7 @@ impl Writer<'_, '_, '_> {
         }
         if let Some(rate) = fax_rate {
             self.out.extend_from_slice(b"a=T38MaxBitRate:");
-            self.number(u64::from(rate));
+            self.write_number(u64::from(rate));
             self.out
                 .extend_from_slice(b"\r\na=T38FaxUdpEC:t38UDPRedundancy\r\n");
         }
@@ -301,32 +302,28 @@ impl Writer<'_, '_, '_> {
         }
     }
 
-    fn origin(&mut self, line: Line<'_>, origin: Origin) {
+    fn write_origin(&mut self, line: Line<'_>, origin: Origin) {
         self.out.extend_from_slice(b"o=- ");
-        self.number(origin.id);
+        self.write_number(origin.id);
         self.out.push(b' ');
-        self.number(origin.version);
+        self.write_number(origin.version);
         self.out.push(b' ');
-        self.address(origin.address);
+        self.write_address(origin.address);
         self.out.extend_from_slice(line.end());
     }
 
-    fn media(&mut self, line: Line<'_>) -> Result<(), RewriteError> {
+    fn write_media(&mut self, line: Line<'_>) -> Result<(), RewriteError> {
         let Some(Stream { index, media, .. }) = self.media else {
             return Ok(());
         };
         if planted("refused-stream-left-out") && !media.is_active() {
             return Ok(());
         }
-        let kept = match (
-            self.rewrite.codecs,
-            media.kind,
-            media.transport.is_rtp(),
-            media.is_active(),
-        ) {
-            (Codecs::Keep, ..) => None,
-            (codecs, MediaKind::Audio, true, true) => Some(choose(media, codecs)),
-            _ => None,
+        let is_rtp_audio =
+            media.is_active() && media.kind == MediaKind::Audio && media.transport.is_rtp();
+        let kept = match self.rewrite.codecs {
+            Codecs::Keep => None,
+            codecs => is_rtp_audio.then(|| choose_payloads(media, codecs)),
         };
         let lacks_codec = kept.as_ref().is_some_and(|kept| kept.is_empty());
         self.lacks_codec |= lacks_codec;
@@ -353,9 +350,7 @@ impl Writer<'_, '_, '_> {
             _ => None,
         };
         let protocol = self.protocol(media);
-        let is_speech =
-            media.is_active() && media.kind == MediaKind::Audio && media.transport.is_rtp();
-        let events = if is_speech && media.events().is_none() {
+        let events = if is_rtp_audio && media.events().is_none() {
             self.rewrite.events
         } else {
             None
@@ -370,7 +365,7 @@ impl Writer<'_, '_, '_> {
         self.out.push(b' ');
         let old_port = words.next().unwrap_or_default();
         match port {
-            Some(port) => self.number(u64::from(port)),
+            Some(port) => self.write_number(u64::from(port)),
             None => self.out.extend_from_slice(old_port),
         }
         self.out.push(b' ');
@@ -379,7 +374,7 @@ impl Writer<'_, '_, '_> {
             Some(kept) => {
                 for payload in kept {
                     self.out.push(b' ');
-                    self.number(u64::from(*payload));
+                    self.write_number(u64::from(*payload));
                 }
             }
             None => {
@@ -389,7 +384,7 @@ impl Writer<'_, '_, '_> {
         }
         if let Some((payload, _)) = events {
             self.out.push(b' ');
-            self.number(u64::from(payload));
+            self.write_number(u64::from(payload));
         }
         self.out.extend_from_slice(line.end());
         if let Some(stream) = &mut self.media {
@@ -399,15 +394,15 @@ impl Writer<'_, '_, '_> {
         Ok(())
     }
 
-    fn attribute(&mut self, line: Line<'_>) {
+    fn write_attribute(&mut self, line: Line<'_>) {
         let Some((name, value)) = line.attribute() else {
             return;
         };
-        if let (Some(kept), b"rtpmap" | b"fmtp" | b"rtcp-fb", Some(value)) = (
-            self.media.as_ref().and_then(|stream| stream.kept.as_ref()),
-            name,
-            value,
-        ) {
+        if matches!(name, b"rtpmap" | b"fmtp" | b"rtcp-fb")
+            && let Some(value) = value
+            && let Some(stream) = &self.media
+            && let Some(kept) = &stream.kept
+        {
             // The attributes of a removed payload type are removed too. `*` in rtcp-fb means all of them.
             let payload = words(value).next().unwrap_or_default();
             if payload != b"*"
@@ -416,17 +411,18 @@ impl Writer<'_, '_, '_> {
                 return;
             }
         }
-        let is_over = self
+        let is_refused = self
             .media
             .as_ref()
             .is_some_and(|stream| !stream.media.is_active());
+        // The peer's keys are dropped if we write our own security, or anchor a stream that it has refused.
         if name == b"crypto"
-            && (*self.security() != Security::Keep || (is_over && self.rewrite.anchor.is_some()))
+            && (*self.security() != Security::Keep || (is_refused && self.rewrite.anchor.is_some()))
         {
             return;
         }
         if self.slow_fax().is_some() && is_fax_limit(name) {
-            if name.eq_ignore_ascii_case(RATE)
+            if name.eq_ignore_ascii_case(FAX_RATE_ATTRIBUTE)
                 && let Some(rate) = value.and_then(number::<u32>)
                 && let Some(stream) = &mut self.media
             {
@@ -434,6 +430,7 @@ impl Writer<'_, '_, '_> {
             }
             return;
         }
+        // `close_stream` writes the direction that replaces this one.
         if value.is_none()
             && self.direction().is_some()
             && Direction::from_attribute(name).is_some()
@@ -442,28 +439,28 @@ impl Writer<'_, '_, '_> {
         }
         match (self.rewrite.anchor, name) {
             (Some(_), name) if is_transport_attribute(name, value) => {}
-            (Some(anchor), b"rtcp") => self.rtcp(line, anchor),
+            (Some(anchor), b"rtcp") => self.write_rtcp(line, anchor),
             _ => self.out.extend_from_slice(line.raw),
         }
     }
 
     /// `a=rtcp` (RFC 3605) with our port, and our address where the peer gave one.
-    fn rtcp(&mut self, line: Line<'_>, anchor: Anchor<'_>) {
+    fn write_rtcp(&mut self, line: Line<'_>, anchor: Anchor<'_>) {
         let port = self
             .media
             .as_ref()
             .and_then(|stream| anchor.ports.get(stream.index));
         let Some(port) = port else { return };
         self.out.extend_from_slice(b"a=rtcp:");
-        self.number(u64::from(port.wrapping_add(1)));
+        self.write_number(u64::from(port.wrapping_add(1)));
         if words(line.value).nth(1).is_some() {
             self.out.push(b' ');
-            self.address(anchor.address);
+            self.write_address(anchor.address);
         }
         self.out.extend_from_slice(line.end());
     }
 
-    fn address(&mut self, address: IpAddr) {
+    fn write_address(&mut self, address: IpAddr) {
         self.out.extend_from_slice(if address.is_ipv4() {
             b"IN IP4 "
         } else {
@@ -475,7 +472,7 @@ impl Writer<'_, '_, '_> {
                     if i > 0 {
                         self.out.push(b'.');
                     }
-                    self.number(u64::from(octet));
+                    self.write_number(u64::from(octet));
                 }
             }
             // Writing into a vector does not fail.
@@ -485,7 +482,7 @@ impl Writer<'_, '_, '_> {
         }
     }
 
-    fn number(&mut self, mut number: u64) {
+    fn write_number(&mut self, mut number: u64) {
         let mut digits: SmallVec<[u8; 20]> = SmallVec::new();
         loop {
             digits.push(b'0' + (number % 10) as u8);
@@ -499,12 +496,12 @@ impl Writer<'_, '_, '_> {
 }
 
 /// The most that a limited fax may have, in bit/s.
-const SLOW_FAX: u32 = 9_600;
-const RATE: &[u8] = b"T38MaxBitRate";
+const SLOW_FAX_RATE: u32 = 9_600;
+const FAX_RATE_ATTRIBUTE: &[u8] = b"T38MaxBitRate";
 
 /// Whether this is one of the T.38 attributes that we replace for a limited fax.
 fn is_fax_limit(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(RATE) || name.eq_ignore_ascii_case(b"T38FaxUdpEC")
+    name.eq_ignore_ascii_case(FAX_RATE_ATTRIBUTE) || name.eq_ignore_ascii_case(b"T38FaxUdpEC")
 }
 
 /// Writes the `m=` line that refuses a stream (RFC 3264 §6): as its author has it, with port 0.
@@ -536,9 +533,9 @@ fn is_transport_attribute(name: &[u8], value: Option<&[u8]>) -> bool {
 
 /// The payload types of a stream that stay, in the order in which they are to be written; empty if no codec
 /// for speech is left.
-fn choose(media: &Media<'_>, codecs: Codecs<'_>) -> Payloads {
+fn choose_payloads(media: &Media<'_>, codecs: Codecs<'_>) -> Payloads {
     let mut chosen: SmallVec<[(usize, u8); 16]> = SmallVec::new();
-    let mut speech = false;
+    let mut has_primary = false;
     for codec in media.codecs() {
         let rank = match codecs {
             Codecs::Keep => Some(0),
@@ -546,14 +543,14 @@ fn choose(media: &Media<'_>, codecs: Codecs<'_>) -> Payloads {
             Codecs::Prefer(list) => list.rank(&codec),
         };
         if let Some(rank) = rank {
-            speech |= codec.is_primary();
+            has_primary |= codec.is_primary();
             chosen.push((rank, codec.payload));
         }
     }
-    if !speech {
+    if !has_primary {
         return Payloads::new();
     }
-    // Stable: equals keep the author's order.
+    // The sort is stable: codecs of equal rank keep the author's order.
     chosen.sort_by_key(|(rank, _)| *rank);
     chosen.into_iter().map(|(_, payload)| payload).collect()
 }
