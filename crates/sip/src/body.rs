@@ -18,7 +18,7 @@ pub struct Part<'a> {
     pub body: &'a [u8],
 }
 
-/// The parts of a multipart body, in order. What cannot be divided has none.
+/// The parts of a multipart body, in order. A body that cannot be split has none.
 #[derive(Debug, Clone)]
 pub struct Parts<'a> {
     boundary: &'a [u8],
@@ -38,7 +38,7 @@ impl<'a> Message<'a> {
         match self.get(Name::ContentType) {
             // §20.15 requires the header; a body without it is assumed to be SDP.
             None => Some(body),
-            Some(value) => find(&MediaType::parse(value)?, body, PARTS_NESTED_MAX),
+            Some(value) => find_sdp(&MediaType::parse(value)?, body, PARTS_NESTED_MAX),
         }
     }
 
@@ -51,25 +51,29 @@ impl<'a> Message<'a> {
     }
 }
 
-fn find<'a>(content_type: &MediaType<'a>, body: &'a [u8], depth: usize) -> Option<&'a [u8]> {
+fn find_sdp<'a>(content_type: &MediaType<'a>, body: &'a [u8], depth: usize) -> Option<&'a [u8]> {
     if content_type.is(b"application", b"sdp") {
         return Some(body);
     }
     let depth = depth.checked_sub(1)?;
-    Parts::new(content_type, body).find_map(|part| find(&part.content_type?, part.body, depth))
+    Parts::new(content_type, body).find_map(|part| find_sdp(&part.content_type?, part.body, depth))
 }
 
 impl<'a> Parts<'a> {
     /// Divides a body at the boundary that its type names.
     pub fn new(content_type: &MediaType<'a>, body: &'a [u8]) -> Parts<'a> {
-        let Some(boundary) = content_type.params.get(b"boundary").and_then(plain) else {
+        let Some(boundary) = content_type
+            .params
+            .get(b"boundary")
+            .and_then(unquote_boundary)
+        else {
             return Parts::none();
         };
         if !content_type.kind.eq_ignore_ascii_case(b"multipart") {
             return Parts::none();
         }
         // Skip the preamble before the first boundary.
-        let left = delimiter(body, boundary).and_then(|(_, after)| after);
+        let left = find_delimiter(body, boundary).and_then(|(_, after)| after);
         Parts {
             boundary,
             left,
@@ -95,14 +99,14 @@ impl<'a> Iterator for Parts<'a> {
         if self.count > PARTS_MAX {
             return None;
         }
-        let (end, after) = delimiter(left, self.boundary)?;
+        let (end, after) = find_delimiter(left, self.boundary)?;
         self.left = after;
-        Some(part(cut(left, 0, end)))
+        Some(parse_part(cut(left, 0, end)))
     }
 }
 
 /// Header lines, an empty line, the body. A part without headers begins with the empty line.
-fn part(bytes: &[u8]) -> Part<'_> {
+fn parse_part(bytes: &[u8]) -> Part<'_> {
     if let Some(body) = bytes.strip_prefix(b"\r\n") {
         return Part {
             head: b"",
@@ -118,10 +122,8 @@ fn part(bytes: &[u8]) -> Part<'_> {
     };
     let line = head.split(|b| *b == b'\n').find(is_type);
     let value = line.map(|line| {
-        trim(rest(
-            line,
-            memchr::memchr(b':', line).map_or(0, |colon| colon + 1),
-        ))
+        let start = memchr::memchr(b':', line).map_or(0, |colon| colon + 1);
+        trim(rest(line, start))
     });
     Part {
         head,
@@ -132,7 +134,7 @@ fn part(bytes: &[u8]) -> Part<'_> {
 
 /// The next `CRLF "--" boundary` line: where what precedes it ends, and what follows it, if it is not the
 /// last.
-fn delimiter<'a>(bytes: &'a [u8], boundary: &[u8]) -> Option<(usize, Option<&'a [u8]>)> {
+fn find_delimiter<'a>(bytes: &'a [u8], boundary: &[u8]) -> Option<(usize, Option<&'a [u8]>)> {
     let mut from = 0;
     loop {
         let found = from + memmem::find(rest(bytes, from), boundary)?;
@@ -140,8 +142,8 @@ fn delimiter<'a>(bytes: &'a [u8], boundary: &[u8]) -> Option<(usize, Option<&'a 
         let Some(line) = found.checked_sub(2) else {
             continue;
         };
-        let starts = line == 0 || (line >= 2 && cut(bytes, line - 2, line) == b"\r\n");
-        if cut(bytes, line, found) != b"--" || !starts {
+        let starts_line = line == 0 || (line >= 2 && cut(bytes, line - 2, line) == b"\r\n");
+        if cut(bytes, line, found) != b"--" || !starts_line {
             continue;
         }
         let mut next = found + boundary.len();
@@ -159,7 +161,7 @@ fn delimiter<'a>(bytes: &'a [u8], boundary: &[u8]) -> Option<(usize, Option<&'a 
 }
 
 /// A boundary without its quotes. One with escapes does not occur, since no boundary needs them.
-fn plain(value: &[u8]) -> Option<&[u8]> {
+fn unquote_boundary(value: &[u8]) -> Option<&[u8]> {
     let inner = match value {
         [b'"', inner @ .., b'"'] => inner,
         other => other,

@@ -12,7 +12,7 @@ pub struct Challenge<'a> {
     pub nonce: &'a [u8],
     /// The algorithm's name.
     pub algorithm: &'a [u8],
-    /// Whether the answer before it was right, but for a nonce that is too old.
+    /// Whether the previous response was correct, except that its nonce had expired.
     pub stale: bool,
 }
 

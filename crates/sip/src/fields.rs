@@ -24,7 +24,7 @@ pub enum Refresher {
 pub struct SessionExpires {
     /// The interval in seconds.
     pub interval: u32,
-    /// The refresher, where it is settled or wished.
+    /// The refresher, if the header names one.
     pub refresher: Option<Refresher>,
 }
 

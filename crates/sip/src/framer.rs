@@ -121,7 +121,7 @@ impl Framer {
         }
         let unseen = self.buffer.get(self.searched..).unwrap_or_default();
         if memmem::find(unseen, b"\r\n\r\n").is_none() {
-            // The end may straddle what is here and what comes.
+            // The CRLFCRLF may be split between this read and the next.
             self.searched = self.buffer.len().saturating_sub(3);
             return (self.buffer.len() >= MESSAGE_BYTES_MAX).then_some(Err(ParseError::TooLarge));
         }

@@ -15,7 +15,7 @@ pub(crate) struct Memo {
     to: OnceLock<Result<Option<AddressSpans>, ParseError>>,
 }
 
-/// Messages do not differ by what has been read of them.
+/// The cache does not affect the equality of messages.
 impl PartialEq for Memo {
     fn eq(&self, _: &Memo) -> bool {
         true
@@ -60,7 +60,7 @@ impl Memo {
 struct Span(u16, u16);
 
 impl Span {
-    /// An empty `part` may be from anywhere.
+    /// The span of the subslice `part`. An empty `part` need not point into `bytes`.
     fn of(bytes: &[u8], part: &[u8]) -> Span {
         let from = part.as_ptr().addr().wrapping_sub(bytes.as_ptr().addr());
         match (

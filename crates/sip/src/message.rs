@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use crate::grammar::{cut, rest, split_value, trim, trim_end};
 use crate::memo::Memo;
-use crate::scan::{Entry, Framing, Index, salvage, scan};
+use crate::salvage::salvage;
+use crate::scan::{Entry, Framing, Index, scan};
 use crate::{Method, Name, ParseError};
 
 /// The first line of a message (RFC 3261 §7.1, §7.2).

@@ -134,7 +134,7 @@ impl Name {
         let candidates = SORTED
             .get(usize::from(from)..usize::from(to))
             .unwrap_or_default();
-        let found = candidates.iter().find(|(long, _)| same(long, name));
+        let found = candidates.iter().find(|(long, _)| is_same_name(long, name));
         found.map_or(Name::Other, |(_, id)| *id)
     }
 
@@ -175,7 +175,7 @@ impl fmt::Display for Name {
 }
 
 /// ASCII case-insensitive equality of slices of equal length; the first byte rules out most pairs.
-fn same(long: &[u8], name: &[u8]) -> bool {
+fn is_same_name(long: &[u8], name: &[u8]) -> bool {
     match (long.first(), name.first()) {
         // Nearly all peers spell names as the registry does, and whole slices compare fastest.
         (Some(a), Some(b)) if (a ^ b) & 0xdf == 0 => {

@@ -33,7 +33,7 @@ impl<'a> Params<'a> {
         Params { bytes }
     }
 
-    /// As [`Params::parse`], showing each parameter on the way; what `each` refuses is malformed.
+    /// As [`Params::parse`], calling `each` for every parameter. If it returns `None`, parsing fails.
     #[inline]
     pub(crate) fn parse_each(
         bytes: &'a [u8],

@@ -151,10 +151,10 @@ fn parse_sip<'a>(uri: &mut Uri<'a>) -> Option<()> {
             let colon = memchr(b':', userinfo);
             let user = cut(userinfo, 0, colon.unwrap_or(at));
             let password = colon.map(|c| rest(userinfo, c + 1));
-            if user.is_empty() || !escaped(user, is_user_byte) {
+            if user.is_empty() || !is_escaped_text(user, is_user_byte) {
                 return None;
             }
-            if !password.is_none_or(|p| escaped(p, is_password_byte)) {
+            if !password.is_none_or(|p| is_escaped_text(p, is_password_byte)) {
                 return None;
             }
             uri.user = Some(user);
@@ -170,7 +170,7 @@ fn parse_sip<'a>(uri: &mut Uri<'a>) -> Option<()> {
     let end = memchr(b';', before).unwrap_or(before.len());
     uri.headers = headers;
     uri.params = rest(before, end);
-    if !headers.is_none_or(|h| escaped(h, is_uri_byte)) || !valid_params(uri.params) {
+    if !headers.is_none_or(|h| is_escaped_text(h, is_uri_byte)) || !valid_params(uri.params) {
         return None;
     }
     let hostport = cut(before, 0, end);
@@ -209,13 +209,13 @@ fn valid_params(params: &[u8]) -> bool {
     }
     params.split(|b| *b == b';').skip(1).all(|param| {
         let equal = memchr(b'=', param).unwrap_or(param.len());
-        equal > 0 && escaped(param, is_uri_byte)
+        equal > 0 && is_escaped_text(param, is_uri_byte)
     })
 }
 
-/// `%` only before two hexadecimal digits, every other byte allowed by `allow`.
+/// Whether each `%` precedes two hexadecimal digits, and `allow` accepts every other byte.
 #[inline]
-fn escaped(bytes: &[u8], allow: impl Fn(u8) -> bool) -> bool {
+fn is_escaped_text(bytes: &[u8], allow: impl Fn(u8) -> bool) -> bool {
     let mut i = 0;
     loop {
         i = skip_while(bytes, i, |b| b != b'%' && allow(b));
@@ -253,9 +253,9 @@ fn ipv6(bytes: &[u8]) -> Option<Ipv6Addr> {
     if let Some(address) = parse_text(bytes) {
         return Some(address);
     }
-    let three = bytes.windows(3).position(|w| w == b":::")?;
-    let head = cut(bytes, 0, three + 2);
-    let tail = rest(bytes, three + 3);
+    let triple_colon = bytes.windows(3).position(|w| w == b":::")?;
+    let head = cut(bytes, 0, triple_colon + 2);
+    let tail = rest(bytes, triple_colon + 3);
     parse_text::<Ipv4Addr>(tail)?;
     let mut fixed = [0u8; 45];
     let length = head.len() + tail.len();

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 
 use thiserror::Error;
 
+pub use crate::extensions::Extensions;
 use crate::fields::{self, MediaType};
 use crate::grammar::cut;
 use crate::limits::VALUES_MAX;
@@ -35,71 +36,10 @@ impl Default for Rules {
     }
 }
 
-/// A set of option tags that this node implements.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Extensions(u8);
-
-const OPTION_TAGS: [(&[u8], Extensions); 7] = [
-    (b"timer", Extensions::TIMER),
-    (b"100rel", Extensions::RELIABLE),
-    (b"replaces", Extensions::REPLACES),
-    (b"path", Extensions::PATH),
-    (b"outbound", Extensions::OUTBOUND),
-    (b"norefersub", Extensions::NO_REFER_SUB),
-    (b"siprec", Extensions::SIPREC),
-];
-
-impl Extensions {
-    /// No extension.
-    pub const NONE: Extensions = Extensions(0);
-    /// `timer` (RFC 4028).
-    pub const TIMER: Extensions = Extensions(1);
-    /// `100rel` (RFC 3262).
-    pub const RELIABLE: Extensions = Extensions(2);
-    /// `replaces` (RFC 3891).
-    pub const REPLACES: Extensions = Extensions(4);
-    /// `path` (RFC 3327).
-    pub const PATH: Extensions = Extensions(8);
-    /// `outbound` (RFC 5626).
-    pub const OUTBOUND: Extensions = Extensions(16);
-    /// `norefersub` (RFC 4488).
-    pub const NO_REFER_SUB: Extensions = Extensions(32);
-    /// `siprec` (RFC 7866).
-    pub const SIPREC: Extensions = Extensions(64);
-    /// The extensions of call transfer.
-    pub const TRANSFER: Extensions = Extensions::REPLACES.and(Extensions::NO_REFER_SUB);
-
-    /// Both sets together.
-    #[must_use]
-    pub const fn and(self, other: Extensions) -> Extensions {
-        Extensions(self.0 | other.0)
-    }
-
-    /// The set that these tags name; tags that this node does not implement are left out.
-    pub fn from_tokens<'t>(tokens: impl IntoIterator<Item = &'t [u8]>) -> Extensions {
-        tokens.into_iter().fold(Extensions::NONE, |set, token| {
-            set.and(Extensions::of(token))
-        })
-    }
-
-    /// Whether the set has this tag.
-    pub fn contains(self, token: &[u8]) -> bool {
-        let tag = Extensions::of(token);
-        tag != Extensions::NONE && self.0 & tag.0 == tag.0
-    }
-
-    fn of(token: &[u8]) -> Extensions {
-        let found = OPTION_TAGS
-            .iter()
-            .find(|(tag, _)| tag.eq_ignore_ascii_case(token));
-        found.map_or(Extensions::NONE, |(_, set)| *set)
-    }
-}
-
 /// The verdict on a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The protocol has no objection.
+    /// The message is valid.
     Accept,
     /// Respond with this rejection.
     Reject(Reject),
@@ -330,8 +270,8 @@ fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
     if top.has_empty_branch() {
         return Err(ParseError::Branch.into());
     }
-    once(message, Name::MaxForwards)?;
-    once(message, Name::ContentType)?;
+    check_single(message, Name::MaxForwards)?;
+    check_single(message, Name::ContentType)?;
     let max_forwards = message.max_forwards()?;
     check_request_uri(message)?;
     check_addresses(message, method)?;
@@ -340,11 +280,11 @@ fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
     }
     // RFC 3261 §16.3, RFC 4475 §3.3.11: Max-Forwards does not matter for requests that end here. Carriers probe us by
     // OPTIONS with Max-Forwards 0.
-    let is_answered = matches!(
+    let is_never_forwarded = matches!(
         method,
         Method::Ack | Method::Cancel | Method::Options | Method::Register
     );
-    let ends_here = is_answered || message.to_tag()?.is_some();
+    let ends_here = is_never_forwarded || message.to_tag()?.is_some();
     if max_forwards == Some(0) && !ends_here {
         return Err(Cause::TooManyHops);
     }
@@ -377,7 +317,7 @@ fn check_common<'a>(message: &Message<'a>) -> Result<Via<'a>, Cause> {
         }
     }
     for name in [Name::From, Name::To, Name::CallId, Name::CSeq] {
-        once(message, name)?;
+        check_single(message, name)?;
     }
     message
         .from()?
@@ -391,7 +331,7 @@ fn check_common<'a>(message: &Message<'a>) -> Result<Via<'a>, Cause> {
     Ok(top)
 }
 
-fn once(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
+fn check_single(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
     if message.count(name) > 1 {
         Err(ParseError::Repeated(name))
     } else {
@@ -399,7 +339,7 @@ fn once(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
     }
 }
 
-fn bounded(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
+fn check_value_count(message: &Message<'_>, name: Name) -> Result<(), ParseError> {
     match message.values(name).nth(VALUES_MAX) {
         Some(_) => Err(ParseError::TooManyValues(name)),
         None => Ok(()),
@@ -423,14 +363,14 @@ fn check_request_uri(message: &Message<'_>) -> Result<(), Cause> {
 /// Contact, Route and Record-Route, which dialogs are made of, and the address that a REGISTER binds.
 fn check_addresses(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
     for name in [Name::Route, Name::RecordRoute] {
-        bounded(message, name)?;
+        check_value_count(message, name)?;
         for value in message.addresses(name) {
             value?
                 .parse_uri()
                 .map_err(|_| ParseError::Malformed(name))?;
         }
     }
-    bounded(message, Name::Contact)?;
+    check_value_count(message, Name::Contact)?;
     let mut count = 0;
     for contact in message.contacts() {
         count += 1;
@@ -510,12 +450,12 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
         {
             return Err(Cause::Encoding);
         }
-        let readable = |media_type: &MediaType<'_>| {
+        let is_readable = |media_type: &MediaType<'_>| {
             media_type.is(b"application", b"sdp")
                 || media_type.kind.eq_ignore_ascii_case(b"multipart")
         };
         // A recorder asks for a snapshot with it. RFC 7866 §9.2, RFC 7865 and their drafts name three types.
-        let is_of_recorder = |media_type: &MediaType<'_>| {
+        let is_siprec_metadata = |media_type: &MediaType<'_>| {
             let subtypes: [&[u8]; 3] = [b"rs-metadata", b"rs-metadata+xml", b"rs-metadata-request"];
             method == Method::Update
                 && subtypes
@@ -523,7 +463,7 @@ fn check_body(message: &Message<'_>, method: Method<'_>) -> Result<(), Cause> {
                     .any(|subtype| media_type.is(b"application", subtype))
         };
         if content_type
-            .is_some_and(|media_type| !readable(&media_type) && !is_of_recorder(&media_type))
+            .is_some_and(|media_type| !is_readable(&media_type) && !is_siprec_metadata(&media_type))
         {
             return Err(Cause::MediaType);
         }

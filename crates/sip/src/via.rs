@@ -102,12 +102,11 @@ impl<'a> Via<'a> {
 
     /// The port of sent-by, or the transport's own (RFC 3261 §18.2.2).
     pub fn port_or_default(&self) -> u16 {
-        self.port
-            .unwrap_or(if self.transport.eq_ignore_ascii_case(b"TLS") {
-                5061
-            } else {
-                5060
-            })
+        match self.port {
+            Some(port) => port,
+            None if self.transport.eq_ignore_ascii_case(b"TLS") => 5061,
+            None => 5060,
+        }
     }
 
     /// The host of sent-by, if it is an address.

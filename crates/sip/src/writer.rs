@@ -29,14 +29,12 @@ impl<'o> Writer<'o> {
         out.extend_from_slice(b"SIP/2.0 ");
         push_number(out, u32::from(status));
         out.push(b' ');
-        push_line(
-            out,
-            if reason.is_empty() {
-                reason_of(status).as_bytes()
-            } else {
-                reason
-            },
-        );
+        let reason = if reason.is_empty() {
+            reason_of(status).as_bytes()
+        } else {
+            reason
+        };
+        push_line(out, reason);
         out.extend_from_slice(b"\r\n");
         Writer { out }
     }
@@ -54,16 +52,15 @@ impl<'o> Writer<'o> {
     /// A header of any name.
     pub fn named(&mut self, name: &[u8], parts: &[&[u8]]) -> &mut Self {
         let from = self.out.len();
-        let length = parts
-            .iter()
-            .fold(name.len() + 4, |sum, part| sum + part.len());
+        let value_length: usize = parts.iter().map(|part| part.len()).sum();
+        let length = name.len() + b": \r\n".len() + value_length;
         self.out.reserve(length);
         self.out.extend_from_slice(name);
         self.out.extend_from_slice(b": ");
         for part in parts {
             self.out.extend_from_slice(part);
         }
-        keep_line(self.out, from);
+        replace_line_breaks(self.out, from);
         self.out.extend_from_slice(b"\r\n");
         self
     }
@@ -103,11 +100,8 @@ impl<'o> Writer<'o> {
         message: &Message<'_>,
         mut rule: impl FnMut(&Header<'_>) -> bool,
     ) -> &mut Self {
-        for header in message
-            .headers()
-            .filter(|header| header.id != Name::ContentLength)
-        {
-            if rule(&header) {
+        for header in message.headers() {
+            if header.id != Name::ContentLength && rule(&header) {
                 self.line(header.line);
             }
         }
@@ -152,12 +146,12 @@ impl<'o> Writer<'o> {
 fn push_line(out: &mut Vec<u8>, bytes: &[u8]) {
     let from = out.len();
     out.extend_from_slice(bytes);
-    keep_line(out, from);
+    replace_line_breaks(out, from);
 }
 
 /// Replaces each CR or LF written since `from` with a space.
 #[inline]
-fn keep_line(out: &mut [u8], from: usize) {
+fn replace_line_breaks(out: &mut [u8], from: usize) {
     let Some(pushed) = out.get_mut(from..) else {
         return;
     };
