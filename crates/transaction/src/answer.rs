@@ -62,6 +62,12 @@ impl Answer2xx {
         self.outputs.push(Output::Terminated);
     }
 
+    fn resend(&mut self) {
+        if let Some(message) = &self.message {
+            self.outputs.push(Output::Send(message.clone()));
+        }
+    }
+
     /// Asserts that the timers and the stored message are those of the state.
     fn assert_invariants(&self) {
         self.deadlines.assert_running(match self.message {
@@ -92,7 +98,7 @@ impl Machine for Answer2xx {
         while let Some(timer) = self.deadlines.expired(now) {
             match timer {
                 Timer::Answer => {
-                    self.outputs.extend(self.message.clone().map(Output::Send));
+                    self.resend();
                     self.interval = self.times.capped(self.interval);
                     self.deadlines.set(Timer::Answer, now + self.interval);
                 }

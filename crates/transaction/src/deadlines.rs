@@ -16,7 +16,7 @@ impl Deadlines {
         let same = self
             .slots
             .iter()
-            .position(|s| matches!(s, Some((t, _)) if *t == timer));
+            .position(|slot| matches!(slot, Some((running, _)) if *running == timer));
         let free = self.slots.iter().position(Option::is_none);
         let slot = same.or(free).and_then(|i| self.slots.get_mut(i));
         *slot.expect("no state of a transaction has more than two timers") = Some((timer, at));
@@ -42,13 +42,14 @@ impl Deadlines {
         self.slots.iter().flatten().map(|(_, at)| *at).min()
     }
 
-    /// Removes and gives the earlier timer that is due.
+    /// Removes and returns the earlier timer that is due.
     pub(crate) fn expired(&mut self, now: Instant) -> Option<Timer> {
-        let slot = self
+        let due = self
             .slots
             .iter_mut()
-            .filter(|s| matches!(s, Some((_, at)) if *at <= now));
-        let (timer, _) = slot.min_by_key(|s| s.map(|(_, at)| at))?.take()?;
+            .filter(|slot| matches!(slot, Some((_, at)) if *at <= now));
+        let earliest = due.min_by_key(|slot| slot.map(|(_, at)| at))?;
+        let (timer, _) = earliest.take()?;
         Some(timer)
     }
 }

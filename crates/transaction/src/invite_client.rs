@@ -8,7 +8,7 @@ use machine::{Instant, Machine};
 use crate::deadlines::Deadlines;
 use crate::{ClientInput, Output, Outputs, Timer, Times, pop};
 
-/// An INVITE that we sent, from its first transmission until no copy of its answer can come any more.
+/// An INVITE that we sent, from its first transmission until its response can no longer be retransmitted.
 #[derive(Clone, Debug)]
 pub struct InviteClient {
     state: State,
@@ -94,7 +94,7 @@ impl InviteClient {
         }
     }
 
-    fn respond(&mut self, now: Instant, status: u16) {
+    fn handle_response(&mut self, now: Instant, status: u16) {
         self.outputs.push(Output::Deliver { status });
         match status {
             ..200 => {
@@ -138,6 +138,12 @@ impl InviteClient {
         self.outputs.push(Output::Terminated);
     }
 
+    fn resend(&mut self) {
+        if let Some(message) = &self.message {
+            self.outputs.push(Output::Send(message.clone()));
+        }
+    }
+
     /// Asserts that the timers and the stored message are those of the state.
     fn assert_invariants(&self) {
         self.deadlines.assert_running(match self.state {
@@ -165,7 +171,7 @@ impl Machine for InviteClient {
     fn handle(&mut self, now: Instant, input: ClientInput) {
         match (self.state, input) {
             (State::Calling | State::Proceeding, ClientInput::Response { status }) => {
-                self.respond(now, status)
+                self.handle_response(now, status)
             }
             (
                 State::Accepted,
@@ -177,7 +183,7 @@ impl Machine for InviteClient {
             }
             // The peer has not seen the ACK; before the owner gave one there is nothing to repeat.
             (State::Completed, ClientInput::Response { status: 300.. }) => {
-                self.outputs.extend(self.message.clone().map(Output::Send));
+                self.resend();
             }
             (State::Completed, ClientInput::Acknowledge(ack)) => {
                 self.outputs.push(Output::Send(ack.clone()));
@@ -187,7 +193,7 @@ impl Machine for InviteClient {
                     self.message = Some(ack);
                 }
             }
-            // No CANCEL before a provisional response (§9.1): remember the wish.
+            // No CANCEL before a provisional response (§9.1): send it when one arrives.
             (State::Calling, ClientInput::Cancel) => self.cancel = true,
             (State::Proceeding, ClientInput::Cancel) => {
                 if !self.cancel {
@@ -209,7 +215,7 @@ impl Machine for InviteClient {
             (State::Accepted | State::Completed, ClientInput::Cancel) => {}
             // A provisional after a final, or a refusal after a 2xx, is out of order and means nothing.
             (State::Accepted | State::Completed, ClientInput::Response { .. }) => {}
-            // Nothing of ours is on the way in this state.
+            // This transaction sends nothing in this state.
             (State::Accepted, ClientInput::TransportError) => {}
             (State::Terminated, _) => {} // Nothing can change any more.
         }
@@ -220,7 +226,7 @@ impl Machine for InviteClient {
         while let Some(timer) = self.deadlines.expired(now) {
             match timer {
                 Timer::A => {
-                    self.outputs.extend(self.message.clone().map(Output::Send));
+                    self.resend();
                     self.interval = Times::doubled(self.interval);
                     self.deadlines.set(Timer::A, now + self.interval);
                 }
@@ -228,7 +234,7 @@ impl Machine for InviteClient {
                     self.outputs.push(Output::TimedOut(timer));
                     self.terminate();
                 }
-                _ => self.terminate(), // D and M: the time of absorbing is over.
+                _ => self.terminate(), // D and M: stop absorbing retransmissions.
             }
         }
         self.assert_invariants();
@@ -243,7 +249,7 @@ impl Machine for InviteClient {
     }
 }
 
-/// RFC 3261 §17.1.1.2: at least 32 s, whatever T1 is, for the server's timer H may rest on another T1.
+/// RFC 3261 §17.1.1.2: at least 32 s, whatever T1 is, for the server's timer H may be based on another T1.
 const TIMER_D_MIN: Duration = Duration::from_secs(32);
 
 #[cfg(test)]

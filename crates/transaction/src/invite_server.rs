@@ -181,7 +181,7 @@ impl Machine for InviteServer {
                     self.outputs.push(Output::TimedOut(Timer::H));
                     self.terminate();
                 }
-                _ => self.terminate(), // I and L: the time of absorbing is over.
+                _ => self.terminate(), // I and L: stop absorbing retransmissions.
             }
         }
         self.assert_invariants();

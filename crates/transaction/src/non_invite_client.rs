@@ -8,7 +8,7 @@ use machine::{Instant, Machine};
 use crate::deadlines::Deadlines;
 use crate::{ClientInput, Output, Outputs, Timer, Times, pop};
 
-/// A request other than INVITE that we sent, until no copy of its answer can come any more.
+/// A request other than INVITE that we sent, until its response can no longer be retransmitted.
 #[derive(Clone, Debug)]
 pub struct NonInviteClient {
     state: State,
@@ -71,6 +71,12 @@ impl NonInviteClient {
         self.outputs.push(Output::Terminated);
     }
 
+    fn resend(&mut self) {
+        if let Some(request) = &self.request {
+            self.outputs.push(Output::Send(request.clone()));
+        }
+    }
+
     /// Asserts that the timers and the stored message are those of the state.
     fn assert_invariants(&self) {
         self.deadlines.assert_running(match self.state {
@@ -119,7 +125,7 @@ impl Machine for NonInviteClient {
             }
             // Neither ACK nor CANCEL exists for these methods (§9.1, §17.1.2).
             (_, ClientInput::Acknowledge(_) | ClientInput::Cancel) => {}
-            // Repeated responses are absorbed here; nothing of ours is on the way any more.
+            // Repeated responses are absorbed here; the request is no longer sent.
             (State::Completed, ClientInput::Response { .. } | ClientInput::TransportError) => {}
             (State::Terminated, ClientInput::Response { .. } | ClientInput::TransportError) => {}
         }
@@ -130,7 +136,7 @@ impl Machine for NonInviteClient {
         while let Some(timer) = self.deadlines.expired(now) {
             match timer {
                 Timer::E => {
-                    self.outputs.extend(self.request.clone().map(Output::Send));
+                    self.resend();
                     // §17.1.2.2: once the peer is known to work on it, every T2 is enough.
                     self.interval = match self.state {
                         State::Proceeding => self.times.capped(self.times.t2),
@@ -142,7 +148,7 @@ impl Machine for NonInviteClient {
                     self.outputs.push(Output::TimedOut(Timer::F));
                     self.terminate();
                 }
-                _ => self.terminate(), // K: the time of absorbing is over.
+                _ => self.terminate(), // K: stop absorbing retransmissions.
             }
         }
         self.assert_invariants();

@@ -6,7 +6,7 @@ use machine::{Instant, Machine};
 use crate::deadlines::Deadlines;
 use crate::{Output, Outputs, ServerInput, Timer, Times, pop};
 
-/// A request other than INVITE that came in, until its answer needs no more care.
+/// A request other than INVITE that we received, until it can no longer be retransmitted.
 #[derive(Clone, Debug)]
 pub struct NonInviteServer {
     state: State,
@@ -56,6 +56,12 @@ impl NonInviteServer {
         self.outputs.push(Output::Terminated);
     }
 
+    fn resend(&mut self) {
+        if let Some(last) = &self.last {
+            self.outputs.push(Output::Send(last.clone()));
+        }
+    }
+
     /// Asserts that the timers and the stored message are those of the state.
     fn assert_invariants(&self) {
         self.deadlines.assert_running(match self.state {
@@ -100,7 +106,7 @@ impl Machine for NonInviteServer {
             }
             // Before any answer there is nothing to repeat, and the request is absorbed.
             (State::Proceeding | State::Completed, ServerInput::Retransmission) => {
-                self.outputs.extend(self.last.clone().map(Output::Send));
+                self.resend();
             }
             (State::Proceeding | State::Completed, ServerInput::TransportError) => {
                 self.outputs.push(Output::TransportFailed);
@@ -116,7 +122,7 @@ impl Machine for NonInviteServer {
     }
 
     fn handle_timeout(&mut self, now: Instant) {
-        // J is the only timer: the time of absorbing is over.
+        // J is the only timer.
         if self.deadlines.expired(now).is_some() {
             self.terminate();
         }

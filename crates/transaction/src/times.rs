@@ -37,7 +37,7 @@ pub enum Timer {
     Unacknowledged,
 }
 
-/// The lengths that all timers follow from.
+/// The base values from which all timers are derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Times {
     /// The estimate of a round trip.
@@ -67,19 +67,19 @@ impl Times {
 
     /// The first retransmission interval.
     pub(crate) fn first(&self) -> Duration {
-        self.t1.max(SHORTEST)
+        self.t1.max(INTERVAL_MIN)
     }
 
     /// The interval after `last`, doubled and capped at T2.
     pub(crate) fn capped(&self, last: Duration) -> Duration {
-        last.saturating_mul(2).min(self.t2).max(SHORTEST)
+        last.saturating_mul(2).min(self.t2).max(INTERVAL_MIN)
     }
 
     /// The interval after `last`, doubled without a cap (timer A).
     pub(crate) fn doubled(last: Duration) -> Duration {
-        last.saturating_mul(2).max(SHORTEST)
+        last.saturating_mul(2).max(INTERVAL_MIN)
     }
 }
 
 /// A retransmission interval of zero would never let `handle_timeout` end.
-const SHORTEST: Duration = Duration::from_millis(1);
+const INTERVAL_MIN: Duration = Duration::from_millis(1);
