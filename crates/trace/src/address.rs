@@ -7,11 +7,11 @@ pub const ADDRESS: usize = 19;
 
 /// Appends an address.
 pub fn push_address(out: &mut Vec<u8>, at: SocketAddr) {
-    out.extend_from_slice(&written(at));
+    out.extend_from_slice(&encode_address(at));
 }
 
 /// An address as bytes.
-pub(crate) fn written(at: SocketAddr) -> [u8; ADDRESS] {
+pub(crate) fn encode_address(at: SocketAddr) -> [u8; ADDRESS] {
     let (family, ip) = match at.ip() {
         IpAddr::V4(ip) => (4, ip.to_ipv6_mapped().octets()),
         IpAddr::V6(ip) => (6, ip.octets()),
@@ -22,7 +22,7 @@ pub(crate) fn written(at: SocketAddr) -> [u8; ADDRESS] {
     out
 }
 
-/// Reads an address; nothing if these bytes are none.
+/// Reads an address; `None` if the bytes are malformed.
 pub fn read_address(bytes: &[u8]) -> Option<SocketAddr> {
     let (family, rest) = bytes.split_first()?;
     let (ip, port) = rest.split_first_chunk::<16>()?;

@@ -26,7 +26,7 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// One without packets, of these nodes; a packet names its own by its place here.
+    /// An empty capture with an interface for each node. A packet refers to its node by its index in `nodes`.
     pub fn new<'n>(nodes: impl IntoIterator<Item = &'n str>) -> Capture {
         let mut capture = Capture { out: Vec::new() };
         // The length of the section is not known (§4.1).
@@ -87,7 +87,7 @@ impl Capture {
     /// A block (§3.1): its length stands before and after it.
     fn block(&mut self, kind: u32, mut body: Vec<u8>, options: &[(u16, &[u8])]) {
         for (code, value) in options {
-            // No option of ours is as long as 65,535 bytes, and a name that were would be cut.
+            // The length field has 16 bits, so a longer value is truncated.
             let value = value.get(..usize::from(u16::MAX)).unwrap_or(value);
             body.extend([*code, value.len() as u16].map(u16::to_le_bytes).concat());
             body.extend_from_slice(value);

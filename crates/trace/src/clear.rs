@@ -12,31 +12,32 @@ pub fn in_clear(message: &[u8]) -> Option<Vec<u8>> {
     memmem::find(message.get(head..)?, b"a=crypto:")?;
     let (head, body) = message.split_at_checked(head)?;
     let mut out = head.to_vec();
-    let mut missing = 0;
+    let mut removed_bytes = 0;
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let end = line
             .iter()
             .rposition(|byte| !matches!(byte, b'\r' | b'\n'))
             .map_or(0, |at| at + 1);
         let (text, end) = line.split_at(end);
-        let secured = text
-            .starts_with(b"m=")
-            .then(|| memmem::find(text, b" RTP/SAVP"))
-            .flatten();
+        let secured = if text.starts_with(b"m=") {
+            memmem::find(text, b" RTP/SAVP")
+        } else {
+            None
+        };
         if let Some((before, after)) = secured.and_then(|at| text.split_at_checked(at + SAVP_AT)) {
             out.extend_from_slice(before);
             out.extend_from_slice(after.get(1..).unwrap_or_default());
-            missing += 1;
+            removed_bytes += 1;
         } else if let Some(rest) = text.strip_prefix(b"a=crypto:") {
             out.extend_from_slice(b"a=masked:");
             out.extend_from_slice(rest);
-            out.resize(out.len() + std::mem::take(&mut missing), b'*');
+            out.resize(out.len() + std::mem::take(&mut removed_bytes), b'*');
         } else {
             out.extend_from_slice(text);
         }
         out.extend_from_slice(end);
     }
-    // The last stream had no key: it is refused.
+    // Restore the length if the last stream is refused, and so has no key line to pad.
     out.resize(message.len(), b'\n');
     Some(out)
 }

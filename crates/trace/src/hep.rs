@@ -15,20 +15,35 @@ const TCP: u8 = 6;
 const UDP: u8 = 17;
 const SIP: u8 = 1;
 
+// Chunk types. Those of IPv6 addresses are 2 above those of IPv4.
+const IP_FAMILY: u16 = 0x01;
+const IP_PROTOCOL: u16 = 0x02;
+const IPV4_SOURCE: u16 = 0x03;
+const IPV4_DESTINATION: u16 = 0x04;
+const SOURCE_PORT: u16 = 0x07;
+const DESTINATION_PORT: u16 = 0x08;
+const SECONDS: u16 = 0x09;
+const MICROSECONDS: u16 = 0x0A;
+const PAYLOAD_TYPE: u16 = 0x0B;
+const AGENT_ID: u16 = 0x0C;
+const PAYLOAD: u16 = 0x0F;
+const CORRELATION_ID: u16 = 0x11;
+
 /// The HEP datagram for a message. `agent` is the node; `correlation` is the same for both legs of a call. `None` if
 /// the message is too long.
 pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option<Vec<u8>> {
     let (from, to) = head.ends();
     let mut out = b"HEP3\0\0".to_vec();
     let is_v4 = from.is_ipv4() && to.is_ipv4();
-    chunk(&mut out, 0x01, &[if is_v4 { AF_INET } else { AF_INET6 }]);
+    let family = if is_v4 { AF_INET } else { AF_INET6 };
+    chunk(&mut out, IP_FAMILY, &[family]);
     let protocol = if head.transport == Transport::Udp {
         UDP
     } else {
         TCP
     };
-    chunk(&mut out, 0x02, &[protocol]);
-    for (kind, end) in [(0x03, from), (0x04, to)] {
+    chunk(&mut out, IP_PROTOCOL, &[protocol]);
+    for (kind, end) in [(IPV4_SOURCE, from), (IPV4_DESTINATION, to)] {
         match end.ip() {
             IpAddr::V4(ip) if is_v4 => chunk(&mut out, kind, &ip.octets()),
             IpAddr::V4(ip) => chunk(&mut out, kind + 2, &ip.to_ipv6_mapped().octets()),
@@ -36,22 +51,16 @@ pub fn hep(head: &Head, agent: u32, correlation: &str, message: &[u8]) -> Option
         }
     }
     let port = |end: SocketAddr| end.port().to_be_bytes();
-    chunk(&mut out, 0x07, &port(from));
-    chunk(&mut out, 0x08, &port(to));
-    chunk(
-        &mut out,
-        0x09,
-        &((head.at_us / 1_000_000) as u32).to_be_bytes(),
-    );
-    chunk(
-        &mut out,
-        0x0A,
-        &((head.at_us % 1_000_000) as u32).to_be_bytes(),
-    );
-    chunk(&mut out, 0x0B, &[SIP]);
-    chunk(&mut out, 0x0C, &agent.to_be_bytes());
-    chunk(&mut out, 0x11, correlation.as_bytes());
-    chunk(&mut out, 0x0F, message);
+    chunk(&mut out, SOURCE_PORT, &port(from));
+    chunk(&mut out, DESTINATION_PORT, &port(to));
+    let seconds = (head.at_us / 1_000_000) as u32;
+    let microseconds = (head.at_us % 1_000_000) as u32;
+    chunk(&mut out, SECONDS, &seconds.to_be_bytes());
+    chunk(&mut out, MICROSECONDS, &microseconds.to_be_bytes());
+    chunk(&mut out, PAYLOAD_TYPE, &[SIP]);
+    chunk(&mut out, AGENT_ID, &agent.to_be_bytes());
+    chunk(&mut out, CORRELATION_ID, correlation.as_bytes());
+    chunk(&mut out, PAYLOAD, message);
     if out.len() > LENGTH_MAX {
         return None;
     }

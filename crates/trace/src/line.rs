@@ -3,7 +3,7 @@
 use call::{CallId, Side, route};
 use sip::{Framing, Message, Name, Uri};
 
-/// A message in short.
+/// The summary of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Line {
     /// The method, also of a response.

@@ -10,44 +10,42 @@ pub fn mask(message: &mut [u8]) {
     let head = memmem::find(message, b"\r\n\r\n").or_else(|| memmem::find(message, b"\n\n"));
     let (head, body) = message.split_at_mut(head.unwrap_or(message.len()));
     // Parts of a body have fields of their own.
-    let mut has_dtmf = DIGITS.iter().any(|word| contains(body, word));
+    let mut has_dtmf = DTMF_TYPES.iter().any(|word| contains(body, word));
     let mut is_credential = false;
     for line in head.split_mut(|byte| *byte == b'\n') {
         // A folded line goes on with the field before it (RFC 3261 §7.3.1).
-        if !line
-            .first()
-            .is_some_and(|byte| matches!(byte, b' ' | b'\t'))
-        {
-            is_credential = CREDENTIALS.iter().any(|name| starts(line, name));
+        let is_folded = matches!(line.first(), Some(b' ' | b'\t'));
+        if !is_folded {
+            is_credential = CREDENTIALS.iter().any(|name| is_header(line, name));
         }
         if is_credential {
-            credentials(line);
+            mask_credentials(line);
         }
-        if starts(line, b"content-type") || starts(line, b"c") {
-            has_dtmf |= DIGITS.iter().any(|word| contains(line, word));
+        if is_header(line, b"content-type") || is_header(line, b"c") {
+            has_dtmf |= DTMF_TYPES.iter().any(|word| contains(line, word));
         }
-        passwords(line);
+        mask_uri_passwords(line);
         // Header fields that a URI carries along (RFC 3261 §19.1.1).
-        after(line, b"authorization=", |byte| {
+        mask_after(line, b"authorization=", |byte| {
             matches!(byte, b'&' | b'>') || byte.is_ascii_whitespace()
         });
     }
     for line in body.split_mut(|byte| *byte == b'\n') {
-        description(line);
+        mask_sdp_keys(line);
         if has_dtmf {
             for byte in line.iter_mut() {
                 if byte.is_ascii_digit() || *byte == b'#' {
                     *byte = MASK;
                 }
             }
-            after(line, b"signal=", |byte| byte == b'\r');
+            mask_after(line, b"signal=", |byte| byte == b'\r');
         }
     }
 }
 
 /// Substrings of the content types that carry DTMF: `application/dtmf-relay`, `application/vnd.nortelnetworks.digits`,
 /// `application/kpml-response+xml`.
-const DIGITS: [&[u8]; 3] = [b"application/dtmf", b"networks.digits", b"application/kpml"];
+const DTMF_TYPES: [&[u8]; 3] = [b"application/dtmf", b"networks.digits", b"application/kpml"];
 
 /// Header fields that carry credentials.
 const CREDENTIALS: [&[u8]; 3] = [
@@ -57,30 +55,28 @@ const CREDENTIALS: [&[u8]; 3] = [
 ];
 
 /// Masks a digest response (RFC 7616 §3.4); for any other scheme, everything but its name.
-fn credentials(line: &mut [u8]) {
+fn mask_credentials(line: &mut [u8]) {
     let is_end = |byte: u8| matches!(byte, b'"' | b',') || byte.is_ascii_whitespace();
     for name in [&b"response"[..], b"rspauth"] {
-        for start in ends_of(line, name) {
+        for start in match_ends(line, name) {
             let value = line.get_mut(start..).unwrap_or_default();
             let opening = value
                 .iter()
                 .take_while(|byte| matches!(byte, b' ' | b'\t' | b'=' | b'"'))
                 .count();
-            cover(value.get_mut(opening..).unwrap_or_default(), is_end);
+            mask_until(value.get_mut(opening..).unwrap_or_default(), is_end);
         }
     }
     for scheme in [&b"basic "[..], b"bearer "] {
-        after(line, scheme, |byte| byte == b'\r');
+        mask_after(line, scheme, |byte| byte == b'\r');
     }
 }
 
 /// The password in a URI (RFC 3261 §19.1.1): `sip:user:password@host`.
-fn passwords(line: &mut [u8]) {
-    for start in [&b"sip:"[..], b"sips:"]
-        .iter()
-        .flat_map(|scheme| ends_of(line, scheme))
-        .collect::<Vec<_>>()
-    {
+fn mask_uri_passwords(line: &mut [u8]) {
+    let mut starts = match_ends(line, b"sip:");
+    starts.extend(match_ends(line, b"sips:"));
+    for start in starts {
         let uri = line.get_mut(start..).unwrap_or_default();
         let end = uri
             .iter()
@@ -93,16 +89,16 @@ fn passwords(line: &mut [u8]) {
         };
         let user = uri.get_mut(..at).unwrap_or_default();
         if let Some(colon) = user.iter().position(|byte| *byte == b':') {
-            cover(user.get_mut(colon + 1..).unwrap_or_default(), |_| false);
+            mask_until(user.get_mut(colon + 1..).unwrap_or_default(), |_| false);
         }
     }
 }
 
 /// The keys in a session description: SDES (RFC 4568 §6.1), `k=` (RFC 4566 §5.12), MIKEY (RFC 4567), ICE (RFC 8839).
-fn description(line: &mut [u8]) {
+fn mask_sdp_keys(line: &mut [u8]) {
     let ends = |byte: u8| matches!(byte, b'|' | b';') || byte.is_ascii_whitespace();
-    if starts_exactly(line, b"a=crypto:") {
-        after(line, b"inline:", ends);
+    if starts_with_ignore_case(line, b"a=crypto:") {
+        mask_after(line, b"inline:", ends);
     }
     for key in [
         &b"k=clear:"[..],
@@ -111,29 +107,29 @@ fn description(line: &mut [u8]) {
         b"a=key-mgmt:",
         b"a=ice-pwd:",
     ] {
-        if starts_exactly(line, key) {
-            cover(line.get_mut(key.len()..).unwrap_or_default(), |byte| {
+        if starts_with_ignore_case(line, key) {
+            mask_until(line.get_mut(key.len()..).unwrap_or_default(), |byte| {
                 byte == b'\r'
             });
         }
     }
 }
 
-/// Masks what stands after each place where a word ends.
-fn after(line: &mut [u8], word: &[u8], is_end: impl Fn(u8) -> bool + Copy) {
-    for start in ends_of(line, word) {
-        cover(line.get_mut(start..).unwrap_or_default(), is_end);
+/// Masks the bytes after each match of `word`, up to the first that `is_end` accepts.
+fn mask_after(line: &mut [u8], word: &[u8], is_end: impl Fn(u8) -> bool + Copy) {
+    for start in match_ends(line, word) {
+        mask_until(line.get_mut(start..).unwrap_or_default(), is_end);
     }
 }
 
-fn cover(bytes: &mut [u8], is_end: impl Fn(u8) -> bool) {
+fn mask_until(bytes: &mut [u8], is_end: impl Fn(u8) -> bool) {
     for byte in bytes.iter_mut().take_while(|byte| !is_end(**byte)) {
         *byte = MASK;
     }
 }
 
 /// The end offsets of all case-insensitive matches of `word`.
-fn ends_of(line: &[u8], word: &[u8]) -> Vec<usize> {
+fn match_ends(line: &[u8], word: &[u8]) -> Vec<usize> {
     let windows = line.windows(word.len()).enumerate();
     windows
         .filter(|(_, window)| window.eq_ignore_ascii_case(word))
@@ -148,12 +144,12 @@ fn contains(bytes: &[u8], word: &[u8]) -> bool {
 }
 
 /// Whether a line is the field of this name.
-fn starts(line: &[u8], name: &[u8]) -> bool {
+fn is_header(line: &[u8], name: &[u8]) -> bool {
     let (before, rest) = line.split_at(name.len().min(line.len()));
     before.eq_ignore_ascii_case(name) && rest.trim_ascii_start().first() == Some(&b':')
 }
 
-fn starts_exactly(line: &[u8], start: &[u8]) -> bool {
+fn starts_with_ignore_case(line: &[u8], start: &[u8]) -> bool {
     line.len() >= start.len()
         && line
             .iter()

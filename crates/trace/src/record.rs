@@ -1,11 +1,11 @@
 //! A kept message: `length(4) at(8) direction(1) transport(1) local(19) remote(19) message`, numbers in network order. The same
-//! bytes lie in memory and go to the node that asks.
+//! encoding is used in memory and in replies to other nodes.
 
 use std::net::SocketAddr;
 
 use trunk::Transport;
 
-use crate::address::{ADDRESS, read_address, written};
+use crate::address::{ADDRESS, encode_address, read_address};
 
 /// The direction of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,8 +61,8 @@ impl Head {
         out[4..12].copy_from_slice(&self.at_us.to_be_bytes());
         out[12] = direction;
         out[13] = transport;
-        out[14..14 + ADDRESS].copy_from_slice(&written(self.local));
-        out[14 + ADDRESS..].copy_from_slice(&written(self.remote));
+        out[14..14 + ADDRESS].copy_from_slice(&encode_address(self.local));
+        out[14 + ADDRESS..].copy_from_slice(&encode_address(self.remote));
         out
     }
 
@@ -99,7 +99,7 @@ pub fn push_record(out: &mut Vec<u8>, head: &Head, message: &[u8]) {
     }
 }
 
-/// The records in a piece of memory, each with the number of bytes before it. Ends at the first that is torn.
+/// The records in a piece of memory, each with the number of bytes before it. Ends at the first incomplete one.
 pub struct Records<'a> {
     all: &'a [u8],
     at: usize,

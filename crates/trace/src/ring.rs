@@ -1,15 +1,14 @@
-//! Bounded memory: a message that comes in pushes out the oldest ones.
+//! A ring buffer of messages: a new message evicts the oldest ones.
 //!
-//! `magic(8) begin(8) end(8) records…`. Positions only ever rise; a record lies at its position modulo the room for
-//! records, and may go on at its beginning. All that is known lies in the memory itself, so that one which outlives its
-//! process can be opened again.
+//! `magic(8) begin(8) end(8) records…`. Positions only increase; a record is stored at its position modulo the
+//! capacity, and may wrap around. All state is in the memory itself, so a buffer that outlives its process can be reopened.
 
 use std::ops::Range;
 
 use crate::record::{HEAD, Head};
 
 const MAGIC: &[u8; 8] = b"BANTRC01";
-const START: usize = 24;
+const RECORDS_START: usize = 24;
 /// Positions beyond this are taken for corruption.
 const POSITION_MAX: u64 = 1 << 62;
 
@@ -34,19 +33,19 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
         let end = number(16);
         let is_ring = memory.as_ref().starts_with(MAGIC);
         let mut ring = Ring { memory, begin, end };
-        if !is_ring || !ring.is_whole() {
+        if !is_ring || !ring.is_consistent() {
             ring.begin = 0;
             ring.end = 0;
             ring.set(0, MAGIC);
-            ring.note();
+            ring.store_positions();
         }
         ring
     }
 
     /// Whether the records follow each other from the first to the last.
-    fn is_whole(&self) -> bool {
+    fn is_consistent(&self) -> bool {
         let used = self.end.checked_sub(self.begin);
-        if self.end > POSITION_MAX || used.is_none_or(|used| used > self.room()) {
+        if self.end > POSITION_MAX || used.is_none_or(|used| used > self.capacity()) {
             return false;
         }
         let mut at = self.begin;
@@ -56,32 +55,32 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
         at == self.end
     }
 
-    fn room(&self) -> u64 {
-        self.memory.as_ref().len().saturating_sub(START) as u64
+    fn capacity(&self) -> u64 {
+        self.memory.as_ref().len().saturating_sub(RECORDS_START) as u64
     }
 
     /// Keeps a message; one that would take more than half of the memory is not kept.
     pub fn push(&mut self, head: &Head, message: &[u8]) {
         let needed = (HEAD + message.len()) as u64;
-        if needed > self.room() / 2 {
+        if needed > self.capacity() / 2 {
             return;
         }
         let Ok(length) = u32::try_from(message.len()) else {
             return;
         };
-        while self.end + needed - self.begin > self.room() {
+        while self.end + needed - self.begin > self.capacity() {
             self.begin += self.length_at(self.begin);
         }
         // Publish the eviction before overwriting, and the new record only once it is complete.
-        self.note();
+        self.store_positions();
         self.write(self.end, &head.write(length));
         self.write(self.end + HEAD as u64, message);
         self.end += needed;
-        self.note();
+        self.store_positions();
     }
 
-    /// Copies whole records, at most `max` bytes of them or else one, from a position on; gives which positions they have.
-    /// Nothing if there is none.
+    /// Copies whole records, at most `max` bytes of them or else one, from a position on. Returns their positions;
+    /// `None` if there is no record.
     pub fn copy(&self, from: u64, max: usize, into: &mut Vec<u8>) -> Option<Range<u64>> {
         into.clear();
         let begin = from.max(self.begin);
@@ -122,12 +121,15 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
 
     /// The two ranges of `length` bytes at `at`: up to the end of the buffer, and wrapped to its start.
     fn pieces(&self, at: u64, length: usize) -> Option<(Range<usize>, Range<usize>)> {
-        let first = START + usize::try_from(at.checked_rem(self.room())?).ok()?;
+        let first = RECORDS_START + usize::try_from(at.checked_rem(self.capacity())?).ok()?;
         let fits = length.min(self.memory.as_ref().len() - first);
-        Some((first..first + fits, START..START + length - fits))
+        Some((
+            first..first + fits,
+            RECORDS_START..RECORDS_START + length - fits,
+        ))
     }
 
-    fn note(&mut self) {
+    fn store_positions(&mut self) {
         let begin = self.begin.to_ne_bytes();
         let end = self.end.to_ne_bytes();
         self.set(8, &begin);
@@ -208,7 +210,7 @@ mod tests {
         assert_eq!(kept(&Ring::open(memory.clone()), 100), before);
         assert!(kept(&Ring::open(vec![0xFF; 1_024]), 100).is_empty());
         let mut torn = memory.clone();
-        torn[START..].fill(0xFF);
+        torn[RECORDS_START..].fill(0xFF);
         let mut ring = Ring::open(torn);
         assert!(kept(&ring, 100).is_empty());
         ring.push(&head(1), b"new");
@@ -217,7 +219,7 @@ mod tests {
 
     #[test]
     fn no_memory_keeps_nothing() {
-        for size in [0, START, START + HEAD] {
+        for size in [0, RECORDS_START, RECORDS_START + HEAD] {
             let mut ring = Ring::open(vec![0; size]);
             ring.push(&head(1), b"lost");
             assert!(kept(&ring, 100).is_empty());

@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 1_000;
 /// The maximum number of legs followed for a number, keeping the latest; most calls have two legs and three names.
 const LEGS_MAX: usize = 200;
 /// With more search terms than this, parsing every message is cheaper.
-const WORDS_MAX: usize = 16;
+const TERMS_MAX: usize = 16;
 /// The maximum size of a result.
 const BYTES_MAX: usize = 8 << 20;
 
@@ -25,7 +25,7 @@ const BYTES_MAX: usize = 8 << 20;
 /// peers.
 const DIGITS_MIN: usize = 6;
 /// The prefix of a name that is a caller's or callee's number.
-const NUMBER: &[u8] = b"tel:";
+const NUMBER_PREFIX: &[u8] = b"tel:";
 
 /// A search of the buffer for all messages of a call. Names that are found start further passes.
 pub struct Search {
@@ -59,31 +59,29 @@ impl Search {
             .take(NAMES_MAX)
             .filter(|name| !name.is_empty())
             .collect();
-        let numbers = names
-            .iter()
-            .filter_map(|name| Some(digits(name.strip_prefix(NUMBER)?)));
-        let numbers: Vec<Vec<u8>> = numbers.collect();
-        let ends = numbers
-            .iter()
-            .map(|number| number.get(number.len().saturating_sub(DIGITS_MIN)..));
-        let words = names
-            .iter()
-            .filter(|name| !name.starts_with(NUMBER))
-            .map(Vec::as_slice);
-        let words = words
-            .chain(ends.map(Option::unwrap_or_default))
-            .filter(|word| !word.is_empty());
-        let finders = finders(words);
-        let legs = BTreeSet::new();
-        let next = Vec::new();
-        let found = BTreeMap::new();
+        let mut numbers = Vec::new();
+        let mut terms = Vec::new();
+        for name in &names {
+            match name.strip_prefix(NUMBER_PREFIX) {
+                Some(number) => numbers.push(digits(number)),
+                None => terms.push(name.as_slice()),
+            }
+        }
+        // Only the last digits of a number are the same in all of its formats.
+        for number in &numbers {
+            let (_, suffix) = number.split_at(number.len().saturating_sub(DIGITS_MIN));
+            if !suffix.is_empty() {
+                terms.push(suffix);
+            }
+        }
+        let finders = finders(terms.into_iter());
         Search {
             names,
             numbers,
-            legs,
+            legs: BTreeSet::new(),
             finders,
-            next,
-            found,
+            next: Vec::new(),
+            found: BTreeMap::new(),
             bytes: 0,
             is_cut: false,
         }
@@ -91,19 +89,19 @@ impl Search {
 
     /// Looks through a piece of memory whose first byte has this position.
     pub fn look(&mut self, position: u64, piece: &[u8]) {
-        if !self.may_be_in(piece) {
+        if !self.may_match(piece) {
             return;
         }
         let mut records = Records::of(piece).peekable();
         while let Some((at, head, message)) = records.next() {
             let end = records.peek().map_or(piece.len(), |(next, ..)| *next);
-            if !self.may_be_in(message) {
+            if !self.may_match(message) {
                 continue;
             }
-            if self.is_of_a_number(message) {
-                self.note_leg(head.at_us, message);
+            if self.matches_number(message) {
+                self.add_leg(head.at_us, message);
             }
-            self.take(
+            self.add_if_named(
                 position + at as u64,
                 piece.get(at..end).unwrap_or_default(),
                 message,
@@ -111,14 +109,14 @@ impl Search {
         }
     }
 
-    fn may_be_in(&self, bytes: &[u8]) -> bool {
+    fn may_match(&self, bytes: &[u8]) -> bool {
         self.finders
             .as_ref()
             .is_none_or(|finders| finders.iter().any(|finder| finder.find(bytes).is_some()))
     }
 
-    /// A leg of a number's call. A busy number has more than can be shown: the last ones are followed, and those wholly.
-    fn note_leg(&mut self, at_us: u64, invite: &[u8]) {
+    /// Adds a leg of a call from or to a wanted number. For a busy number only the latest legs are followed, but in full.
+    fn add_leg(&mut self, at_us: u64, invite: &[u8]) {
         let Some(name) = names_of(invite).into_iter().next() else {
             return;
         };
@@ -132,7 +130,7 @@ impl Search {
         }
     }
 
-    fn take(&mut self, position: u64, record: &[u8], message: &[u8]) {
+    fn add_if_named(&mut self, position: u64, record: &[u8], message: &[u8]) {
         if self.found.contains_key(&position) {
             return;
         }
@@ -167,15 +165,17 @@ impl Search {
     }
 
     /// Whether an INVITE is from or for a number that is looked for.
-    fn is_of_a_number(&self, message: &[u8]) -> bool {
+    fn matches_number(&self, message: &[u8]) -> bool {
         if self.numbers.is_empty() || !message.starts_with(b"INVITE ") {
             return false;
         }
         let line = Line::of(message);
         let users = [line.from, line.to, line.uri].map(|user| digits(user.as_bytes()));
-        users
-            .iter()
-            .any(|user| self.numbers.iter().any(|number| is_same(user, number)))
+        users.iter().any(|user| {
+            self.numbers
+                .iter()
+                .any(|number| is_same_number(user, number))
+        })
     }
 
     /// Starts another pass. Returns whether this one has found new names to search for.
@@ -193,10 +193,10 @@ impl Search {
     pub fn end(self) -> Found {
         let mut records = Vec::with_capacity(self.bytes);
         for mut record in self.found.into_values() {
-            let head = record.len()
-                - Records::of(&record)
-                    .next()
-                    .map_or(0, |(_, _, message)| message.len());
+            let message_length = Records::of(&record)
+                .next()
+                .map_or(0, |(_, _, message)| message.len());
+            let head = record.len() - message_length;
             if let Some(message) = record.get_mut(head..) {
                 mask(message);
             }
@@ -211,14 +211,14 @@ impl Search {
 
 fn finders<'a>(words: impl Iterator<Item = &'a [u8]>) -> Option<Vec<Finder<'static>>> {
     let finders: Vec<_> = words
-        .take(WORDS_MAX + 1)
+        .take(TERMS_MAX + 1)
         .map(|word| Finder::new(word).into_owned())
         .collect();
-    (finders.len() <= WORDS_MAX).then_some(finders)
+    (finders.len() <= TERMS_MAX).then_some(finders)
 }
 
 impl Found {
-    /// These and others, each once.
+    /// Merges another result into this one, without duplicates.
     pub fn with(mut self, others: &Found) -> Found {
         let known: BTreeSet<(u64, &[u8])> = self
             .messages()
@@ -268,13 +268,13 @@ pub fn spellings(name: &str) -> Vec<Vec<u8>> {
         .all(|byte| byte.is_ascii_digit());
     // E.164 §6.1: at most 15 digits. A call id in hex is longer.
     let is_number = is_number && (3..=16).contains(&number.len()) && id.is_none();
-    let number = is_number.then(|| [NUMBER, number.as_bytes()].concat());
+    let number = is_number.then(|| [NUMBER_PREFIX, number.as_bytes()].concat());
     ids.chain([name.as_bytes().to_vec()])
         .chain(number)
         .collect()
 }
 
-/// The digits of a number without the zeros that lead out of a network or a country.
+/// The digits of a number without the leading zeros of a national or international prefix.
 fn digits(number: &[u8]) -> Vec<u8> {
     number
         .iter()
@@ -284,7 +284,7 @@ fn digits(number: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-fn is_same(one: &[u8], other: &[u8]) -> bool {
+fn is_same_number(one: &[u8], other: &[u8]) -> bool {
     let (short, long) = if one.len() < other.len() {
         (one, other)
     } else {
@@ -309,24 +309,22 @@ pub fn names_of(message: &[u8]) -> Vec<Vec<u8>> {
         .chain(route::response(&parsed))
         .map(|call| call.to_string().into_bytes());
     // Use the raw value: a request with a malformed Call-ID gets a response too.
-    parsed
-        .get(Name::CallId)
-        .map(<[u8]>::to_vec)
-        .into_iter()
-        .chain(ids)
-        .collect()
+    let call_id = parsed.get(Name::CallId).map(<[u8]>::to_vec);
+    call_id.into_iter().chain(ids).collect()
 }
 
 /// Whether a message is one of a call, or may be. Probes, registrations and noise would push calls out of memory.
 pub fn is_of_a_call(message: &[u8]) -> bool {
-    const OTHER: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
+    const NON_CALL_METHODS: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
     if !message.starts_with(b"SIP/2.0 ") {
         let line = message
             .get(..memchr(b'\n', message).unwrap_or(message.len()))
             .unwrap_or_default();
         // A first line without the SIP version is noise.
         return line.trim_ascii_end().ends_with(b"SIP/2.0")
-            && !OTHER.iter().any(|method| message.starts_with(method));
+            && !NON_CALL_METHODS
+                .iter()
+                .any(|method| message.starts_with(method));
     }
     // A response names its method at the end of CSeq.
     let Some(cseq) = memmem::find(message, b"CSeq").and_then(|at| message.get(at..)) else {
@@ -336,7 +334,7 @@ pub fn is_of_a_call(message: &[u8]) -> bool {
         .get(..memchr(b'\n', cseq).unwrap_or(cseq.len()))
         .unwrap_or_default()
         .trim_ascii_end();
-    !OTHER.iter().any(|method| line.ends_with(method))
+    !NON_CALL_METHODS.iter().any(|method| line.ends_with(method))
 }
 
 #[cfg(test)]
