@@ -49,7 +49,7 @@ struct Attachment {
     interface: String,
     /// Why the filter is not there.
     error: Option<String>,
-    /// A tc filter that comes before it, in words.
+    /// A description of a tc filter that runs before it.
     earlier: Option<String>,
 }
 
@@ -70,7 +70,7 @@ impl Filters {
     /// Puts the filter on an interface, now or at the start.
     pub fn attach(&mut self, interface: &Interface) -> Result<(), Obstacle> {
         if !self.wanted.contains_key(&interface.index) {
-            self.put(interface.index, interface.name.clone());
+            self.install(interface.index, interface.name.clone());
         }
         match self.wanted.get(&interface.index) {
             Some(Attachment {
@@ -90,7 +90,7 @@ impl Filters {
             return;
         }
         for (index, attachment) in std::mem::take(&mut self.wanted) {
-            self.put(index, attachment.interface);
+            self.install(index, attachment.interface);
         }
         detach_except(self.id, &|index| self.is_attached(index));
     }
@@ -113,9 +113,9 @@ impl Filters {
             .is_some_and(|attachment| attachment.error.is_none())
     }
 
-    fn put(&mut self, index: u32, interface: String) {
+    fn install(&mut self, index: u32, interface: String) {
         let result = if self.is_started {
-            self.try_put(&interface)
+            self.try_install(&interface)
         } else {
             Ok(())
         };
@@ -141,10 +141,10 @@ impl Filters {
                 "the eBPF filter at the ingress of {name} was removed; attaching it again"
             );
         }
-        self.put(index, name);
+        self.install(index, name);
     }
 
-    fn try_put(&mut self, interface: &str) -> Result<(), Box<dyn Error>> {
+    fn try_install(&mut self, interface: &str) -> Result<(), Box<dyn Error>> {
         let program = crate::program(&mut self.loaded).ok_or("the program is not loaded")?;
         // It may exist already.
         let _ = qdisc_add_clsact(interface);
@@ -164,21 +164,22 @@ impl Filters {
 
 /// Attaches missing filters, and notes which others come first. The lock is not held while the kernel is read.
 pub(crate) fn inspect(filters: &Mutex<Filters>) {
-    let (id, indices) = match &*lock(filters) {
-        Filters {
-            id,
-            is_started: true,
-            wanted,
-            ..
-        } => (*id, wanted.keys().copied().collect::<Vec<_>>()),
-        _ => return,
+    let (id, indices) = {
+        let filters = lock(filters);
+        if !filters.is_started {
+            return;
+        }
+        (
+            filters.id,
+            filters.wanted.keys().copied().collect::<Vec<_>>(),
+        )
     };
     for index in indices {
-        let Ok(listed) = Listed::at_ingress(index) else {
+        let Ok(listed) = TcFilter::at_ingress(index) else {
             continue;
         };
         let is_ours =
-            |filter: &Listed| filter.priority == PRIORITY && filter.handle == u32::from(id.0);
+            |filter: &TcFilter| filter.priority == PRIORITY && filter.handle == u32::from(id.0);
         if listed.iter().any(is_ours) && lock(filters).is_attached(index) {
             let first = listed.iter().find(|filter| filter.priority < PRIORITY);
             if let Some(attachment) = lock(filters).wanted.get_mut(&index) {
@@ -194,27 +195,27 @@ pub(crate) fn inspect(filters: &Mutex<Filters>) {
 }
 
 /// A tc filter as the kernel lists it.
-struct Listed {
+struct TcFilter {
     priority: u16,
     handle: u32,
     kind: String,
 }
 
-impl Listed {
-    fn at_ingress(index: u32) -> io::Result<Vec<Listed>> {
+impl TcFilter {
+    fn at_ingress(index: u32) -> io::Result<Vec<TcFilter>> {
         let request = [0, index, 0, CLSACT_INGRESS, 0].map(u32::to_ne_bytes);
         let answers = Netlink::route()?.ask(RTM_GETTFILTER, DUMP, request.as_flattened())?;
         Ok(answers
             .iter()
-            .filter_map(|body| Listed::read(body))
+            .filter_map(|body| TcFilter::read(body))
             .collect())
     }
 
     /// Reads a tcmsg with its attributes.
-    fn read(body: &[u8]) -> Option<Listed> {
+    fn read(body: &[u8]) -> Option<TcFilter> {
         let (header, rest) = body.split_first_chunk::<20>()?;
         let word = |at: usize| Some(u32::from_ne_bytes(*header.get(at..)?.first_chunk()?));
-        Some(Listed {
+        Some(TcFilter {
             priority: (word(16)? >> 16) as u16,
             handle: word(8)?,
             kind: find_text(rest, TCA_KIND)?,
@@ -224,11 +225,10 @@ impl Listed {
 
 /// Removes a node's filter from all interfaces but those with certain indices.
 pub(crate) fn detach_except(id: FilterId, is_kept: &dyn Fn(u32) -> bool) {
-    for interface in Interface::all()
-        .into_iter()
-        .flatten()
-        .filter(|interface| !is_kept(interface.index))
-    {
+    for interface in Interface::all().unwrap_or_default() {
+        if is_kept(interface.index) {
+            continue;
+        }
         // Most interfaces have none.
         let _ = id.at(&interface.name).map(SchedClassifierLink::detach);
     }

@@ -72,10 +72,12 @@ impl Forwarder {
     /// The reason why the kernel can't forward, with its remedy.
     pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, String> {
         use rustix::thread::CapabilitySet as Set;
-        let has = rustix::thread::capabilities(None)
+        let capabilities = rustix::thread::capabilities(None)
             .map_err(|error| error.to_string())?
             .effective;
-        if !has.contains(Set::NET_ADMIN) || !has.intersects(Set::BPF | Set::SYS_ADMIN) {
+        if !capabilities.contains(Set::NET_ADMIN)
+            || !capabilities.intersects(Set::BPF | Set::SYS_ADMIN)
+        {
             return Err("the process needs CAP_BPF and CAP_NET_ADMIN".to_owned());
         }
         let refused = |error: &dyn std::error::Error| {
@@ -136,7 +138,8 @@ impl Forwarder {
         lock(&self.filters).start();
     }
 
-    /// Takes the changes of the host. Returns a number that grows when [`Forwarder::route`] must be asked again for each rule.
+    /// Applies changes of the host's NAT rules and IPsec policies.
+    /// Returns a number that grows when [`Forwarder::route`] must be asked again for each rule.
     pub fn poll_host(&mut self, now: Instant) -> u64 {
         if let Some(host) = self.watcher.poll_change() {
             if host.has_ipsec && !self.has_ipsec {
@@ -235,14 +238,13 @@ impl Forwarder {
         until: Option<Instant>,
     ) -> io::Result<()> {
         let sender = offload.sender.ip();
-        let lease = self
-            .senders
-            .iter()
-            .position(|known| *known == sender)
-            .unwrap_or_else(|| {
+        let lease = match self.senders.iter().position(|known| *known == sender) {
+            Some(index) => index,
+            None => {
                 self.senders.push(sender);
                 self.senders.len() - 1
-            });
+            }
+        };
         let rule = Rule {
             offload,
             interface,
@@ -267,10 +269,8 @@ impl Forwarder {
     /// Removes the rule for a local port, and gives its last counters.
     pub fn remove(&mut self, receiver: SocketAddr) -> Option<Counters> {
         let counters = self.read(receiver);
-        self.rules
-            .remove(&rule::address(receiver))
-            .ok()
-            .and(counters)
+        self.rules.remove(&rule::address(receiver)).ok()?;
+        counters
     }
 
     /// Whether a rule has sent from this address before, so that [`Forwarder::renew`] covers it.

@@ -13,7 +13,7 @@ pub(crate) enum Obstacle {
     /// Connection tracking translates a flow of this local address.
     StatefulNat { local: IpAddr },
     /// A rule may set the addresses or ports of such a flow.
-    StatelessNat { local: IpAddr, place: String },
+    StatelessNat { local: IpAddr, location: String },
     /// A stateful rule may translate it, and connection tracking can't be asked.
     UnknownNat { local: IpAddr },
     /// The kernel refuses the filter.
@@ -45,9 +45,9 @@ impl fmt::Display for Obstacle {
                     "this host's firewall translates the media of {local} (NAT), which the kernel path bypasses"
                 )
             }
-            Obstacle::StatelessNat { local, place } => write!(
+            Obstacle::StatelessNat { local, location } => write!(
                 f,
-                "an nftables rule in {place} can translate the media of {local} (NAT), which the kernel path bypasses"
+                "an nftables rule in {location} can translate the media of {local} (NAT), which the kernel path bypasses"
             ),
             Obstacle::UnknownNat { local } => write!(
                 f,
@@ -107,11 +107,11 @@ impl Obstacles {
     }
 
     pub fn expire(&mut self, now: Instant) {
-        self.present.retain(|_, at| now.since(*at) < SHOWN_FOR);
+        self.present.retain(|_, at| now.since(*at) < REPORTED_FOR);
         self.logged.retain(|_, at| now.since(*at) < LOG_EVERY);
     }
 
-    /// All of them in words.
+    /// A description of all current obstacles.
     pub fn describe(&self) -> Option<String> {
         let reasons: Vec<String> = self.present.keys().map(Obstacle::to_string).collect();
         (!reasons.is_empty()).then(|| reasons.join("; and "))
@@ -126,5 +126,5 @@ impl Obstacles {
     }
 }
 
-const SHOWN_FOR: Duration = Duration::from_secs(30);
+const REPORTED_FOR: Duration = Duration::from_secs(30);
 const LOG_EVERY: Duration = Duration::from_secs(3_600);

@@ -33,8 +33,8 @@ impl Interface {
     }
 
     pub fn all() -> io::Result<Vec<Interface>> {
-        Ok(Netlink::route()?
-            .ask(RTM_GETLINK, DUMP, &[0; 16])?
+        let answers = Netlink::route()?.ask(RTM_GETLINK, DUMP, &[0; 16])?;
+        Ok(answers
             .iter()
             .filter_map(|message| Interface::read(message))
             .collect())
@@ -44,7 +44,7 @@ impl Interface {
 /// The routes that were looked up lately.
 pub(crate) struct Routes {
     netlink: Netlink,
-    takes_loopback: bool,
+    allows_loopback: bool,
     /// Policy routing may depend on it.
     traffic_class: u8,
     expires_at: Instant,
@@ -54,10 +54,10 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub fn open(takes_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
+    pub fn open(allows_loopback: bool, traffic_class: u8) -> io::Result<Routes> {
         Ok(Routes {
             netlink: Netlink::route()?,
-            takes_loopback,
+            allows_loopback,
             traffic_class,
             expires_at: Instant::ZERO,
             routes: BTreeMap::new(),
@@ -69,7 +69,7 @@ impl Routes {
     pub fn to(&mut self, now: Instant, local: IpAddr, peer: IpAddr) -> Option<Arc<Interface>> {
         if now >= self.expires_at {
             self.routes.clear();
-            self.expires_at = now + LIFE;
+            self.expires_at = now + CACHE_TTL;
         }
         if let Some(known) = self.routes.get(&(local, peer)) {
             return known.clone();
@@ -115,25 +115,22 @@ impl Routes {
         let Routes {
             netlink,
             interfaces,
-            takes_loopback,
+            allows_loopback,
             ..
         } = self;
         let read = || {
             let body = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]];
-            let found = Interface::read(
-                &netlink
-                    .ask(RTM_GETLINK, 0, body.as_flattened())
-                    .ok()?
-                    .pop()?,
-            )?;
-            (found.kind == ARPHRD_ETHER || (found.kind == ARPHRD_LOOPBACK && *takes_loopback))
-                .then(|| Arc::new(found))
+            let mut answers = netlink.ask(RTM_GETLINK, 0, body.as_flattened()).ok()?;
+            let found = Interface::read(&answers.pop()?)?;
+            let is_usable =
+                found.kind == ARPHRD_ETHER || (found.kind == ARPHRD_LOOPBACK && *allows_loopback);
+            is_usable.then(|| Arc::new(found))
         };
         interfaces.entry(index).or_insert_with(read).clone()
     }
 }
 
-const LIFE: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;

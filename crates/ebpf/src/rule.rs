@@ -36,11 +36,11 @@ pub(crate) fn address(at: SocketAddr) -> Key {
         IpAddr::V4(ip) => ip.to_ipv6_mapped(),
         IpAddr::V6(ip) => ip,
     };
-    join(ip.octets().into_iter().chain(at.port().to_be_bytes()))
+    zero_padded(ip.octets().into_iter().chain(at.port().to_be_bytes()))
 }
 
 /// The bytes, and zeros after them.
-fn join<const N: usize>(mut bytes: impl Iterator<Item = u8>) -> [u8; N] {
+fn zero_padded<const N: usize>(mut bytes: impl Iterator<Item = u8>) -> [u8; N] {
     std::array::from_fn(|_| bytes.next().unwrap_or(0))
 }
 
@@ -91,7 +91,7 @@ impl Rule<'_> {
         let words = source
             .into_iter()
             .chain([last_payload, traffic_class.into()]);
-        join(bytes.chain(words.flat_map(u32::to_ne_bytes)))
+        zero_padded(bytes.chain(words.flat_map(u32::to_ne_bytes)))
     }
 }
 
@@ -112,9 +112,9 @@ impl Counters {
     pub(crate) fn decode(value: &Value) -> Counters {
         let from = |at: usize| value.iter().copied().skip(at);
         let [origin, packets, bytes, g729_packets, last, newest] =
-            std::array::from_fn(|n| u64::from_ne_bytes(join(from(80 + 8 * n))));
+            std::array::from_fn(|n| u64::from_ne_bytes(zero_padded(from(80 + 8 * n))));
         let [first, ssrc, transit, timestamp, jitter_x16, payload] =
-            std::array::from_fn(|n| u32::from_ne_bytes(join(from(128 + 4 * n))));
+            std::array::from_fn(|n| u32::from_ne_bytes(zero_padded(from(128 + 4 * n))));
         let position = Position {
             ssrc,
             base: first.wrapping_sub(1) as u16,

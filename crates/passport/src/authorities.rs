@@ -21,9 +21,9 @@ pub enum AuthoritiesError {
 /// The CAs trusted to certify signers, and the issuers of CRLs.
 #[derive(Clone, Debug)]
 pub struct Authorities {
-    of_signers: Vec<X509>,
+    for_signers: Vec<X509>,
     /// Those of signers, and those that are trusted for CRLs only.
-    of_lists: Vec<X509>,
+    for_crls: Vec<X509>,
 }
 
 impl Authorities {
@@ -34,8 +34,8 @@ impl Authorities {
     pub fn read(pem: &[u8]) -> Result<Authorities, AuthoritiesError> {
         let all = certificates(pem)?;
         Ok(Authorities {
-            of_signers: all.clone(),
-            of_lists: all,
+            for_signers: all.clone(),
+            for_crls: all,
         })
     }
 
@@ -44,28 +44,25 @@ impl Authorities {
     /// # Errors
     /// The file has no certificate, or an unreadable one.
     pub fn with_crl_authorities(mut self, pem: &[u8]) -> Result<Authorities, AuthoritiesError> {
-        self.of_lists.extend(certificates(pem)?);
+        self.for_crls.extend(certificates(pem)?);
         Ok(self)
     }
 
-    pub(crate) fn of_signers(&self) -> &[X509] {
-        &self.of_signers
+    pub(crate) fn for_signers(&self) -> &[X509] {
+        &self.for_signers
     }
 
-    pub(crate) fn of_lists(&self) -> &[X509] {
-        &self.of_lists
+    pub(crate) fn for_crls(&self) -> &[X509] {
+        &self.for_crls
     }
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<X509>, AuthoritiesError> {
-    let all = CertificateDer::pem_slice_iter(pem)
-        .enumerate()
-        .map(|(index, der)| {
-            der.ok()
-                .and_then(|der| X509::read(&der))
-                .ok_or(AuthoritiesError::Unreadable(index + 1))
-        });
-    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let mut all = Vec::new();
+    for (index, der) in CertificateDer::pem_slice_iter(pem).enumerate() {
+        let certificate = der.ok().and_then(|der| X509::read(&der));
+        all.push(certificate.ok_or(AuthoritiesError::Unreadable(index + 1))?);
+    }
     if all.is_empty() {
         Err(AuthoritiesError::None)
     } else {

@@ -27,14 +27,14 @@ impl Certificate {
         now: WallTime,
     ) -> Result<Certificate, Invalid> {
         let chain = X509::read_all(bytes).ok_or(Invalid::Certificate)?;
-        let path = Path::find(&chain, authorities.of_signers(), now).ok_or(Invalid::Untrusted)?;
+        let path = Path::find(&chain, authorities.for_signers(), now).ok_or(Invalid::Untrusted)?;
         let own = path.end_entity();
-        if own.is_ca() || !own.may_sign(Usage::Signature) {
+        if own.is_ca() || !own.may_sign(Usage::DigitalSignature) {
             return Err(Invalid::Certificate);
         }
         let key = own
             .key_info
-            .strip_prefix(P256)
+            .strip_prefix(P256_KEY_PREFIX)
             .ok_or(Invalid::Certificate)?
             .to_vec();
         if own.numbers.is_none() {
@@ -98,7 +98,7 @@ impl Certificate {
 }
 
 /// The DER prefix before the point of a P-256 public key (RFC 5480 §2).
-const P256: &[u8] = &[
+const P256_KEY_PREFIX: &[u8] = &[
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x02, 0x01, 0x06, 0x08, 0x2A,
     0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
 ];

@@ -120,15 +120,13 @@ impl Search<'_> {
     /// The constraints on names and policies. They are checked last, when a trusted CA is known to have signed them.
     fn meets_constraints(&self) -> bool {
         let mut names = Vec::new();
-        for (place, certificate) in self.path.iter().enumerate() {
-            if !names
-                .iter()
-                .all(|name| certificate.name_constraints.allow(name))
-            {
+        for (depth, certificate) in self.path.iter().enumerate() {
+            let constraints = &certificate.name_constraints;
+            if !names.iter().all(|name| constraints.allow(name)) {
                 return false;
             }
             // §6.1.3 (b): the names of a self-issued CA are exempt.
-            if place == 0 || !certificate.is_self_issued() {
+            if depth == 0 || !certificate.is_self_issued() {
                 names.extend(certificate.names.iter().cloned());
             }
         }

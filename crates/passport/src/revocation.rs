@@ -80,13 +80,12 @@ impl RevocationList {
         list_at: impl Fn(&str) -> Option<&'b RevocationList>,
         now: WallTime,
     ) -> Result<BTreeMap<&'a str, ListWarning>, Invalid> {
-        if certificate
-            .revocation_lists()
-            .into_iter()
-            .filter_map(&list_at)
-            .any(|list| list.revokes(certificate))
-        {
-            return Err(Invalid::Revoked);
+        for url in certificate.revocation_lists() {
+            if let Some(list) = list_at(url)
+                && list.revokes(certificate)
+            {
+                return Err(Invalid::Revoked);
+            }
         }
         let path = certificate.path();
         let mut warnings = BTreeMap::new();
@@ -103,6 +102,7 @@ impl RevocationList {
                             ListWarning::OtherIssuer
                         }
                         Some(list) => {
+                            // The warning is dropped below if the CRLs together cover all reasons.
                             covered |= list.scope.reasons_for(subject, point);
                             ListWarning::Scope
                         }
@@ -248,7 +248,7 @@ impl UnverifiedList {
         let path = named_by.path();
         let issuers = path.links().map(|(_, issuer)| (issuer, path.anchor()));
         let trusted = authorities
-            .of_lists()
+            .for_crls()
             .iter()
             .filter(|entry| entry.is_usable_at(now));
         self.verify_by(issuers.chain(trusted.map(|entry| (entry, entry))))
@@ -265,7 +265,7 @@ impl UnverifiedList {
         now: WallTime,
     ) -> Result<RevocationList, ListError> {
         let path = X509::read_all(signer)
-            .and_then(|chain| Path::find(&chain, authorities.of_lists(), now));
+            .and_then(|chain| Path::find(&chain, authorities.for_crls(), now));
         self.verify_by(path.iter().map(|path| (path.end_entity(), path.anchor())))
     }
 
@@ -276,7 +276,8 @@ impl UnverifiedList {
     ) -> Result<RevocationList, ListError> {
         let (signer, anchor) = signers
             .find(|(signer, _)| {
-                signer.may_sign(Usage::Lists) && signer.has_issued(&self.list.issuer, &self.signed)
+                signer.may_sign(Usage::CrlSign)
+                    && signer.has_issued(&self.list.issuer, &self.signed)
             })
             .ok_or(ListError::Untrusted)?;
         Ok(RevocationList {

@@ -197,7 +197,8 @@ impl Token {
     }
 }
 
-/// Names and values behind a token, without brackets and quotes. An address may have semicolons of its own.
+/// The names and values of the parameters after a token, without brackets and quotes. An address may have
+/// semicolons of its own.
 fn parameters_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -205,10 +206,10 @@ fn parameters_of(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let end = rest.find(['=', ';'])?;
         let (name, after) = rest.split_at(end);
         let value = after.trim_start_matches('=').trim_start();
-        let delimited = value
-            .strip_prefix('<')
-            .map(|rest| (rest, '>'))
-            .or(value.strip_prefix('"').map(|rest| (rest, '"')));
+        let delimited = match value.strip_prefix('<') {
+            Some(rest) => Some((rest, '>')),
+            None => value.strip_prefix('"').map(|rest| (rest, '"')),
+        };
         let (value, after) = match delimited {
             Some((value, end_mark)) => value.split_once(end_mark).unwrap_or((value, "")),
             None => value.split_at(value.find(';').unwrap_or(value.len())),

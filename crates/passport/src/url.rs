@@ -30,11 +30,9 @@ pub fn check_url(url: &str) -> Result<(), UrlError> {
     if authority.contains('@') || rest.contains([';', '?', '#']) {
         return Err(UrlError::Parts);
     }
-    match authority
-        .rsplit(']')
-        .next()
-        .and_then(|rest| rest.split_once(':'))
-    {
+    // The colons of an IPv6 address are inside its brackets.
+    let after_brackets = authority.rsplit(']').next().unwrap_or_default();
+    match after_brackets.split_once(':') {
         None | Some((_, "443" | "8443")) => Ok(()),
         Some(_) => Err(UrlError::Port),
     }

@@ -53,9 +53,9 @@ pub(crate) struct X509 {
 /// A bit of keyUsage (RFC 5280 §4.2.1.3).
 #[derive(Clone, Copy)]
 pub(crate) enum Usage {
-    Signature = 0,
-    Certificates = 5,
-    Lists = 6,
+    DigitalSignature = 0,
+    KeyCertSign = 5,
+    CrlSign = 6,
 }
 
 impl X509 {
@@ -88,7 +88,7 @@ impl X509 {
             if !seen.insert(extension.oid.as_bytes()) {
                 return None;
             }
-            certificate.extend(extension)?;
+            certificate.read_extension(extension)?;
         }
         Some(certificate)
     }
@@ -106,7 +106,8 @@ impl X509 {
         Some(std::iter::once(first).chain(all.flatten()).collect())
     }
 
-    fn extend(&mut self, extension: &X509Extension<'_>) -> Option<()> {
+    /// Stores an extension; `None` if a STIR extension is malformed.
+    fn read_extension(&mut self, extension: &X509Extension<'_>) -> Option<()> {
         match (extension.oid.as_bytes(), extension.parsed_extension()) {
             (TN_AUTH_LIST, _) => self.numbers = Some(Numbers::read(extension.value)?),
             (CLAIM_CONSTRAINTS | ENHANCED_CLAIM_CONSTRAINTS, _) => {
@@ -176,12 +177,12 @@ impl X509 {
 
     /// Whether it may issue certificates as part of a fetched chain.
     pub fn may_be_intermediate(&self) -> bool {
-        self.is_ca() && self.may_sign(Usage::Certificates) && !self.has_other_purpose
+        self.is_ca() && self.may_sign(Usage::KeyCertSign) && !self.has_other_purpose
     }
 
     /// Whether it may issue certificates if it is trusted itself.
     pub fn may_be_anchor(&self) -> bool {
-        self.is_ca_if_trusted() && self.may_sign(Usage::Certificates)
+        self.is_ca_if_trusted() && self.may_sign(Usage::KeyCertSign)
     }
 
     /// A trusted CA may lack basicConstraints if it has keyUsage, or is a root of version 1, which has no extensions.
@@ -193,8 +194,8 @@ impl X509 {
     /// Whether its key may be used for this. Without keyUsage, only a CA may sign CRLs.
     pub fn may_sign(&self, usage: Usage) -> bool {
         match self.usage {
-            Some(bits) => bits >> usage as u16 & 1 == 1,
-            None => self.is_ca_if_trusted() || !matches!(usage, Usage::Lists),
+            Some(bits) => (bits >> usage as u16) & 1 == 1,
+            None => self.is_ca_if_trusted() || !matches!(usage, Usage::CrlSign),
         }
     }
 

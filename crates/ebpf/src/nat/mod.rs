@@ -37,13 +37,13 @@ pub(crate) enum Verdict {
 
 #[derive(Clone)]
 struct Flow {
-    /// The place of a stateless rule that may translate it.
+    /// The chain and table of a stateless rule that may translate it.
     rewritten_in: Option<String>,
-    /// Whether a stateful rule may.
-    is_suspect: bool,
+    /// Whether a stateful rule may translate it.
+    may_be_translated: bool,
     tracking: Tracking,
-    first_asked_at: Instant,
-    asked_at: Instant,
+    first_checked_at: Instant,
+    checked_at: Instant,
 }
 
 impl Nat {
@@ -55,7 +55,7 @@ impl Nat {
         }
     }
 
-    /// Takes changed rules.
+    /// Replaces the rules.
     pub fn set_ruleset(&mut self, ruleset: Ruleset) {
         self.ruleset = ruleset;
         self.flows.clear();
@@ -64,7 +64,7 @@ impl Nat {
     /// Forgets the flows of ended streams.
     pub fn expire(&mut self, now: Instant) {
         self.flows
-            .retain(|_, flow| now.since(flow.asked_at) < ASK_EVERY * 2);
+            .retain(|_, flow| now.since(flow.checked_at) < CHECK_INTERVAL * 2);
     }
 
     /// Examines both legs of a stream.
@@ -83,13 +83,13 @@ impl Nat {
             if flow.tracking == Tracking::Translated {
                 return Verdict::Translated(Obstacle::StatefulNat { local });
             }
-            if let Some(place) = flow.rewritten_in {
-                return Verdict::Translated(Obstacle::StatelessNat { local, place });
+            if let Some(location) = flow.rewritten_in {
+                return Verdict::Translated(Obstacle::StatelessNat { local, location });
             }
-            if flow.is_suspect && self.conntrack.is_none() {
+            if flow.may_be_translated && self.conntrack.is_none() {
                 return Verdict::Translated(Obstacle::UnknownNat { local });
             }
-            if flow.may_get_entry() && (flow.is_suspect || is_tracked) {
+            if flow.may_get_entry() && (flow.may_be_translated || is_tracked) {
                 verdict = Verdict::Undecided;
             }
         }
@@ -101,8 +101,8 @@ impl Nat {
             .flows
             .entry((local, peer))
             .or_insert_with(|| Flow::new(now, &self.ruleset, local, peer));
-        if flow.may_get_entry() || now.since(flow.asked_at) >= ASK_EVERY {
-            flow.asked_at = now;
+        if flow.may_get_entry() || now.since(flow.checked_at) >= CHECK_INTERVAL {
+            flow.checked_at = now;
             // After an error, the last answer stays.
             if let Some(conntrack) = &mut self.conntrack
                 && let Ok(tracking) = conntrack.look_up(local, peer)
@@ -117,29 +117,29 @@ impl Nat {
 impl Flow {
     fn new(now: Instant, ruleset: &Ruleset, local: SocketAddr, peer: SocketAddr) -> Flow {
         let mut rewritten_in = None;
-        let mut is_suspect = ruleset.has_legacy_table;
-        for rule in ruleset
-            .rules
-            .iter()
-            .filter(|rule| rule.may_translate(local, peer))
-        {
+        let mut may_be_translated = ruleset.has_legacy_table;
+        for rule in &ruleset.rules {
+            if !rule.may_translate(local, peer) {
+                continue;
+            }
             if rule.is_tracked() {
-                is_suspect = true;
+                may_be_translated = true;
             } else {
-                rewritten_in = Some(rule.place.clone());
+                rewritten_in = Some(rule.location.clone());
             }
         }
         Flow {
             rewritten_in,
-            is_suspect,
+            may_be_translated,
             tracking: Tracking::Absent,
-            first_asked_at: now,
-            asked_at: now,
+            first_checked_at: now,
+            checked_at: now,
         }
     }
 
     fn may_get_entry(&self) -> bool {
-        self.tracking == Tracking::Absent && self.asked_at.since(self.first_asked_at) < ENTRY_WITHIN
+        self.tracking == Tracking::Absent
+            && self.checked_at.since(self.first_checked_at) < ENTRY_TIMEOUT
     }
 }
 
@@ -165,5 +165,5 @@ fn find_number(body: &[u8], kind: u16) -> Option<u32> {
 
 const IPPROTO_UDP: u8 = 17;
 /// A flow that the process has relayed for this long without getting an entry is not tracked.
-const ENTRY_WITHIN: Duration = Duration::from_millis(200);
-const ASK_EVERY: Duration = Duration::from_secs(10);
+const ENTRY_TIMEOUT: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -14,8 +14,8 @@ use super::{IPPROTO_UDP, family, find_number, octets};
 /// A rule that may translate UDP packets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NatRule {
-    /// Its table and chain, in words.
-    pub place: String,
+    /// Its chain and table, for messages.
+    pub location: String,
     /// The `NFPROTO_` family of its table.
     family: u8,
     conditions: Vec<Condition>,
@@ -75,18 +75,22 @@ impl NatRule {
                 "nat" | "masq" | "redir" => action = Some(Action::Track),
                 "target" => action = read_target(data).or(action),
                 "payload" if find(data, NFTA_PAYLOAD_SREG).is_some() => {
-                    written.extend(read_payload_field(data).filter(Field::is_address_or_port));
+                    if let Some(field) = read_payload_field(data)
+                        && field.is_address_or_port()
+                    {
+                        written.push(field);
+                    }
                 }
                 "payload" => loaded = read_load(data, read_payload_field(data)),
                 "meta" => loaded = read_load(data, read_meta_field(data)),
                 "bitwise" => loaded = previous.and_then(|previous| previous.masked(data)),
                 // A condition after a write does not prevent that write.
                 "cmp" | "range" if written.is_empty() => {
-                    conditions.extend(
-                        previous
-                            .clone()
-                            .and_then(|loaded| Condition::read(&name, data, loaded)),
-                    );
+                    if let Some(register) = previous.clone()
+                        && let Some(condition) = Condition::read(&name, data, register)
+                    {
+                        conditions.push(condition);
+                    }
                     loaded = previous;
                 }
                 _ => {}
@@ -103,7 +107,7 @@ impl NatRule {
         let table = find_text(rest, NFTA_RULE_TABLE)?;
         let chain = find_text(rest, NFTA_RULE_CHAIN)?;
         Some(NatRule {
-            place: format!("chain {chain} of table {table}"),
+            location: format!("chain {chain} of table {table}"),
             family,
             conditions,
             action,
