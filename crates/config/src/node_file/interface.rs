@@ -100,7 +100,7 @@ impl NodeFile {
                 }
             }
         };
-        let secure = |sockets: &[Listen]| {
+        let tls_addresses = |sockets: &[Listen]| {
             let secure = sockets
                 .iter()
                 .filter(|listen| listen.transport == Transport::Tls);
@@ -111,14 +111,13 @@ impl NodeFile {
             add(
                 "[sip]".to_owned(),
                 self.sip.tls_name.as_ref().or(self.sip.advertise.as_ref()),
-                secure(&self.sip.listen),
+                tls_addresses(&self.sip.listen),
             );
         }
-        for home in self
-            .homes
-            .iter()
-            .filter(|home| home.sip.iter().any(|port| port.transport == Transport::Tls))
-        {
+        for home in &self.homes {
+            if !home.sip.iter().any(|port| port.transport == Transport::Tls) {
+                continue;
+            }
             add(
                 format!("[[home]] `{}`", home.name),
                 home.advertised.tls_host(),
@@ -129,7 +128,7 @@ impl NodeFile {
             add(
                 format!("[[interface]] `{}`", interface.name),
                 interface.advertised.tls_host(),
-                secure(&interface.listen),
+                tls_addresses(&interface.listen),
             );
         }
         contacts
@@ -164,17 +163,10 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
             }
             _ => None,
         };
-        for (key, message, hint) in errors_of(
-            node,
-            node.interfaces.get(..at).unwrap_or_default(),
-            interface,
-        ) {
-            problems.error(
-                file,
-                &table.unwrap_or(tree).span_at(&[key], None),
-                message,
-                Some(hint.to_owned()),
-            );
+        let before = node.interfaces.get(..at).unwrap_or_default();
+        for (key, message, hint) in errors_of(node, before, interface) {
+            let span = table.unwrap_or(tree).span_at(&[key], None);
+            problems.error(file, &span, message, Some(hint.to_owned()));
         }
     }
 }
@@ -185,12 +177,12 @@ fn errors_of(
     before: &[Interface],
     interface: &Interface,
 ) -> Vec<(&'static str, String, &'static str)> {
-    let mut all = Vec::new();
+    let mut errors = Vec::new();
     if before
         .iter()
         .any(|other| (&other.name, &other.home) == (&interface.name, &interface.home))
     {
-        all.push((
+        errors.push((
             "name",
             format!("interface `{}` appears twice", interface.name),
             "one for the node, and one for each home",
@@ -203,32 +195,29 @@ fn errors_of(
     if let Some(name) = &interface.home
         && home.is_none()
     {
-        all.push((
+        errors.push((
             "home",
             format!("there is no home `{name}`"),
             "name a [[home]], or leave home out",
         ));
     }
     if interface.device.is_some() && home.is_none_or(|home| home.interface.is_none()) {
-        all.push((
+        errors.push((
             "device",
             "device is for a home that has an interface".to_owned(),
             "leave it out",
         ));
     }
     if interface.listen.is_empty() {
-        all.push((
+        errors.push((
             "listen",
             format!("interface `{}` has no socket", interface.name),
             "udp://10.0.0.1:5060",
         ));
     }
-    if let Some(ip) = interface
-        .ips()
-        .find(IpAddr::is_unspecified)
-        .or(Some(node.media.address).filter(IpAddr::is_unspecified))
-    {
-        all.push((
+    let mut bound = interface.ips().chain([node.media.address]);
+    if let Some(ip) = bound.find(IpAddr::is_unspecified) {
+        errors.push((
             "listen",
             format!("{ip} would cover the addresses of every interface"),
             "bind each socket to one address",
@@ -242,47 +231,51 @@ fn errors_of(
     let mut taken = own
         .chain(others)
         .chain(node.homes.iter().map(|home| home.address.addr()));
-    if let Some(ip) = taken.find(|ip| {
+    let listens_on = |ip: &IpAddr| {
         interface
             .listen
             .iter()
             .any(|listen| listen.address.ip() == *ip)
-    }) {
-        all.push((
+    };
+    if let Some(ip) = taken.find(listens_on) {
+        errors.push((
             "listen",
             format!("{ip} belongs to another interface or home"),
             "list all its sockets in one place",
         ));
     }
-    let port = |listen: &Listen| -> (SocketAddr, bool) {
-        (listen.address, listen.transport == Transport::Udp)
-    };
-    if let Some((_, twice)) = interface.listen.iter().enumerate().find(|(at, one)| {
-        interface
-            .listen
-            .iter()
-            .take(*at)
-            .any(|other| port(other) == port(one))
-    }) {
-        all.push((
+    if let Some(twice) = first_duplicate(&interface.listen) {
+        errors.push((
             "listen",
             format!("{} appears twice", twice.address),
             "tcp and tls need a port each",
         ));
     }
-    if node.sip.tls.is_none()
-        && interface
-            .listen
-            .iter()
-            .any(|listen| listen.transport == Transport::Tls)
-    {
-        all.push((
+    let has_tls = interface
+        .listen
+        .iter()
+        .any(|listen| listen.transport == Transport::Tls);
+    if has_tls && node.sip.tls.is_none() {
+        errors.push((
             "listen",
             "a TLS listener needs a certificate".to_owned(),
             "add [sip.tls] with certificate and key",
         ));
     }
-    all
+    errors
+}
+
+/// The first socket whose port an earlier one has. TCP and TLS share their ports.
+fn first_duplicate(sockets: &[Listen]) -> Option<&Listen> {
+    let mut seen: Vec<(SocketAddr, bool)> = Vec::new();
+    for listen in sockets {
+        let port = (listen.address, listen.transport == Transport::Udp);
+        if seen.contains(&port) {
+            return Some(listen);
+        }
+        seen.push(port);
+    }
+    None
 }
 
 #[cfg(test)]
