@@ -26,9 +26,8 @@ impl Concealer {
             let overlap = (OVERLAP_MS * self.per_ms).min(samples.len());
             for (index, sample) in samples.iter_mut().take(overlap).enumerate() {
                 let share = index as f32 / overlap as f32;
-                *sample = (f32::from(*sample) * share
-                    + self.generated(period, position + index) * (1.0 - share))
-                    as i16;
+                let generated = self.generated(period, position + index);
+                *sample = (f32::from(*sample) * share + generated * (1.0 - share)) as i16;
             }
         }
         let length = self.history.len();
@@ -60,13 +59,13 @@ impl Concealer {
             let pairs = recent
                 .iter()
                 .zip(self.history.get(start - lag..).unwrap_or_default());
-            let (product, energy) = pairs.fold((0.0, 1.0), |(product, energy), (now, then)| {
-                (
-                    product + f32::from(*now) * f32::from(*then),
-                    energy + f32::from(*then).powi(2),
-                )
-            });
-            product / f32::sqrt(energy)
+            let mut product = 0.0_f32;
+            let mut energy = 1.0_f32;
+            for (sample, earlier) in pairs {
+                product += f32::from(*sample) * f32::from(*earlier);
+                energy += f32::from(*earlier).powi(2);
+            }
+            product / energy.sqrt()
         };
         let scores = (5 * self.per_ms..=15 * self.per_ms).map(|lag| (score(lag), lag));
         scores

@@ -54,7 +54,7 @@ impl Decoder {
                     *decoder = None;
                     *decimator = Some(Box::new(Decimator::new()));
                 }
-                return self.opus(PACKET_MS_MAX, out, |opus, size, to| {
+                return self.run_opus(PACKET_MS_MAX, out, |opus, size, to| {
                     opus.decode(payload, size, to)
                 });
             }
@@ -78,8 +78,9 @@ impl Decoder {
         let count = ms * self.rate.per_ms();
         match &mut self.state {
             State::G711(_, concealer) | State::G722(_, concealer) => concealer.conceal(count, out),
+            // Opus conceals whole frames of 10 ms; the rest is filled with silence below.
             State::Opus(..) if ms >= 10 => {
-                _ = self.opus(ms / 10 * 10, out, |opus, size, to| {
+                _ = self.run_opus(ms / 10 * 10, out, |opus, size, to| {
                     opus.decode_fec(next, size, to)
                 });
             }
@@ -88,7 +89,7 @@ impl Decoder {
         out.resize(start + count, 0);
     }
 
-    fn opus(
+    fn run_opus(
         &mut self,
         ms: usize,
         out: &mut Vec<i16>,

@@ -51,14 +51,13 @@ impl Encoder {
             State::G722(encoder) => out.extend(encoder.encode(samples)),
             State::Opus(encoder, parameters) => {
                 if encoder.is_none() {
-                    *encoder = opus(self.rate, *parameters);
+                    *encoder = new_opus_encoder(self.rate, *parameters);
                 }
                 // Peers choose the parameters. A panic of the library must cost one packet, and not the thread's other calls.
-                if catch_unwind(AssertUnwindSafe(|| {
+                let result = catch_unwind(AssertUnwindSafe(|| {
                     encode_opus(encoder, samples, samples.len(), out)
-                }))
-                .is_err()
-                {
+                }));
+                if result.is_err() {
                     *encoder = None;
                 }
             }
@@ -99,7 +98,7 @@ impl Default for StereoOpus {
     }
 }
 
-fn opus(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
+fn new_opus_encoder(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
     let usual = if rate == Rate::Wide { 28_000 } else { 20_000 };
     let limit = parameters
         .bits_per_s_max
@@ -110,11 +109,12 @@ fn opus(rate: Rate, parameters: OpusParameters) -> Option<Box<OpusEncoder>> {
     // At a constant rate, the library turns a frame that does not fit into loud noise. So it needs room, and has no FEC.
     encoder.use_cbr = parameters.wants_cbr && limit >= CBR_BITS_PER_S_MIN;
     // A constant rate has whole octets in 10 ms. A variable one can exceed its target by a tenth.
-    encoder.bitrate_bps = usual.min(if encoder.use_cbr {
+    let target_max = if encoder.use_cbr {
         limit / 800 * 800
     } else {
         limit / 10 * 9
-    });
+    };
+    encoder.bitrate_bps = usual.min(target_max);
     if parameters.wants_fec && !encoder.use_cbr {
         encoder.use_inband_fec = true;
         encoder.packet_loss_perc = EXPECTED_LOSS_PERCENT;

@@ -70,16 +70,16 @@ pub fn translation(from: Law) -> &'static [u8; 256] {
 
 /// Eight segments, each twice as wide as the one before it; every second bit is inverted.
 fn to_a_law(sample: i16) -> u8 {
-    let (sign, size) = if sample < 0 {
+    let (sign, magnitude) = if sample < 0 {
         (0, !sample)
     } else {
         (0x80, sample)
     };
-    let segment = segment_of(size.unsigned_abs());
+    let segment = segment_of(magnitude.unsigned_abs());
     let step = if segment == 0 {
-        size >> 4
+        magnitude >> 4
     } else {
-        size >> (segment + 3)
+        magnitude >> (segment + 3)
     } & 0xF;
     (sign | segment << 4 | step as u8) ^ 0x55
 }
@@ -88,32 +88,42 @@ const fn from_a_law(octet: u8) -> i16 {
     let code = octet ^ 0x55;
     let segment = code >> 4 & 7;
     let step = ((code & 0xF) as i16) << 4 | 8;
-    let size = if segment == 0 {
+    let magnitude = if segment == 0 {
         step
     } else {
         (step | 0x100) << (segment - 1)
     };
-    if code & 0x80 == 0 { -size } else { size }
+    if code & 0x80 == 0 {
+        -magnitude
+    } else {
+        magnitude
+    }
 }
 
 /// Like the A-law, but with a bias, so that the first segment needs no special case; every bit is inverted.
 fn to_mu_law(sample: i16) -> u8 {
     let sign = if sample < 0 { 0x80 } else { 0 };
-    let size = sample.unsigned_abs().min(MU_MAX) + MU_BIAS;
-    let segment = segment_of(size);
-    !(sign | segment << 4 | (size >> (segment + 3) & 0xF) as u8)
+    let magnitude = sample.unsigned_abs().min(MU_MAX) + MU_BIAS;
+    let segment = segment_of(magnitude);
+    !(sign | segment << 4 | (magnitude >> (segment + 3) & 0xF) as u8)
 }
 
 const fn from_mu_law(octet: u8) -> i16 {
     let code = !octet;
-    let size = ((((code & 0xF) as u16) << 3 | 0x84) << (code >> 4 & 7)) - MU_BIAS;
-    let size = size as i16;
-    if code & 0x80 == 0 { size } else { -size }
+    let magnitude = ((((code & 0xF) as u16) << 3 | 0x84) << (code >> 4 & 7)) - MU_BIAS;
+    let magnitude = magnitude as i16;
+    if code & 0x80 == 0 {
+        magnitude
+    } else {
+        -magnitude
+    }
 }
 
 /// The segment of a 15-bit magnitude.
-fn segment_of(size: u16) -> u8 {
-    (size >> 7).checked_ilog2().map_or(0, |bits| bits as u8)
+fn segment_of(magnitude: u16) -> u8 {
+    (magnitude >> 7)
+        .checked_ilog2()
+        .map_or(0, |bits| bits as u8)
 }
 
 const MU_BIAS: u16 = 0x84;

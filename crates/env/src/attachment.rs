@@ -120,7 +120,7 @@ pub enum BotCommand {
 pub enum AttachmentEvent {
     /// The stream's peer has closed the connection.
     Closed,
-    /// The stream has ended by a fault, or the storage takes no audio. The text is a word for the call's record.
+    /// The stream has ended by a fault, or the storage takes no audio. The text is the reason in the CDR.
     Failed(&'static str),
     /// The storage has refused a part, which is tried again, or a listener has stalled. The attachment continues.
     Delayed,
@@ -133,7 +133,7 @@ impl AttachmentEvent {
     pub const UNDECODABLE: AttachmentEvent = AttachmentEvent::Failed("codec");
 }
 
-/// Connects files and streams to the world.
+/// Opens the storage of recordings and the WebSockets of streams.
 pub trait AttachmentServices: Send + Sync + 'static {
     /// Begins a file or a stream without waiting. Dropping the result ends it.
     fn open(
@@ -145,11 +145,11 @@ pub trait AttachmentServices: Send + Sync + 'static {
 
 /// The receiving end of a file or a stream.
 pub trait Consumer: Send + Sync {
-    /// Takes an output without waiting. What it has no room for is lost, and reported.
+    /// Queues an output without waiting. If the queue is full, the output is dropped and the loss is reported.
     fn take(&self, output: AttachmentOutput);
 }
 
-/// The way from a file or a stream back to its call.
+/// The channel from a file or a stream back to its call.
 pub trait Feedback: Send + Sync {
     /// Executes a bot's command. False if its queue is full.
     fn command(&self, command: BotCommand) -> bool;

@@ -70,7 +70,7 @@ pub struct EventFormat {
     pub clock_rate: u32,
 }
 
-/// The way in which digits go to and from a peer.
+/// A peer's DTMF method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DigitMethod {
     /// As events, which the peer receives in this format.
@@ -124,7 +124,7 @@ pub struct AudioFormat {
     pub payload: u8,
     /// The duration of the packets that it is sent.
     pub ptime_ms: u16,
-    /// Its wishes, if it is sent Opus.
+    /// Its Opus parameters, if it is sent Opus.
     pub opus: OpusParameters,
     /// The codecs that it may send, by payload type.
     pub received: Vec<(u8, AudioCodec)>,
@@ -139,13 +139,13 @@ pub struct AudioFormat {
 /// The formats of a stream. A side has none before its SDP is known, or if its codec is no [`AudioCodec`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Audio {
-    /// Of the caller.
+    /// The caller's format.
     pub ingress: Option<AudioFormat>,
-    /// Of the callee.
+    /// The callee's format.
     pub egress: Option<AudioFormat>,
     /// Whether each side gets the other's audio in its own format. It is set from the offer on.
     pub is_transcoded: bool,
-    /// From which the SSRCs of generated streams follow.
+    /// The seed for the SSRCs of generated streams.
     pub seed: u32,
 }
 
@@ -160,7 +160,10 @@ impl Audio {
 
     /// Whether transcoding is a table look-up for each octet: the two laws of G.711, with nothing else to convert.
     pub fn is_translated(&self) -> bool {
-        let (true, Some(a), Some(b)) = (self.is_transcoded, &self.ingress, &self.egress) else {
+        if !self.is_transcoded {
+            return false;
+        }
+        let (Some(ingress), Some(egress)) = (&self.ingress, &self.egress) else {
             return false;
         };
         let is_g711 = |format: &AudioFormat| {
@@ -169,11 +172,14 @@ impl Audio {
                 .iter()
                 .all(|(_, codec)| codec.law().is_some())
         };
-        let has_same_digits = match (a.digits, b.digits) {
+        let has_same_digits = match (ingress.digits, egress.digits) {
             (DigitMethod::Events(a), DigitMethod::Events(b)) => a.clock_rate == b.clock_rate,
             (a, b) => a == b,
         };
-        is_g711(a) && is_g711(b) && a.ptime_ms == b.ptime_ms && has_same_digits
+        is_g711(ingress)
+            && is_g711(egress)
+            && ingress.ptime_ms == egress.ptime_ms
+            && has_same_digits
     }
 
     /// Whether the stream counts in the node's budget for G.722 and Opus.

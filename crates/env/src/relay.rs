@@ -16,7 +16,7 @@ use crate::audio::Audio;
 use crate::playback::{Law, Playback, UploadedAudio};
 use crate::srtp::{SideKeys, SrtpMark};
 
-/// Names one relayed media stream; the node chooses it (a call and the index of its `m=` line).
+/// Identifies one relayed media stream; the node chooses it (a call and the index of its `m=` line).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RelayId(pub u64);
 
@@ -212,7 +212,7 @@ pub enum RelayEvent {
         /// The duration in milliseconds.
         ms: u16,
     },
-    /// A file or a stream has news.
+    /// The state of a recording file or a WebSocket stream has changed.
     Attachment {
         /// On which stream.
         id: RelayId,
@@ -299,9 +299,9 @@ pub trait Relay: Send + Sync + 'static {
     /// # Errors
     /// As for `install`; the old entry stays.
     fn update(&self, id: RelayId, entry: RelayEntry) -> io::Result<()>;
-    /// Ends an entry, closes its ports and gives its last figures; `None` if it is unknown.
+    /// Removes an entry, closes its ports and returns its final statistics; `None` if it is unknown.
     fn remove(&self, id: RelayId) -> Option<RelayFigures>;
-    /// The figures of an entry so far.
+    /// The statistics of an entry so far.
     fn figures(&self, id: RelayId) -> Option<RelayFigures>;
     /// Confirms that the checkpoint requested by `RelayEvent::Mark` is committed. An unknown id is ignored.
     fn recorded(&self, id: RelayId, side: RelaySide, mark: SrtpMark);

@@ -1,4 +1,4 @@
-//! Chance, handed in: a generator that its owner seeds.
+//! A random number generator that its owner seeds.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng};
@@ -8,7 +8,7 @@ use rand::{Rng as _, RngExt as _, SeedableRng};
 pub struct Rng(StdRng);
 
 impl Rng {
-    /// A generator whose whole future follows from `seed`.
+    /// A generator whose output is determined by `seed`.
     pub fn seeded(seed: [u8; 32]) -> Rng {
         Rng(StdRng::from_seed(seed))
     }

@@ -25,7 +25,7 @@ impl Instant {
         self.0
     }
 
-    /// The next multiple of `period` since the node's start. What is done again and again is done on such beats, so that one
+    /// The next multiple of `period` since the node's start. Periodic work is aligned to these ticks, so that one
     /// wake-up serves all of it.
     pub fn next_tick(self, period: Duration) -> Instant {
         let period = u64::try_from(period.as_nanos()).unwrap_or(u64::MAX).max(1);
@@ -41,27 +41,27 @@ impl Instant {
 impl Add<Duration> for Instant {
     type Output = Instant;
 
-    fn add(self, d: Duration) -> Instant {
+    fn add(self, duration: Duration) -> Instant {
         Instant(
             self.0
-                .saturating_add(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)),
+                .saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)),
         )
     }
 }
 
 impl AddAssign<Duration> for Instant {
-    fn add_assign(&mut self, d: Duration) {
-        *self = *self + d;
+    fn add_assign(&mut self, duration: Duration) {
+        *self = *self + duration;
     }
 }
 
 impl Sub<Duration> for Instant {
     type Output = Instant;
 
-    fn sub(self, d: Duration) -> Instant {
+    fn sub(self, duration: Duration) -> Instant {
         Instant(
             self.0
-                .saturating_sub(u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)),
+                .saturating_sub(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)),
         )
     }
 }
@@ -151,10 +151,10 @@ impl ClusterTime {
 impl Add<Duration> for ClusterTime {
     type Output = ClusterTime;
 
-    fn add(self, d: Duration) -> ClusterTime {
+    fn add(self, duration: Duration) -> ClusterTime {
         ClusterTime(
             self.0
-                .saturating_add(u64::try_from(d.as_millis()).unwrap_or(u64::MAX)),
+                .saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
         )
     }
 }
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_beat_is_later_and_does_not_drift() {
+    fn the_next_tick_is_later_and_does_not_drift() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         assert_eq!(
             [0, 1, 19, 20, 75].map(|ms| at(ms).next_tick(Duration::from_millis(20))),

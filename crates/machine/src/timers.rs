@@ -17,7 +17,7 @@ impl<K> Default for Timers<K> {
 impl<K: Copy + PartialEq> Timers<K> {
     /// Sets or moves a timer.
     pub fn set(&mut self, name: K, at: Instant) {
-        match self.set.iter_mut().find(|(k, _)| *k == name) {
+        match self.set.iter_mut().find(|(timer, _)| *timer == name) {
             Some(slot) => slot.1 = at,
             None => self.set.push((name, at)),
         }
@@ -25,7 +25,7 @@ impl<K: Copy + PartialEq> Timers<K> {
 
     /// Clears a timer; nothing happens if it was not set.
     pub fn clear(&mut self, name: K) {
-        self.set.retain(|(k, _)| *k != name);
+        self.set.retain(|(timer, _)| *timer != name);
     }
 
     /// Clears all timers.
@@ -35,7 +35,10 @@ impl<K: Copy + PartialEq> Timers<K> {
 
     /// The deadline of a timer.
     pub fn get(&self, name: K) -> Option<Instant> {
-        self.set.iter().find(|(k, _)| *k == name).map(|(_, at)| *at)
+        self.set
+            .iter()
+            .find(|(timer, _)| *timer == name)
+            .map(|(_, at)| *at)
     }
 
     /// The earliest deadline.
@@ -43,15 +46,15 @@ impl<K: Copy + PartialEq> Timers<K> {
         self.set.iter().map(|(_, at)| *at).min()
     }
 
-    /// Removes and gives the earliest timer that is due at `now`; on a tie, the one set first.
+    /// Removes and returns the earliest timer that is due at `now`; on a tie, the one set first.
     pub fn expired(&mut self, now: Instant) -> Option<K> {
-        let (i, _) = self
+        let (index, _) = self
             .set
             .iter()
             .enumerate()
             .filter(|(_, (_, at))| *at <= now)
-            .min_by_key(|(i, (_, at))| (*at, *i))?;
-        Some(self.set.remove(i).0)
+            .min_by_key(|(index, (_, at))| (*at, *index))?;
+        Some(self.set.remove(index).0)
     }
 
     /// Whether no timer is set.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::ptr::{self, NonNull};
 use std::slice;
 
-/// A piece of memory with a name.
+/// A memory-mapped file on tmpfs.
 #[derive(Debug)]
 pub struct SharedMemory {
     at: NonNull<u8>,
@@ -45,7 +45,7 @@ impl SharedMemory {
             file.set_len(0)?;
         }
         let size = libc::off_t::try_from(length).map_err(|_| io::ErrorKind::InvalidInput)?;
-        // Room for all of it now: a page that can't be had later would end the process.
+        // Allocate all pages now: a later failure to get one would raise SIGBUS.
         // SAFETY: the call takes a descriptor that is open, and two numbers.
         let result = unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, size) };
         if result != 0 {
@@ -99,12 +99,12 @@ impl Drop for SharedMemory {
 
 fn is_in_memory(file: &File) -> io::Result<bool> {
     // SAFETY: a structure of numbers, for which zeros are values.
-    let mut about: libc::statfs = unsafe { std::mem::zeroed() };
-    // SAFETY: the descriptor is open, and `about` is of the type that the call fills.
-    if unsafe { libc::fstatfs(file.as_raw_fd(), &mut about) } != 0 {
+    let mut statistics: libc::statfs = unsafe { std::mem::zeroed() };
+    // SAFETY: the descriptor is open, and `statistics` is of the type that the call fills.
+    if unsafe { libc::fstatfs(file.as_raw_fd(), &mut statistics) } != 0 {
         return Err(io::Error::last_os_error());
     }
-    Ok(about.f_type == libc::TMPFS_MAGIC)
+    Ok(statistics.f_type == libc::TMPFS_MAGIC)
 }
 
 #[cfg(test)]

@@ -21,8 +21,8 @@ pub enum FrameFilter {
 /// # Errors
 /// The process lacks CAP_NET_RAW, or there is no such interface.
 pub fn packet_socket(interface: u32, filter: FrameFilter) -> io::Result<OwnedFd> {
-    // With protocol 0 the socket receives nothing until it is bound to its interface. SAFETY: the call takes no
-    // pointers.
+    // With protocol 0 the socket receives nothing until it is bound to its interface.
+    // SAFETY: the call takes no pointers.
     let raw = unsafe { libc::socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, 0) };
     if raw < 0 {
         return Err(io::Error::last_os_error());

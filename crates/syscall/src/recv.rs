@@ -7,7 +7,7 @@ use std::ptr;
 
 use crate::address::RawAddress;
 
-/// Memory for one batch of datagrams, made once and used again and again.
+/// Memory for one batch of datagrams, allocated once and reused.
 ///
 /// The memory is only claimed from the system when a datagram of that size arrives, so generous sizes
 /// cost address space, not memory.

@@ -148,7 +148,7 @@ impl Ring {
 /// # Safety
 /// The sockets and buffers of the requests are valid until this returns.
 unsafe fn submit(uring: &mut IoUring, batch: &mut [Request]) -> io::Result<()> {
-    let mut open = batch.len();
+    let mut pending = batch.len();
     let mut queue = uring.submission();
     for (index, request) in batch.iter_mut().enumerate() {
         // SAFETY: the loop below ends only when the kernel has finished every request that it has started.
@@ -159,17 +159,17 @@ unsafe fn submit(uring: &mut IoUring, batch: &mut [Request]) -> io::Result<()> {
     // The kernel has pointers into the requests now, and any borrow of `batch` would invalidate them.
     let mut results = [None; ENTRIES as usize];
     let mut failure = None;
-    while open > 0 && failure.is_none() {
-        let outcome = uring.submit_and_wait(open);
+    while pending > 0 && failure.is_none() {
+        let outcome = uring.submit_and_wait(pending);
         for completion in uring.completion() {
             if let Some(result) = results.get_mut(completion.user_data() as usize) {
                 *result = Some(completion.result());
-                open -= 1;
+                pending -= 1;
             }
         }
         if let Err(error) = outcome
             && error.kind() != io::ErrorKind::Interrupted
-            && uring.submission().len() == open
+            && uring.submission().len() == pending
         {
             failure = Some(error);
         }

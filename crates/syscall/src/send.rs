@@ -21,7 +21,7 @@ pub struct Sender<'a> {
     iovecs: [MaybeUninit<libc::iovec>; CHUNK],
     lengths: [libc::socklen_t; CHUNK],
     filled: usize,
-    taken: usize,
+    accepted: usize,
     full: bool,
     error: Option<io::Error>,
 }
@@ -35,7 +35,7 @@ impl<'a> Sender<'a> {
             iovecs: [MaybeUninit::uninit(); CHUNK],
             lengths: [0; CHUNK],
             filled: 0,
-            taken: 0,
+            accepted: 0,
             full: false,
             error: None,
         }
@@ -51,17 +51,17 @@ impl<'a> Sender<'a> {
     ) -> io::Result<usize> {
         for (to, bytes) in datagrams {
             let (address, length) = RawAddress::from_rust(to);
-            if let (Some(a), Some(i), Some(l)) = (
+            if let (Some(address_slot), Some(iovec_slot), Some(length_slot)) = (
                 self.addresses.get_mut(self.filled),
                 self.iovecs.get_mut(self.filled),
                 self.lengths.get_mut(self.filled),
             ) {
-                a.write(address);
-                i.write(libc::iovec {
+                address_slot.write(address);
+                iovec_slot.write(libc::iovec {
                     iov_base: bytes.as_ptr().cast_mut().cast(),
                     iov_len: bytes.len(),
                 });
-                *l = length;
+                *length_slot = length;
                 self.filled += 1;
             }
             // The bytes live for 'b, which outlasts this call, so a chunk may be sent later in the loop.
@@ -74,8 +74,8 @@ impl<'a> Sender<'a> {
         }
         self.flush();
         match self.error {
-            Some(error) if self.taken == 0 && !self.full => Err(error),
-            _ => Ok(self.taken),
+            Some(error) if self.accepted == 0 && !self.full => Err(error),
+            _ => Ok(self.accepted),
         }
     }
 
@@ -112,7 +112,7 @@ impl<'a> Sender<'a> {
                 )
             };
             if sent > 0 {
-                self.taken += sent.unsigned_abs() as usize;
+                self.accepted += sent.unsigned_abs() as usize;
                 next += sent.unsigned_abs() as usize;
                 continue;
             }
@@ -193,8 +193,9 @@ mod tests {
     fn more_than_one_chunk_arrives_in_order() {
         let (a, b, to) = sockets();
         let bodies: Vec<[u8; 1]> = (0..150).map(|i| [i]).collect();
-        let taken = send_batch(a.as_fd(), bodies.iter().map(|body| (to, &body[..]))).expect("send");
-        assert_eq!(taken, 150);
+        let accepted =
+            send_batch(a.as_fd(), bodies.iter().map(|body| (to, &body[..]))).expect("send");
+        assert_eq!(accepted, 150);
         let mut buffer = [0; 10];
         for i in 0..150 {
             assert_eq!(
@@ -209,12 +210,12 @@ mod tests {
     fn a_refused_datagram_does_not_hold_back_its_neighbours() {
         let (a, b, to) = sockets();
         let large = vec![0; 70_000]; // above the 65,507 bytes that UDP over IPv4 can carry
-        let taken = send_batch(
+        let accepted = send_batch(
             a.as_fd(),
             [(to, &b"1"[..]), (to, &large[..]), (to, &b"3"[..])],
         )
         .expect("send");
-        assert_eq!(taken, 2);
+        assert_eq!(accepted, 2);
         let mut buffer = [0; 10];
         for expected in [b'1', b'3'] {
             b.recv_from(&mut buffer).expect("receive");

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-/// Runs while one thread does.
+/// The CPU-time clock of one thread.
 #[derive(Clone, Copy, Debug)]
 pub struct ThreadClock(libc::clockid_t);
 
@@ -21,7 +21,7 @@ impl ThreadClock {
         }
     }
 
-    /// For how long its thread has had a processor.
+    /// The CPU time that its thread has used.
     ///
     /// # Errors
     /// The thread has ended.

@@ -68,7 +68,7 @@ pub fn named(name: &str) -> Option<&'static Plant> {
 }
 
 // Read by every machine of a process, and set before the first of them: an argument would change the signatures of
-// the very code that is on show.
+// the code under test.
 #[cfg(debug_assertions)]
 static CHOSEN: std::sync::OnceLock<Option<&'static str>> = std::sync::OnceLock::new();
 
