@@ -121,6 +121,14 @@ impl RegistrationClient {
         }
     }
 
+    fn begin_attempt(&mut self) {
+        let state = State::Registering {
+            answers: 0,
+            raised: false,
+        };
+        self.send_register(state, self.expires_s, false);
+    }
+
     fn send_register(&mut self, state: State, expires_s: u32, answers: bool) {
         self.state = state;
         self.due = None;
@@ -134,12 +142,12 @@ impl RegistrationClient {
         // Refresh at a random time from 75% to 90% of the expiry, which leaves time for retries and spreads the
         // accounts. A brief expiry would leave time for only one attempt, so it is refreshed from 50% to 67%.
         let granted = u64::from(seconds) * 1_000;
-        let (least, spread) = if seconds <= BRIEF_S {
+        let (min, spread) = if seconds <= BRIEF_S {
             (granted / 2, granted / 6)
         } else {
             (granted * 3 / 4, granted * 3 / 20)
         };
-        let after = Duration::from_millis(least + self.rng.below(spread.max(1)));
+        let after = Duration::from_millis(min + self.rng.below(spread.max(1)));
         self.due = Some(now + after.max(REFRESH_MIN));
     }
 
@@ -180,7 +188,7 @@ impl RegistrationClient {
         self.due = self.due.map(|due| due.min(again));
     }
 
-    fn gone(&mut self) {
+    fn stop(&mut self) {
         self.state = State::Gone;
         self.due = None;
         self.outputs.push_back(Output::Gone);
@@ -198,10 +206,11 @@ impl Machine for RegistrationClient {
 
     fn handle(&mut self, now: Instant, input: Input) {
         match (self.state, input) {
+            // An expiry of 0 means that the registrar has kept no binding.
             (State::Registering { .. }, Input::Granted(0)) => self.failed(now, 500, Duration::ZERO),
             (State::Registering { .. }, Input::Granted(seconds)) => self.granted(now, seconds),
             (State::Registering { answers, raised }, Input::Challenged { stale }) => {
-                if answers == 0 || stale && answers < ANSWERS_MAX {
+                if answers == 0 || (stale && answers < ANSWERS_MAX) {
                     let answers = answers + 1;
                     self.send_register(
                         State::Registering { answers, raised },
@@ -213,16 +222,16 @@ impl Machine for RegistrationClient {
                 }
             }
             // RFC 3261 §10.2.8: retry once, with the registrar's Min-Expires.
-            (State::Registering { raised: false, .. }, Input::TooBrief(least))
-                if least > self.expires_s && least <= MIN_EXPIRES_MAX =>
+            (State::Registering { raised: false, .. }, Input::TooBrief(min))
+                if min > self.expires_s && min <= MIN_EXPIRES_MAX =>
             {
-                self.expires_s = least;
+                self.expires_s = min;
                 self.send_register(
                     State::Registering {
                         answers: 0,
                         raised: true,
                     },
-                    least,
+                    min,
                     false,
                 );
             }
@@ -236,11 +245,8 @@ impl Machine for RegistrationClient {
                     retry_after_s,
                 },
             ) => {
-                self.failed(
-                    now,
-                    status,
-                    Duration::from_secs(retry_after_s.unwrap_or(0).into()),
-                );
+                let retry_after = Duration::from_secs(retry_after_s.unwrap_or(0).into());
+                self.failed(now, status, retry_after);
             }
             (State::Registering { .. }, Input::Silent) => self.failed(now, 408, Duration::ZERO),
             (State::Waiting, Input::Leave) => {
@@ -256,24 +262,17 @@ impl Machine for RegistrationClient {
                 | Input::TooBrief(_)
                 | Input::Refused { .. }
                 | Input::Silent,
-            ) => self.gone(),
+            ) => self.stop(),
             (State::Waiting, Input::Disconnected) => self.disconnected(now),
             (State::Waiting, Input::Refresh(within)) => {
                 self.due = self.due.map(|due| due.min(now + within))
             }
             (State::Registering { .. }, Input::Restart) => {
-                self.send_register(
-                    State::Registering {
-                        answers: 0,
-                        raised: false,
-                    },
-                    self.expires_s,
-                    false,
-                );
+                self.begin_attempt();
             }
             (_, Input::Disconnected | Input::Refresh(_) | Input::Restart) => {}
-            // Its owner waits for the answer first.
-            (State::Registering { .. }, Input::Leave) => self.gone(),
+            // The owner normally sends `Leave` only after the pending REGISTER has ended.
+            (State::Registering { .. }, Input::Leave) => self.stop(),
             (State::Unregistering { .. } | State::Gone, Input::Leave) => {}
             // No request is pending, so the response is stale.
             (
@@ -289,14 +288,7 @@ impl Machine for RegistrationClient {
 
     fn handle_timeout(&mut self, now: Instant) {
         if self.state == State::Waiting && self.due.is_some_and(|due| due <= now) {
-            self.send_register(
-                State::Registering {
-                    answers: 0,
-                    raised: false,
-                },
-                self.expires_s,
-                false,
-            );
+            self.begin_attempt();
         }
     }
 
@@ -438,7 +430,7 @@ mod tests {
         let mut registrar = asking();
         let mut now = 0;
         // Half of 2, 4, 8, … seconds at least, and never more than five minutes.
-        for (least, most) in [
+        for (min, most) in [
             (1, 2),
             (2, 4),
             (4, 8),
@@ -451,7 +443,7 @@ mod tests {
             let (outputs, wait) = after(&mut registrar, now, Input::Silent);
             let wait = wait.expect("it tries again");
             assert_eq!(outputs, [Output::Failed(408)]);
-            let range = Duration::from_secs(least)..Duration::from_secs(most);
+            let range = Duration::from_secs(min)..Duration::from_secs(most);
             assert!(range.contains(&wait), "{wait:?} is not in {range:?}");
             now += most;
             registrar.handle_timeout(at(now));

@@ -5,9 +5,8 @@ use crate::model::resource::{Money, Tenant};
 impl Tenant {
     /// The hourly cost above which spending is unusual, given the usual cost of a day's most expensive hour.
     pub fn spending_threshold(&self, usual: Money) -> Option<Money> {
-        Some(
-            self.spending_alert?
-                .max(Money(usual.0.saturating_mul(self.spending_factor.into()))),
-        )
+        let threshold = self.spending_alert?;
+        let unusual = Money(usual.0.saturating_mul(self.spending_factor.into()));
+        Some(threshold.max(unusual))
     }
 }

@@ -1,4 +1,4 @@
-//! Removes the former tenant's settings from a number or trunk that changes hands.
+//! Removes the former tenant's settings from a number or trunk that changes its tenant.
 //!
 //! Only values that the change carries over from the stored resource are removed; new ones are meant for the new owner.
 //! A trunk is a connection, so it keeps the addresses that the provider has given it.
@@ -14,7 +14,7 @@ use crate::value::name::Name;
 use crate::value::secret::Secret;
 
 /// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
-/// Returns what was removed and what stays, as warnings; `None` if nothing changes hands.
+/// Returns what was removed and what stays, as warnings; `None` if nothing changes its tenant.
 pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<String>> {
     let before = Owners::after(stored, &[]);
     let after = Owners::after(stored, set);
@@ -33,9 +33,8 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
         else {
             continue;
         };
-        warnings
-            .get_or_insert_with(Vec::new)
-            .extend(Handover::new(&old, former, &after).clean(new));
+        let cleaned = Handover::new(&old, former, &after).clean(new);
+        warnings.get_or_insert_with(Vec::new).extend(cleaned);
         if new.kind() == Kind::Trunk {
             moved_trunks.push((new.key(), former.clone()));
         }
@@ -63,9 +62,8 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
         {
             let old = Resource::Number(Number::clone(number));
             let mut new = old.clone();
-            warnings
-                .get_or_insert_with(Vec::new)
-                .extend(Handover::new(&old, former, &after).clean(&mut new));
+            let cleaned = Handover::new(&old, former, &after).clean(&mut new);
+            warnings.get_or_insert_with(Vec::new).extend(cleaned);
             if new != old {
                 set.push(new);
             }
@@ -146,7 +144,7 @@ fn kept_references(
     warnings
 }
 
-/// One number or trunk that changes hands.
+/// One number or trunk that changes its tenant.
 struct Handover<'a> {
     old: &'a Resource,
     former: &'a Name,
@@ -286,20 +284,15 @@ impl<'a> Handover<'a> {
             }
             !is_carried_over
         });
-        if settings
-            .access
-            .networks
+        let networks = &settings.access.networks;
+        if networks
             .iter()
             .any(|network| old.access.networks.contains(network))
         {
             self.kept.push("`access.networks`".to_owned());
         }
-        if settings
-            .access
-            .hosts
-            .iter()
-            .any(|host| old.access.hosts.contains(host))
-        {
+        let hosts = &settings.access.hosts;
+        if hosts.iter().any(|host| old.access.hosts.contains(host)) {
             self.kept.push("`access.hosts`".to_owned());
         }
     }

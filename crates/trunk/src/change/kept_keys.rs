@@ -120,12 +120,11 @@ impl Resource {
     /// They are remembered until the provider changes the targets, so that the tenant can go back to them.
     pub fn record_removed(&mut self, old: &Resource, is_by_tenant: bool, all: &Resources) {
         let removed: Box<[ResourceRef]> = if is_by_tenant {
-            let before = old
-                .providers_names(all)
-                .into_iter()
-                .chain(old.removed_by_tenant().iter().cloned());
-            (&before.collect::<BTreeSet<_>>() - &self.providers_names(all))
-                .into_iter()
+            let mut before = old.providers_names(all);
+            before.extend(old.removed_by_tenant().iter().cloned());
+            before
+                .difference(&self.providers_names(all))
+                .cloned()
                 .collect()
         } else if !old.removed_by_tenant().is_empty() && self.entry_texts() == old.entry_texts() {
             old.removed_by_tenant().into()
@@ -172,10 +171,10 @@ impl Resource {
             Resource::Number(number) => number.provider_targets.as_deref(),
             _ => None,
         };
-        stored.map_or_else(
-            || self.sip_targets(),
-            |targets| targets.iter().cloned().collect(),
-        )
+        match stored {
+            Some(targets) => targets.iter().cloned().collect(),
+            None => self.sip_targets(),
+        }
     }
 
     pub(crate) fn tenant_targets(&self) -> BTreeSet<SipTarget> {

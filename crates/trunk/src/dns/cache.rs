@@ -32,11 +32,11 @@ pub enum Cached {
 /// Cached DNS responses.
 #[derive(Debug, Default)]
 pub struct Names {
-    known: BTreeMap<Question, Known>,
+    known: BTreeMap<Question, Entry>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct Entry {
     /// `None` if no server has ever responded.
     records: Option<Records>,
     /// No query is due before this.
@@ -81,7 +81,7 @@ impl Names {
     /// Caches the result of a query and returns the records to use.
     pub fn insert(&mut self, now: Instant, question: &Question, answer: Answer) -> Records {
         let known = match answer {
-            Answer::Resolved(records, ttl) => Known {
+            Answer::Resolved(records, ttl) => Entry {
                 records: Some(records),
                 until: now + ttl.clamp(TTL_MIN, TTL_MAX),
                 used_at: now,
@@ -97,7 +97,7 @@ impl Names {
                 } else {
                     TTL_MIN
                 };
-                Known {
+                Entry {
                     records,
                     until: now + pause,
                     used_at: now,
@@ -106,7 +106,7 @@ impl Names {
             }
         };
         let records = known.records.clone().unwrap_or_default();
-        self.make_room(question);
+        self.evict_if_full(question);
         self.known.insert(question.clone(), known);
         records
     }
@@ -114,10 +114,10 @@ impl Names {
     /// Caches records that have expired.
     pub fn insert_stale(&mut self, now: Instant, question: &Question, records: Records) {
         let failed_at = self.known.get(question).and_then(|known| known.failed_at);
-        self.make_room(question);
+        self.evict_if_full(question);
         self.known.insert(
             question.clone(),
-            Known {
+            Entry {
                 records: Some(records),
                 until: now,
                 used_at: now,
@@ -126,7 +126,7 @@ impl Names {
         );
     }
 
-    fn make_room(&mut self, new: &Question) {
+    fn evict_if_full(&mut self, new: &Question) {
         if self.known.len() < NAMES_MAX || self.known.contains_key(new) {
             return;
         }

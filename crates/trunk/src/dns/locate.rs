@@ -153,21 +153,21 @@ impl<'a> Search<'a> {
     }
 
     fn servers(&mut self, wanted: &Wanted) -> Vec<Hop> {
-        let usual = if wanted.secure {
+        let default_transport = if wanted.secure {
             Transport::Tls
         } else {
             Transport::Udp
         };
         let host = &wanted.host;
         if let Some(port) = wanted.port {
-            return self.hosts(host, port, wanted.transport.unwrap_or(usual));
+            return self.hosts(host, port, wanted.transport.unwrap_or(default_transport));
         }
         if let Some(transport) = wanted.transport {
             return self
                 .service(&service_name(transport, host), transport)
                 .unwrap_or_else(|| self.hosts(host, transport.default_port(), transport));
         }
-        let by_preference = self.preferred(host, wanted.secure);
+        let by_preference = self.by_naptr(host, wanted.secure);
         if !by_preference.is_empty() || !self.missing.is_empty() {
             return by_preference;
         }
@@ -188,25 +188,29 @@ impl<'a> Search<'a> {
             }
         }
         if found.is_none() && self.missing.is_empty() {
-            return self.hosts(host, usual.default_port(), usual);
+            return self.hosts(host, default_transport.default_port(), default_transport);
         }
         found.unwrap_or_default()
     }
 
     /// By NAPTR (§4.1): of the lowest order that leads anywhere, by preference.
-    fn preferred(&mut self, host: &str, secure: bool) -> Vec<Hop> {
+    fn by_naptr(&mut self, host: &str, secure: bool) -> Vec<Hop> {
         let Some(records) = self.lookup(host, RecordKind::Naptr) else {
             return Vec::new();
         };
-        let usable = |record: &&Naptr| {
+        let leads_to_srv = |record: &&Naptr| {
             record.flags.eq_ignore_ascii_case("s") && !record.replacement.is_empty()
         };
-        let supported = records.naptr.iter().filter(usable).filter_map(|record| {
-            let transport = transport_of(&record.service)?;
-            let is_allowed =
-                self.transports.contains(&transport) && (!secure || transport == Transport::Tls);
-            is_allowed.then_some((record, transport))
-        });
+        let supported = records
+            .naptr
+            .iter()
+            .filter(leads_to_srv)
+            .filter_map(|record| {
+                let transport = transport_of(&record.service)?;
+                let is_allowed = self.transports.contains(&transport)
+                    && (!secure || transport == Transport::Tls);
+                is_allowed.then_some((record, transport))
+            });
         let mut usable: Vec<(&Naptr, Transport)> = supported.collect();
         usable.sort_by_key(|(record, _)| (record.order, record.preference));
         let mut found = Vec::new();
@@ -280,24 +284,24 @@ fn transport_of(service: &str) -> Option<Transport> {
     }
 }
 
-/// RFC 2782: by priority; within one, drawn by weight, those of weight zero first in line.
+/// RFC 2782: by priority; within one, drawn by weight, with those of weight zero at the start of the list.
 fn ordered<'a>(records: &'a [Srv], draws: &mut Draws) -> Vec<&'a Srv> {
-    let mut waiting: Vec<&Srv> = records.iter().collect();
-    waiting.sort_by_key(|srv| (srv.priority, srv.weight, &srv.host, srv.port));
-    let mut order = Vec::with_capacity(waiting.len());
-    while let Some(first) = waiting.first() {
-        let peers: Vec<u16> = waiting
+    let mut remaining: Vec<&Srv> = records.iter().collect();
+    remaining.sort_by_key(|srv| (srv.priority, srv.weight, &srv.host, srv.port));
+    let mut order = Vec::with_capacity(remaining.len());
+    while let Some(first) = remaining.first() {
+        let weights: Vec<u16> = remaining
             .iter()
             .take_while(|srv| srv.priority == first.priority)
             .map(|srv| srv.weight)
             .collect();
-        let sum: u64 = peers.iter().copied().map(u64::from).sum();
-        order.push(waiting.remove(pick(&peers, draws.next() % (sum + 1))));
+        let sum: u64 = weights.iter().copied().map(u64::from).sum();
+        order.push(remaining.remove(pick(&weights, draws.next() % (sum + 1))));
     }
     order
 }
 
-/// The first place whose running sum of weights reaches the draw.
+/// The first index whose running sum of weights reaches the draw.
 fn pick(weights: &[u16], draw: u64) -> usize {
     let mut sum = 0;
     weights
@@ -323,13 +327,13 @@ impl Resources {
             .get(..5)
             .is_some_and(|head| head.eq_ignore_ascii_case("sips:"));
         let has_transport = target.uri.to_ascii_lowercase().contains(";transport=");
-        // Of a target without a transport UDP is a guess, and so is TLS where `sips:` demanded it.
-        let is_guess = match target.transport {
+        // UDP is only the default of a target that names no transport, and TLS that of `sips:`. NAPTR decides then.
+        let is_default = match target.transport {
             Transport::Udp => !has_transport && !self.names_udp(target),
             Transport::Tcp => false,
             Transport::Tls => secure && !has_transport,
         };
-        let transport = (!is_guess).then_some(target.transport);
+        let transport = (!is_default).then_some(target.transport);
         Some(Wanted {
             host: host.clone(),
             port: target.port,

@@ -17,7 +17,7 @@ pub struct Prober {
     streak: u32,
     is_pending: bool,
     /// Whether each success is followed by the next OPTIONS at once, until the target is up or fails.
-    is_hurried: bool,
+    is_accelerated: bool,
     due: Instant,
     outputs: VecDeque<Output>,
 }
@@ -55,7 +55,7 @@ impl Prober {
             is_down,
             streak: 0,
             is_pending: false,
-            is_hurried: false,
+            is_accelerated: false,
             due,
             outputs: VecDeque::new(),
         }
@@ -64,14 +64,15 @@ impl Prober {
     /// A target that is down has shown that it is back, as by a REGISTER. It is probed without the interval.
     pub fn hurry(&mut self, now: Instant) {
         if self.is_down {
-            self.is_hurried = true;
+            self.is_accelerated = true;
             self.due = now;
         }
     }
 
     fn record_result(&mut self, status: u16) {
         let is_alive = is_alive(status);
-        self.is_hurried &= is_alive;
+        self.is_accelerated &= is_alive;
+        // The result confirms the current state.
         if is_alive != self.is_down {
             self.streak = 0;
             return;
@@ -112,7 +113,7 @@ impl Machine for Prober {
             | (false, Input::Answered(_) | Input::Silent | Input::NotSent) => {}
         }
         self.is_pending = false;
-        if std::mem::take(&mut self.is_hurried) && matches!(input, Input::Answered(_)) {
+        if std::mem::take(&mut self.is_accelerated) && matches!(input, Input::Answered(_)) {
             self.hurry(now);
         }
     }
@@ -121,6 +122,7 @@ impl Machine for Prober {
         if now < self.due {
             return;
         }
+        // The last OPTIONS has had no response for a whole interval.
         if std::mem::replace(&mut self.is_pending, true) {
             self.record_result(408);
         }

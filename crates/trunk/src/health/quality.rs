@@ -117,18 +117,18 @@ impl Samples {
         evidence: Evidence,
     ) -> Option<Shortfall> {
         let calls_min = limits.calls_min;
-        let mark = match evidence {
-            Evidence::Answered => Mark::Good,
-            Evidence::FailedAlone => Mark::Bad,
-            Evidence::Failed => Mark::Suspect,
+        let sample = match evidence {
+            Evidence::Answered => Sample::Good,
+            Evidence::FailedAlone => Sample::Bad,
+            Evidence::Failed => Sample::Suspect,
             Evidence::Delay(delay) | Evidence::Silence(delay) if delay > limits.pdd_max? => {
-                Mark::Suspect
+                Sample::Suspect
             }
-            Evidence::Delay(_) => Mark::Good,
+            Evidence::Delay(_) => Sample::Good,
             Evidence::Silence(_) => return None,
         };
         if matches!(evidence, Evidence::Delay(_) | Evidence::Silence(_)) {
-            if !self.delays.push(customer, mark, calls_min) {
+            if !self.delays.push(customer, sample, calls_min) {
                 return None;
             }
             // A gateway's only customer has no other's calls to compare with.
@@ -139,7 +139,7 @@ impl Samples {
                 of,
             });
         }
-        if limits.asr_min == 0 || !self.results.push(customer, mark, calls_min) {
+        if limits.asr_min == 0 || !self.results.push(customer, sample, calls_min) {
             return None;
         }
         let (answered, of) = self.results.count(true);
@@ -150,10 +150,10 @@ impl Samples {
 
 /// Samples with their customers, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Window(VecDeque<(Name, Mark)>);
+struct Window(VecDeque<(Name, Sample)>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-enum Mark {
+enum Sample {
     Good,
     Bad,
     Suspect,
@@ -161,8 +161,8 @@ enum Mark {
 
 impl Window {
     /// Returns whether a sample was added that can cause a demotion.
-    fn push(&mut self, customer: &Name, mark: Mark, calls_min: u16) -> bool {
-        if mark == Mark::Suspect
+    fn push(&mut self, customer: &Name, sample: Sample, calls_min: u16) -> bool {
+        if sample == Sample::Suspect
             && self.suspects().filter(|other| *other == customer).count() >= calls_min.into()
         {
             return false;
@@ -170,14 +170,14 @@ impl Window {
         if self.0.len() >= 2 * usize::from(calls_min) {
             self.0.pop_front();
         }
-        self.0.push_back((customer.clone(), mark));
-        mark != Mark::Good
+        self.0.push_back((customer.clone(), sample));
+        sample != Sample::Good
     }
 
     fn suspects(&self) -> impl Iterator<Item = &Name> {
         self.0
             .iter()
-            .filter(|(_, mark)| *mark == Mark::Suspect)
+            .filter(|(_, sample)| *sample == Sample::Suspect)
             .map(|(customer, _)| customer)
     }
 
@@ -197,11 +197,11 @@ impl Window {
         let good = self
             .0
             .iter()
-            .filter(|(_, mark)| *mark == Mark::Good)
+            .filter(|(_, sample)| *sample == Sample::Good)
             .count();
-        let [good, all] =
-            [good, self.0.len() - ignored].map(|count| u16::try_from(count).unwrap_or(u16::MAX));
-        (good, all)
+        let all = self.0.len() - ignored;
+        let saturated = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
+        (saturated(good), saturated(all))
     }
 }
 

@@ -166,7 +166,7 @@ impl<'a> Owners<'a> {
     }
 }
 
-/// The key `tenant` of a resource that it gives an owner.
+/// The `tenant` key of a resource, if that key determines its owner.
 fn tenant_key(resource: &Resource) -> Option<&Option<Name>> {
     match resource {
         Resource::Trunk(trunk) => Some(&trunk.tenant),

@@ -42,7 +42,7 @@ impl Resource {
                 add_reference(&mut found, Kind::Tenant, trunk.tenant.as_ref(), &["tenant"]);
                 add_reference(&mut found, Kind::Region, trunk.region.as_ref(), &["region"]);
                 add_reference(&mut found, Kind::Tariff, trunk.tariff.as_ref(), &["tariff"]);
-                settings(&mut found, &trunk.settings);
+                add_settings(&mut found, &trunk.settings);
             }
             Resource::Gateway(gateway) => {
                 add_reference(
@@ -57,12 +57,12 @@ impl Resource {
                     gateway.tariff.as_ref(),
                     &["tariff"],
                 );
-                settings(&mut found, &gateway.settings);
+                add_settings(&mut found, &gateway.settings);
             }
             Resource::Number(number) => {
                 add_reference(&mut found, Kind::Trunk, number.trunk.as_ref(), &["trunk"]);
-                targets(&mut found, &number.delivery, &["delivery"]);
-                targets(&mut found, &number.forward, &["forward"]);
+                add_targets(&mut found, &number.delivery, &["delivery"]);
+                add_targets(&mut found, &number.forward, &["forward"]);
             }
             Resource::Flow(flow) => {
                 add_reference(&mut found, Kind::Tenant, flow.tenant.as_ref(), &["tenant"]);
@@ -70,10 +70,10 @@ impl Resource {
                     add_reference(&mut found, Kind::Gateway, Some(name), &["fallout_via"]);
                 }
             }
-            Resource::Emergency(emergency) => gateways(&mut found, &emergency.gateways),
+            Resource::Emergency(emergency) => add_gateways(&mut found, &emergency.gateways),
             Resource::Route(route) => {
                 add_reference(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
-                gateways(&mut found, &route.gateways);
+                add_gateways(&mut found, &route.gateways);
                 add_reference(
                     &mut found,
                     Kind::Schedule,
@@ -104,9 +104,9 @@ impl Resource {
     }
 }
 
-fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
-    targets(found, &settings.delivery.targets, &["delivery", "targets"]);
-    targets(
+fn add_settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
+    add_targets(found, &settings.delivery.targets, &["delivery", "targets"]);
+    add_targets(
         found,
         &settings.delivery.failover,
         &["delivery", "failover"],
@@ -119,7 +119,7 @@ fn settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings) {
     );
 }
 
-fn gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
+fn add_gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
     for (item, name) in gateways.iter().enumerate() {
         found.push(Reference {
             kind: Kind::Gateway,
@@ -146,7 +146,7 @@ fn add_reference(
     }
 }
 
-fn targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static str]) {
+fn add_targets(found: &mut Vec<Reference>, targets: &[TargetSpec], path: &[&'static str]) {
     for (item, target) in targets.iter().enumerate() {
         for (kind, name) in target.names() {
             found.push(Reference {
@@ -233,10 +233,8 @@ impl Resources {
                 .iter()
                 .filter_map(|name| self.gateways.get(name))
             {
-                if let Some(tenant) = gateway
-                    .tenant
-                    .as_ref()
-                    .filter(|tenant| route.tenant.as_ref() != Some(tenant))
+                if let Some(tenant) = &gateway.tenant
+                    && route.tenant.as_ref() != Some(tenant)
                 {
                     return Err(ApplyError::ForeignGateway {
                         route: route.name.clone(),
@@ -247,7 +245,9 @@ impl Resources {
             }
             for prefix in route.table_prefixes() {
                 let first = owners.insert((route.scope(), prefix), &route.name);
-                if let Some(first) = first.filter(|first| **first != route.name) {
+                if let Some(first) = first
+                    && *first != route.name
+                {
                     return Err(ApplyError::SharedPrefix {
                         prefix: prefix.to_owned(),
                         first: first.clone(),
@@ -262,10 +262,8 @@ impl Resources {
     /// Whether the prices of all gateways can be compared.
     fn check_currencies(&self) -> Result<(), ApplyError> {
         let mut priced = self.gateways.values().filter_map(|gateway| {
-            Some((
-                &gateway.name,
-                &self.tariffs.get(gateway.tariff.as_ref()?)?.currency,
-            ))
+            let tariff = self.tariffs.get(gateway.tariff.as_ref()?)?;
+            Some((&gateway.name, &tariff.currency))
         });
         let Some((first, currency)) = priced.next() else {
             return Ok(());

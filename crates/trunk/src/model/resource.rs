@@ -175,28 +175,8 @@ impl Resource {
         {
             return Some(reference.path.join("."));
         }
-        if version < 14 {
-            let has_service = |list: &[TargetSpec]| list.iter().any(TargetSpec::is_service);
-            let in_delivery = |settings: &Settings| {
-                has_service(&settings.delivery.targets) || has_service(&settings.delivery.failover)
-            };
-            let is_new = |step: &Step| {
-                matches!(step, Step::Queue(_))
-                    || step
-                        .connects()
-                        .iter()
-                        .any(|connect| has_service(&connect.targets))
-            };
-            let is_new = match self {
-                Resource::Trunk(trunk) => in_delivery(&trunk.settings),
-                Resource::Gateway(gateway) => in_delivery(&gateway.settings),
-                Resource::Number(number) => has_service(&number.delivery),
-                Resource::Flow(flow) => flow.typed_steps().iter().any(is_new),
-                _ => false,
-            };
-            if is_new {
-                return Some("stream:, lookup: or queue".to_owned());
-            }
+        if version < 14 && self.has_service_or_queue() {
+            return Some("stream:, lookup: or queue".to_owned());
         }
         match self {
             Resource::Region(region) => region.key_newer_than(version),
@@ -255,6 +235,28 @@ impl Resource {
             Resource::Route(route) => route.key_newer_than(version),
             Resource::Schedule(schedule) => schedule.key_newer_than(version),
             Resource::Sink(sink) => sink.key_newer_than(version),
+        }
+    }
+
+    /// Whether it has a `stream:` or `lookup:` target, or a queue.
+    fn has_service_or_queue(&self) -> bool {
+        let has_service = |list: &[TargetSpec]| list.iter().any(TargetSpec::is_service);
+        let in_delivery = |settings: &Settings| {
+            has_service(&settings.delivery.targets) || has_service(&settings.delivery.failover)
+        };
+        let in_step = |step: &Step| {
+            matches!(step, Step::Queue(_))
+                || step
+                    .connects()
+                    .iter()
+                    .any(|connect| has_service(&connect.targets))
+        };
+        match self {
+            Resource::Trunk(trunk) => in_delivery(&trunk.settings),
+            Resource::Gateway(gateway) => in_delivery(&gateway.settings),
+            Resource::Number(number) => has_service(&number.delivery),
+            Resource::Flow(flow) => flow.typed_steps().iter().any(in_step),
+            _ => false,
         }
     }
 

@@ -31,29 +31,28 @@ impl ServiceUrl {
 
     fn parse(text: &str, plain: &str) -> Option<ServiceUrl> {
         let (scheme, rest) = text.split_once("://")?;
-        let scheme = Some(scheme.to_ascii_lowercase())
-            .filter(|scheme| scheme.strip_suffix('s') == Some(plain) || scheme == plain)?;
+        let scheme = scheme.to_ascii_lowercase();
+        if scheme != plain && scheme.strip_suffix('s') != Some(plain) {
+            return None;
+        }
         let url = ServiceUrl {
             text: format!("{scheme}://{rest}"),
             is_restricted: false,
         };
-        (text.len() <= URL_MAX
+        let is_valid = text.len() <= URL_MAX
             && text.bytes().all(|byte| byte.is_ascii_graphic())
-            && url.host().is_some())
-        .then_some(url)
+            && url.host().is_some();
+        is_valid.then_some(url)
     }
 
     /// The scheme, the host with its port, and all that follows.
     fn parts(&self) -> (&str, &str, &str) {
         let (scheme, rest) = self.text.split_once("://").unwrap_or_default();
         let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        (
-            scheme,
-            authority
-                .rsplit_once('@')
-                .map_or(authority, |(_, host)| host),
-            rest,
-        )
+        let host = authority
+            .rsplit_once('@')
+            .map_or(authority, |(_, host)| host);
+        (scheme, host, rest)
     }
 
     /// Its host.

@@ -127,21 +127,19 @@ impl Sink {
 
     /// The first key that a cluster at this `apply_version` can't store.
     pub(crate) fn key_newer_than(&self, version: u32) -> Option<String> {
-        if version < 14 && self.alerts.is_some() {
-            return Some("alerts".to_owned());
-        }
         if version >= 14 {
             return None;
         }
+        if self.alerts.is_some() {
+            return Some("alerts".to_owned());
+        }
         let files = self.tls_files.as_ref()?;
-        Some(
-            if files.ca.is_some() {
-                "ca"
-            } else {
-                "certificate"
-            }
-            .to_owned(),
-        )
+        let key = if files.ca.is_some() {
+            "ca"
+        } else {
+            "certificate"
+        };
+        Some(key.to_owned())
     }
 
     /// The sink with `sslmode=verify-full` in place of `sslmode=require`, which had that meaning before version 14.

@@ -59,7 +59,7 @@ impl fmt::Display for Host {
 /// Whether a text can be a DNS name (RFC 1123 §2.1); one that is all digits and dots is a mistyped address.
 pub fn is_dns_name(text: &str) -> bool {
     let text = text.strip_suffix('.').unwrap_or(text);
-    let label_is_good = |label: &str| {
+    let is_label = |label: &str| {
         !label.is_empty()
             && label.len() <= 63
             && !label.starts_with('-')
@@ -70,7 +70,7 @@ pub fn is_dns_name(text: &str) -> bool {
     };
     !text.is_empty()
         && text.len() <= 253
-        && text.split('.').all(label_is_good)
+        && text.split('.').all(is_label)
         && !text.bytes().all(|b| b.is_ascii_digit() || b == b'.')
 }
 
@@ -136,7 +136,7 @@ impl SipTarget {
 
     /// A target without a user part at this host.
     pub fn at(host: Host, port: Option<u16>, transport: Transport) -> SipTarget {
-        let transport = Some(transport).filter(|transport| *transport != Transport::Udp);
+        let transport = (transport != Transport::Udp).then_some(transport);
         SipTarget {
             user: None,
             host,
@@ -369,23 +369,18 @@ impl fmt::Display for TargetSpec {
             TargetSpec::Number(number) => write!(f, "number:{number}"),
             TargetSpec::Trunk { name, user } => write!(f, "trunk:{name}:{user}"),
             TargetSpec::Scheduled(scheduled) => {
-                write!(
-                    f,
-                    "{} {} {}",
-                    scheduled.target,
-                    if scheduled.is_during {
-                        "during"
-                    } else {
-                        "outside"
-                    },
-                    scheduled.schedule
-                )
+                let condition = if scheduled.is_during {
+                    "during"
+                } else {
+                    "outside"
+                };
+                write!(f, "{} {condition} {}", scheduled.target, scheduled.schedule)
             }
         }
     }
 }
 
-/// Why a text is no target.
+/// Why a text is not a valid target.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TargetError {
@@ -431,7 +426,7 @@ pub enum TargetError {
     /// A URI parameter other than `transport`.
     #[error("the only parameter of a target is `transport`")]
     Parameter,
-    /// A name in it is none.
+    /// A name in it is invalid.
     #[error(transparent)]
     Name(#[from] NameError),
 }
@@ -461,14 +456,14 @@ pub(crate) fn host_and_port(text: &str) -> Result<(Host, Option<u16>), TargetErr
 pub fn is_user(text: &str) -> bool {
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
-        let good = match byte {
+        let is_valid = match byte {
             b'%' => {
                 let hex = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_hexdigit());
                 hex(bytes.next()) && hex(bytes.next())
             }
             other => is_user_byte(other),
         };
-        if !good {
+        if !is_valid {
             return false;
         }
     }

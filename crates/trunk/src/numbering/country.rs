@@ -39,24 +39,19 @@ pub(crate) fn calling_code(digits: &str) -> Option<&'static str> {
 pub fn has_possible_length(digits: &str, had_plus: bool) -> bool {
     let found = (1..=3).find_map(|length| {
         let (code, national) = digits.split_at_checked(length)?;
-        Some((
-            LENGTHS
-                .get(
-                    LENGTHS
-                        .binary_search_by(|(known, _)| (*known).cmp(code))
-                        .ok()?,
-                )?
-                .1,
-            national,
-        ))
+        let at = LENGTHS
+            .binary_search_by(|(known, _)| (*known).cmp(code))
+            .ok()?;
+        let (_, by_digit) = LENGTHS.get(at)?;
+        Some((by_digit, national))
     });
     let Some((by_digit, national)) = found else {
         return false;
     };
-    let lengths = match national
+    let first = national
         .get(..1)
-        .and_then(|first| first.parse::<usize>().ok())
-    {
+        .and_then(|first| first.parse::<usize>().ok());
+    let lengths = match first {
         Some(first) if !had_plus => by_digit.get(first).copied().unwrap_or(0),
         _ => by_digit.iter().fold(0, |all, lengths| all | lengths),
     };

@@ -47,14 +47,14 @@ impl<'a> Dialled<'a> {
             };
         }
         match unescape(written) {
-            // Escapes that make no text.
+            // The escapes are malformed, or are not UTF-8.
             Cow::Borrowed(text) if text.contains('%') => Dialled::Invalid,
             Cow::Borrowed(text) => read_text(text),
             Cow::Owned(text) => read_text(&text).into_owned(),
         }
     }
 
-    /// The one value: an international form where `prefixes` or the context lead to one, else what was dialled.
+    /// The normalised value: an international form where `prefixes` or the context lead to one, else what was dialled.
     /// Empty where there is none.
     pub(crate) fn value(self, prefixes: &BTreeMap<String, String>) -> Cow<'a, str> {
         match self {
@@ -87,7 +87,7 @@ impl<'a> Dialled<'a> {
 }
 
 impl Identity {
-    /// The one value of what a party writes into the user part of a sip URI, or behind `tel:`; empty where that is neither a
+    /// The normalised value of what a party writes into the user part of a sip URI, or behind `tel:`; empty where that is neither a
     /// number nor a name.
     pub fn number<'a>(&self, written: &'a str) -> Cow<'a, str> {
         Dialled::read(written).value(&self.dial_prefixes)
@@ -117,10 +117,10 @@ pub(crate) fn with_prefix<'a>(
         .iter()
         .filter(|(first, _)| number.starts_with(first.as_str()));
     match fitting.max_by_key(|(first, _)| first.len()) {
-        Some((first, sent)) => Cow::Owned(format!(
-            "{sent}{}",
-            number.get(first.len()..).unwrap_or_default()
-        )),
+        Some((first, sent)) => {
+            let rest = number.get(first.len()..).unwrap_or_default();
+            Cow::Owned(format!("{sent}{rest}"))
+        }
         None => Cow::Borrowed(number),
     }
 }
@@ -168,7 +168,8 @@ fn in_country(code: &str, digits: &str) -> Option<String> {
         }
         _ => return None,
     };
-    Some(format!("+{global}")).filter(|global| is_global(global))
+    let global = format!("+{global}");
+    is_global(&global).then_some(global)
 }
 
 /// Whether a text is a plus and an international number: 7 to 15 digits (E.164 §6), 11 in the countries of +1.

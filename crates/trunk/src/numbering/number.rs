@@ -103,7 +103,8 @@ fn nibble(hex: u8) -> u8 {
 pub(crate) fn in_format(text: &str, format: NumberFormat) -> Option<Cow<'_, str>> {
     match format {
         NumberFormat::Any => (!text.is_empty()).then_some(Cow::Borrowed(text)),
-        NumberFormat::PlusE164 => text.starts_with('+').then(|| international(text))?,
+        NumberFormat::PlusE164 if text.starts_with('+') => international(text),
+        NumberFormat::PlusE164 => None,
         NumberFormat::E164 => international(text),
     }
 }
@@ -119,8 +120,8 @@ pub fn international(text: &str) -> Option<Cow<'_, str>> {
     let clean = body
         .bytes()
         .all(|b| b.is_ascii_digit() || (has_plus && is_separator(b)));
-    let good = clean && (DIGITS_MIN..=DIGITS_MAX).contains(&digits) && !body.starts_with('0');
-    if !good {
+    let is_valid = clean && (DIGITS_MIN..=DIGITS_MAX).contains(&digits) && !body.starts_with('0');
+    if !is_valid {
         return None;
     }
     if has_plus && digits == body.len() {

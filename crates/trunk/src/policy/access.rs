@@ -87,13 +87,13 @@ impl Resources {
         }
         let prefix = number::tech_prefix(origin.request_user);
         if let Some((trunk, account)) = self.claimed(origin, &found) {
-            let strip =
+            let own_prefix =
                 prefix.filter(|(digits, _)| trunk.access.tech_prefix.as_deref() == Some(digits));
             return match self.check_request(trunk, origin) {
                 Ok(()) => Identified::Claimed {
                     trunk: Arc::clone(trunk),
                     account,
-                    strip: strip.map_or(0, |(_, bytes)| bytes),
+                    strip: own_prefix.map_or(0, |(_, bytes)| bytes),
                 },
                 Err(reject) => Identified::Refuse(reject),
             };
@@ -140,10 +140,10 @@ impl Resources {
                 Err(reject) => Identified::Refuse(reject),
             };
         }
-        let takes =
+        let takes_digest =
             |trunk: &Trunk| trunk.access.takes(AuthMethod::Digest) && !trunk.accounts.is_empty();
         let candidates: Vec<_> = trunks(&found)
-            .filter(|(trunk, _)| takes(trunk))
+            .filter(|(trunk, _)| takes_digest(trunk))
             .map(|(trunk, _)| Arc::clone(trunk))
             .collect();
         if candidates.is_empty() {
@@ -279,7 +279,7 @@ impl Resources {
         origin: &RequestOrigin<'_>,
     ) -> Option<&'a Arc<Trunk>> {
         trunks(found)
-            .filter(|(trunk, admitted)| by_address(trunk, *admitted))
+            .filter(|(trunk, admitted)| authenticates_by_address(trunk, *admitted))
             .map(|(trunk, _)| trunk)
             .find(|trunk| {
                 trunk.access.account_header.is_some()
@@ -346,11 +346,13 @@ impl Resources {
             return Identified::Gateway { gateway };
         };
         // Only a gateway with TLS requirements of its own may replace it.
-        let demands = |gateway: &Gateway| {
+        let has_tls_requirements = |gateway: &Gateway| {
             !gateway.tls.peer_names.is_empty() || gateway.tls.requires_contact_name
         };
         let other = found.iter().find_map(|(candidate, _)| match candidate {
-            Candidate::Gateway(other) if demands(other) && other.tls.check(origin).is_ok() => {
+            Candidate::Gateway(other)
+                if has_tls_requirements(other) && other.tls.check(origin).is_ok() =>
+            {
                 Some(Arc::clone(other))
             }
             Candidate::Gateway(_) | Candidate::Trunk(_) => None,
@@ -534,12 +536,8 @@ impl Resources {
 impl Tls {
     /// Checks the certificate and the Request-URI of a new request.
     fn check(&self, origin: &RequestOrigin<'_>) -> Result<(), Reject> {
-        if !self.peer_names.is_empty()
-            && !self
-                .peer_names
-                .iter()
-                .any(|name| (origin.is_certified_as)(name))
-        {
+        let is_certified = |name: &String| (origin.is_certified_as)(name);
+        if !self.peer_names.is_empty() && !self.peer_names.iter().any(is_certified) {
             return Err(Reject::Certificate);
         }
         let is_called =
@@ -589,7 +587,7 @@ fn challenge(found: &Found<'_>) -> Identified {
     }
 }
 
-fn by_address(trunk: &Trunk, admitted: Admitted) -> bool {
+fn authenticates_by_address(trunk: &Trunk, admitted: Admitted) -> bool {
     admitted != Admitted::Open && trunk.access.takes(AuthMethod::Address)
 }
 

@@ -193,8 +193,8 @@ impl<'a> Ownership<'a> {
         ranks
     }
 
-    /// Adds the provider's targets to the ranks of the sources. Others' targets take no host from the only customer that
-    /// calls from it.
+    /// Adds the provider's targets to the ranks of the sources. If only one customer calls from a host, others' targets
+    /// at that host can't outrank it.
     fn with_targets(self, mut ranks: Ranks, at: SocketAddr) -> Ranks {
         let host = Some(IpNet::from(at.ip()).prefix_len());
         let is_own_host = ranks.own >= host;
@@ -219,6 +219,7 @@ impl<'a> Ownership<'a> {
             } else {
                 IpNet::from(at.ip()).prefix_len()
             };
+            // Skip the look-up of a trunk whose claim can raise neither rank.
             match ranks.own.min(ranks.foreign) {
                 Some(PORT) => return,
                 Some(both) if both >= rank => continue,

@@ -9,7 +9,7 @@ use crate::settings::Destinations;
 impl Destinations {
     /// Whether a number that is not the trunk's own may be called.
     pub fn check(&self, called: &Called) -> Result<(), Reject> {
-        match self.broken_rule(called) {
+        match self.violated_rule(called) {
             None => Ok(()),
             Some(rule) => Err(Reject::Destination {
                 called: called.number.clone(),
@@ -23,34 +23,23 @@ impl Destinations {
         self.fallout.iter().any(|number| same(number, called))
     }
 
-    fn broken_rule(&self, called: &Called) -> Option<DestinationRule> {
+    fn violated_rule(&self, called: &Called) -> Option<DestinationRule> {
         if called.forms().any(|form| self.is_fallout(form)) {
             return None;
         }
         if !self.pstn {
             return Some(DestinationRule::Pstn);
         }
-        if self
-            .deny_prefixes
-            .iter()
-            .any(|prefix| denies(prefix, called))
-        {
+        let is_denied = |prefix: &String| denies(prefix, called);
+        if self.deny_prefixes.iter().any(is_denied) {
             return Some(DestinationRule::DenyPrefixes);
         }
-        if !self.allow_prefixes.is_empty()
-            && !self
-                .allow_prefixes
-                .iter()
-                .any(|prefix| allows(prefix, called))
-        {
+        let is_allowed = |prefix: &String| allows(prefix, called);
+        if !self.allow_prefixes.is_empty() && !self.allow_prefixes.iter().any(is_allowed) {
             return Some(DestinationRule::AllowPrefixes);
         }
-        if !self.allow_countries.is_empty()
-            && !self
-                .allow_countries
-                .iter()
-                .any(|country| is_in(country, called))
-        {
+        let is_in_country = |country: &String| is_in(country, called);
+        if !self.allow_countries.is_empty() && !self.allow_countries.iter().any(is_in_country) {
             return Some(DestinationRule::Country);
         }
         None

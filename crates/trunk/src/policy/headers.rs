@@ -14,9 +14,9 @@ impl Headers {
     /// Whether these settings allow a header field that the table passes.
     pub fn lets(&self, name: &str) -> bool {
         let name = full_name(name);
-        !self.drop.iter().any(|dropped| dropped.eq_ignore_ascii_case(name))
-            // Drop a peer's value of a field that we add, or it would be mistaken for ours.
-            && !self.add.keys().any(|added| added.eq_ignore_ascii_case(name))
+        let is_named = |listed: &String| listed.eq_ignore_ascii_case(name);
+        // Drop a peer's value of a field that we add, or it would be mistaken for ours.
+        !self.drop.iter().any(is_named) && !self.add.keys().any(is_named)
     }
 
     /// The header fields that pass.
@@ -70,24 +70,14 @@ pub fn treatment(name: &str, context: HeaderContext) -> Treatment {
             .is_some_and(|head| head.eq_ignore_ascii_case(prefix))
     };
     match row {
-        Some((_, [carrier, customer, withheld_carrier, withheld_customer])) => match context {
-            HeaderContext {
-                to_carrier: true,
-                withheld: false,
-            } => *carrier,
-            HeaderContext {
-                to_carrier: false,
-                withheld: false,
-            } => *customer,
-            HeaderContext {
-                to_carrier: true,
-                withheld: true,
-            } => *withheld_carrier,
-            HeaderContext {
-                to_carrier: false,
-                withheld: true,
-            } => *withheld_customer,
-        },
+        Some((_, [carrier, customer, withheld_carrier, withheld_customer])) => {
+            match (context.to_carrier, context.withheld) {
+                (true, false) => *carrier,
+                (false, false) => *customer,
+                (true, true) => *withheld_carrier,
+                (false, true) => *withheld_customer,
+            }
+        }
         None if INTERNAL_PREFIXES.iter().any(|prefix| starts(prefix)) => Treatment::Dropped,
         None => Treatment::Passes,
     }
@@ -95,13 +85,11 @@ pub fn treatment(name: &str, context: HeaderContext) -> Treatment {
 
 /// Whether a header field is specific to one leg or reveals our topology. Such a field never passes.
 pub fn is_hidden(name: &str) -> bool {
-    treatment(
-        name,
-        HeaderContext {
-            to_carrier: true,
-            withheld: false,
-        },
-    ) != Treatment::Passes
+    let context = HeaderContext {
+        to_carrier: true,
+        withheld: false,
+    };
+    treatment(name, context) != Treatment::Passes
 }
 
 /// Whether two names mean the same header field, compact or not.
@@ -264,6 +252,7 @@ fn full_name(name: &str) -> &str {
     }
 }
 
+/// Replaces each `{key}` in a text. `None` if a key has no value, or a brace is not closed.
 pub(crate) fn fill(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Option<String> {
     let mut filled = String::with_capacity(text.len() + 32);
     let mut rest = text;

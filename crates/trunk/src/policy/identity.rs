@@ -90,11 +90,8 @@ impl Resources {
     ) -> Result<Caller, Reject> {
         let identity = &trunk.identity;
         identity.check_forms(received)?;
-        if identity
-            .require
-            .iter()
-            .any(|header| received.user(*header).is_none())
-        {
+        let is_missing = |header: &IdentityHeader| received.user(*header).is_none();
+        if identity.require.iter().any(is_missing) {
             return Err(Reject::CallerIdMissing);
         }
         let (source, asserted) = identity.choose(received);
@@ -177,12 +174,14 @@ impl Resources {
 
     /// Whether another trunk is this one, or one of its tenant.
     pub fn is_same_customer(&self, trunk: &Trunk, other: &Name) -> bool {
-        trunk.name == *other
-            || (trunk.tenant.is_some()
-                && self
-                    .trunks
-                    .get(other)
-                    .is_some_and(|other| other.tenant == trunk.tenant))
+        if trunk.name == *other {
+            return true;
+        }
+        trunk.tenant.is_some()
+            && self
+                .trunks
+                .get(other)
+                .is_some_and(|other| other.tenant == trunk.tenant)
     }
 
     /// Whether a number belongs to this trunk, or to another of its tenant.
@@ -206,18 +205,18 @@ impl Resources {
 
     /// The number that a trunk names in P-Charge-Info, in canonical form, if it may be billed on it.
     pub fn charge_number(&self, trunk: &Trunk, number: &str) -> Option<String> {
-        let own = self
-            .number(number)
-            .filter(|hosted| self.is_customers(trunk, hosted))
-            .map(|hosted| hosted.as_called(number).to_string());
-        let passed = || {
-            if trunk.identity.on_foreign != OnForeign::Pass {
-                return None;
-            }
-            in_format(number, trunk.identity.number_format)
-        };
-        own.or_else(|| self.own_form(trunk, number))
-            .or_else(|| passed().map(Cow::into_owned))
+        if let Some(hosted) = self.number(number)
+            && self.is_customers(trunk, hosted)
+        {
+            return Some(hosted.as_called(number).to_string());
+        }
+        if let Some(own) = self.own_form(trunk, number) {
+            return Some(own);
+        }
+        if trunk.identity.on_foreign != OnForeign::Pass {
+            return None;
+        }
+        in_format(number, trunk.identity.number_format).map(Cow::into_owned)
     }
 
     /// The trunk's own number that its P-Preferred-Identity selects (RFC 3325 §9.2). It takes precedence over From, but

@@ -21,9 +21,10 @@ impl Party {
         if resources.regions.is_empty() {
             return None;
         }
+        let trunk = resources.trunks.get(self.trunk()?)?;
         resources
             .regions
-            .get(resources.trunks.get(self.trunk()?)?.region.as_ref()?)
+            .get(trunk.region.as_ref()?)
             .map(|region| &**region)
     }
 }
@@ -33,16 +34,16 @@ impl LocalAddresses<'_> {
     /// a region, accepts any address.
     pub fn outside_region(self, party: &Party, resources: &Resources) -> Option<String> {
         let region = party.region(resources)?;
-        let list = if !self
+        let has_signalling = self
             .signalling
             .iter()
-            .any(|address| region.signalling.contains(address))
-        {
-            "signalling"
-        } else if self
+            .any(|address| region.signalling.contains(address));
+        let has_media = self
             .media
-            .is_some_and(|address| !region.media.contains(&address))
-        {
+            .is_none_or(|address| region.media.contains(&address));
+        let list = if !has_signalling {
+            "signalling"
+        } else if !has_media {
             "media"
         } else {
             return None;

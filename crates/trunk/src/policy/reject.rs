@@ -13,7 +13,7 @@ use crate::value::words::words;
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reject {
-    /// The source is some trunk's, but nothing shows which, or it may not prove itself that way.
+    /// Some trunk admits the source, but the request identifies none by a method that it allows.
     #[error("access.auth: nothing identifies the caller")]
     NotIdentified,
     /// Digest credentials were wrong twice.
@@ -71,7 +71,7 @@ pub enum Reject {
         trunk: Name,
         /// Its value.
         limit: u32,
-        /// When a place is free again: 1 to 60.
+        /// The seconds until a call is admitted again: 1 to 60.
         retry_after_s: u32,
     },
     /// The hour's, day's or week's rate is reached.
@@ -109,7 +109,7 @@ pub enum Reject {
         /// The form demanded.
         format: NumberFormat,
     },
-    /// No number of ours, and no gateway that carries it.
+    /// The number is not ours, and no gateway carries it.
     #[error("number: {called} is none of ours, and no gateway takes it")]
     UnknownNumber {
         /// The called number.
@@ -123,7 +123,7 @@ pub enum Reject {
         /// The called number.
         called: String,
     },
-    /// Numbers and trunks lead to one another without an end.
+    /// The targets of numbers and trunks form a loop.
     #[error("delivery: the targets of {called} lead in a circle")]
     DeliveryLoop {
         /// The called number.

@@ -25,18 +25,16 @@ impl<'a> Suspensions<'a> {
                 name: trunk.name.clone(),
             });
         }
-        match trunk
-            .tenant
-            .as_ref()
-            .and_then(|name| self.0.tenants.get(name))
-            .filter(|tenant| tenant.suspended)
+        if let Some(name) = &trunk.tenant
+            && let Some(tenant) = self.0.tenants.get(name)
+            && tenant.suspended
         {
-            Some(tenant) => Err(Reject::Suspended {
+            return Err(Reject::Suspended {
                 kind: Kind::Tenant,
                 name: tenant.name.clone(),
-            }),
-            None => Ok(()),
+            });
         }
+        Ok(())
     }
 
     /// Whether any suspension ends calls in progress.

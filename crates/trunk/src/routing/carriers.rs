@@ -93,7 +93,7 @@ pub const COMPARED_MS: u64 = 180_000;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Carriers {
     /// Shared by all tenants.
-    open: PstnRoutes,
+    shared: PstnRoutes,
     /// For tenants with their own gateways or routes.
     own: OrdMap<Name, PstnRoutes>,
     /// The number of gateways that have each tariff.
@@ -113,7 +113,8 @@ struct PstnRoutes {
     gateways: PrefixTable<Gateway>,
 }
 
-/// The lowest rank is tried first. Ties are broken by weight.
+/// The form of the prefix, whether the price is unknown, and two sort keys. The lowest rank is tried first. Ties are
+/// broken by weight.
 type Rank = (Form, bool, u64, u64);
 
 /// The form of the number that a prefix is written in. One that the operator has written for the dialled form comes first.
@@ -128,7 +129,7 @@ type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 impl Carriers {
     pub(crate) fn add_route(&mut self, route: &Arc<Route>) {
         self.lookups += usize::from(route.portability.is_on());
-        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        let routes = &mut self.routes_mut(route.tenant.as_ref()).routes;
         for prefix in route.table_prefixes() {
             routes.insert(prefix, route, |route| {
                 (!route.is_scheduled(), route.name.clone())
@@ -138,7 +139,7 @@ impl Carriers {
 
     pub(crate) fn remove_route(&mut self, route: &Route) {
         self.lookups -= usize::from(route.portability.is_on());
-        let routes = &mut self.ways(route.tenant.as_ref()).routes;
+        let routes = &mut self.routes_mut(route.tenant.as_ref()).routes;
         for prefix in route.table_prefixes() {
             routes.remove(prefix, |other| other.name == route.name);
         }
@@ -150,7 +151,7 @@ impl Carriers {
         if let Some(tariff) = &gateway.tariff {
             *self.tariffs.entry(tariff.clone()).or_default() += 1;
         }
-        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        let gateways = &mut self.routes_mut(gateway.tenant.as_ref()).gateways;
         for prefix in prefixes_of(gateway) {
             gateways.insert(prefix, gateway, |gateway| gateway.name.clone());
         }
@@ -163,7 +164,7 @@ impl Carriers {
         {
             self.tariffs.insert(tariff.clone(), count - 1);
         }
-        let gateways = &mut self.ways(gateway.tenant.as_ref()).gateways;
+        let gateways = &mut self.routes_mut(gateway.tenant.as_ref()).gateways;
         for prefix in prefixes_of(gateway) {
             gateways.remove(prefix, |other| other.name == gateway.name);
         }
@@ -190,7 +191,7 @@ impl Carriers {
     pub(crate) fn shares_prefix(&self, route: &Route) -> bool {
         let pstn = match &route.tenant {
             Some(tenant) => self.own.get(tenant),
-            None => Some(&self.open),
+            None => Some(&self.shared),
         };
         let mut others = route
             .table_prefixes()
@@ -207,19 +208,19 @@ impl Carriers {
         !self.caller_tariffs.is_empty()
     }
 
-    fn ways(&mut self, tenant: Option<&Name>) -> &mut PstnRoutes {
+    /// The tables of a tenant, or the shared ones.
+    fn routes_mut(&mut self, tenant: Option<&Name>) -> &mut PstnRoutes {
         match tenant {
             Some(tenant) => self.own.entry(tenant.clone()).or_default(),
-            None => &mut self.open,
+            None => &mut self.shared,
         }
     }
 
     fn drop_if_empty(&mut self, tenant: Option<&Name>) {
+        let is_empty =
+            |own: &PstnRoutes| own.routes.table.is_empty() && own.gateways.table.is_empty();
         if let Some(tenant) = tenant
-            && self
-                .own
-                .get(tenant)
-                .is_some_and(|own| own.routes.table.is_empty() && own.gateways.table.is_empty())
+            && self.own.get(tenant).is_some_and(is_empty)
         {
             self.own.remove(tenant);
         }
@@ -227,7 +228,7 @@ impl Carriers {
 
     /// The gateways for a tenant's call to a number, in the order tried. If the tenant's own routes or gateways match,
     /// no shared one is added; another tenant's are never used.
-    pub(crate) fn carry<'a>(
+    pub(crate) fn select<'a>(
         &'a self,
         tenant: Option<&Name>,
         routed: Routed<'_>,
@@ -235,18 +236,19 @@ impl Carriers {
         draws: &mut Draws,
     ) -> Vec<Carried<'a>> {
         if let Some(own) = tenant.and_then(|tenant| self.own.get(tenant)) {
-            let found = own.carry(routed, routed.reach == Reach::Extension, resources);
+            let found = own.select(routed, routed.reach == Reach::Extension, resources);
             if !found.is_empty() {
-                return in_order(found, draws);
+                return attempt_order(found, draws);
             }
         }
         let is_extension = matches!(routed.reach, Reach::Extension | Reach::Fallout);
-        in_order(self.open.carry(routed, is_extension, resources), draws)
+        attempt_order(self.shared.select(routed, is_extension, resources), draws)
     }
 }
 
 impl PstnRoutes {
-    fn carry<'a>(
+    /// The gateways of the first route that applies, else those whose own prefixes match.
+    fn select<'a>(
         &'a self,
         routed: Routed<'_>,
         is_extension: bool,
@@ -269,16 +271,16 @@ impl PstnRoutes {
             for route in routes {
                 let takes_number = !is_extension || !prefix.is_empty() || route.takes_extensions;
                 if takes_number && route.applies(resources, routed.call.at) {
-                    return of_route(route, prefix, routed, resources);
+                    return rank_route(route, prefix, routed, resources);
                 }
             }
         }
-        PstnRoutes::offered(&gateways, routed, is_extension, resources)
+        PstnRoutes::rank_gateways(&gateways, routed, is_extension, resources)
     }
 
     /// Ranks gateways by their own settings: known prices first, by priority and price; then by longest prefix and
     /// priority.
-    fn offered<'a>(
+    fn rank_gateways<'a>(
         gateways: &[Match<'a, Gateway>],
         routed: Routed<'_>,
         is_extension: bool,
@@ -299,10 +301,10 @@ impl PstnRoutes {
                 let Some(carried) = carried(gateway, None, prefix, routed, resources) else {
                     continue;
                 };
-                if found
+                let is_listed = found
                     .iter()
-                    .any(|(_, known)| known.gateway.name == carried.gateway.name)
-                {
+                    .any(|(_, known)| known.gateway.name == carried.gateway.name);
+                if is_listed {
                     continue;
                 }
                 let priority = u64::from(carried.gateway.priority);
@@ -318,7 +320,7 @@ impl PstnRoutes {
 }
 
 /// Ranks the gateways of a route by its `order`.
-fn of_route<'a>(
+fn rank_route<'a>(
     route: &'a Arc<Route>,
     prefix: &'a str,
     routed: Routed<'_>,
@@ -340,13 +342,15 @@ fn of_route<'a>(
     carried.collect()
 }
 
-fn in_order<'a>(mut waiting: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'a>> {
-    let mut order = Vec::with_capacity(waiting.len());
-    waiting.sort_by(|(a, one), (b, other)| (a, &one.gateway.name).cmp(&(b, &other.gateway.name)));
-    while let Some((first, _)) = waiting.first().copied() {
-        let equal = waiting.iter().take_while(|(rank, _)| *rank == first);
+/// Sorts by rank, and draws by weight among gateways of equal rank.
+fn attempt_order<'a>(mut candidates: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'a>> {
+    let mut order = Vec::with_capacity(candidates.len());
+    candidates
+        .sort_by(|(a, one), (b, other)| (a, &one.gateway.name).cmp(&(b, &other.gateway.name)));
+    while let Some((first, _)) = candidates.first().copied() {
+        let equal = candidates.iter().take_while(|(rank, _)| *rank == first);
         let at = draws.weighted(equal.map(|(_, carried)| carried.gateway.weight));
-        order.push(waiting.remove(at).1);
+        order.push(candidates.remove(at).1);
     }
     order
 }

@@ -126,7 +126,7 @@ impl<'a> Expansion<'a> {
         user: &str,
         is_failover: bool,
     ) {
-        let has_failover = self.is_within(owner);
+        let is_nested = self.is_within(owner);
         if self.resources.suspensions().check(owner).is_err()
             || !self.enter(Step::Number(e164.clone()))
         {
@@ -142,7 +142,7 @@ impl<'a> Expansion<'a> {
             self.add(spec, own_list, user);
         }
         // A trunk's failover targets are added once, after those of the first number called.
-        let failover: &[TargetSpec] = if has_failover {
+        let failover: &[TargetSpec] = if is_nested {
             &[]
         } else {
             &owner.delivery.failover
@@ -154,7 +154,7 @@ impl<'a> Expansion<'a> {
         };
         for spec in failover {
             // That number uses the trunk's targets, which have already failed.
-            if number.delivery.is_empty() && self.leads_back(spec, owner) {
+            if number.delivery.is_empty() && self.repeats_trunk_targets(spec, owner) {
                 continue;
             }
             self.add(spec, failover_list, user);
@@ -211,7 +211,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Whether a target is another number of the same trunk, without a delivery of its own.
-    fn leads_back(&self, spec: &TargetSpec, owner: &Trunk) -> bool {
+    fn repeats_trunk_targets(&self, spec: &TargetSpec, owner: &Trunk) -> bool {
         let TargetSpec::Number(called) = spec.plain() else {
             return false;
         };
@@ -228,11 +228,8 @@ impl<'a> Expansion<'a> {
         if let Some((number, form)) = called.hosted(resources)
             && let Some(owner) = resources.trunk_of(number)
         {
-            if resources
-                .gate()
-                .check_hosted(list.owner, owner, called)
-                .is_err()
-            {
+            let checked = resources.gate().check_hosted(list.owner, owner, called);
+            if checked.is_err() {
                 return;
             }
             let before = self.forwards.len();
@@ -320,11 +317,8 @@ impl<'a> Expansion<'a> {
         user: &str,
         is_failover: bool,
     ) {
-        let is_down = self.routing.health.is_down(&SipTarget::at(
-            found.host.clone(),
-            found.port,
-            found.transport,
-        ));
+        let next_hop = SipTarget::at(found.host.clone(), found.port, found.transport);
+        let is_down = self.routing.health.is_down(&next_hop);
         let target = Target {
             party: Party::Trunk {
                 name: owner.name.clone(),
@@ -437,8 +431,8 @@ impl<'a> Expansion<'a> {
             account: None,
         };
         // A call that fails over to another host takes none of the trunk's slots, because the trunk may be full.
-        let is_away = may_leave && !owner.is_at(&target.host);
-        let slots = if is_away {
+        let is_other_host = may_leave && !owner.is_at(&target.host);
+        let slots = if is_other_host {
             Vec::new()
         } else {
             self.slots(owner)
@@ -468,20 +462,19 @@ impl<'a> Expansion<'a> {
     }
 
     fn push(&mut self, owner: &Trunk, target: Target, is_down: bool) {
-        if self.targets.len() < TARGETS_MAX {
-            let target = if target.is_application() {
-                target
-            } else {
-                owner.outbound.address(target)
-            };
-            let target = Target {
-                forwards: Forward::chain(self.forwards.clone()),
-                ..target
-            };
-            self.targets.push(target, is_down);
+        if self.targets.len() >= TARGETS_MAX {
+            return;
         }
+        let mut target = if target.is_application() {
+            target
+        } else {
+            owner.outbound.address(target)
+        };
+        target.forwards = Forward::chain(self.forwards.clone());
+        self.targets.push(target, is_down);
     }
 
+    /// Pushes a step onto the path. Returns false if it closes a loop, or the path is too long.
     fn enter(&mut self, step: Step) -> bool {
         if self.path.len() >= HOPS_MAX || self.path.contains(&step) {
             self.has_loop = true;

@@ -24,7 +24,7 @@ impl Chosen<'_> {
     /// it. A tenant chooses among its own trunks and flows, and the flows that it has been given.
     pub fn is_allowed(self, resources: &Resources, owner: &Trunk, called: &str) -> bool {
         let gate = resources.gate();
-        let is_given = || {
+        let is_configured = || {
             let own = resources
                 .number(called)
                 .filter(|number| number.is_of(&owner.name))
@@ -42,14 +42,14 @@ impl Chosen<'_> {
             ),
             TargetSpec::Srv(domain) => !gate.names_gateway(owner, &Host::Name(domain.clone()), 0),
             TargetSpec::Trunk { name, .. } => {
-                !self.is_restricted || resources.is_same_customer(owner, name) || is_given()
+                !self.is_restricted || resources.is_same_customer(owner, name) || is_configured()
             }
             TargetSpec::Flow(name) => {
                 let is_own = resources
                     .flows
                     .get(name)
                     .is_some_and(|flow| flow.tenant.is_some() && flow.serves(owner));
-                !self.is_restricted || is_own || is_given()
+                !self.is_restricted || is_own || is_configured()
             }
             _ => true,
         }
@@ -57,11 +57,8 @@ impl Chosen<'_> {
 
     /// What it expands to for a call; nothing if it is not allowed.
     pub fn targets(self, resources: &Resources, call: &InFlow<'_>) -> Vec<Target> {
-        if !resources
-            .trunks
-            .get(call.owner)
-            .is_some_and(|owner| self.is_allowed(resources, owner, call.called))
-        {
+        let owner = resources.trunks.get(call.owner);
+        if !owner.is_some_and(|owner| self.is_allowed(resources, owner, call.called)) {
             return Vec::new();
         }
         let mut spec = self.spec.clone();

@@ -62,17 +62,15 @@ impl Resources {
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
         match party {
-            Party::Trunk { name, .. } => match self.trunks.get(name) {
-                Some(trunk) => {
-                    let classified = self.gate().classify(trunk, called)?;
-                    self.plan_from_trunk(party, trunk, called, classified, routing)
-                }
-                None => Err(Reject::NotIdentified),
-            },
-            Party::Gateway { name } => match self.gateways.get(name) {
-                Some(gateway) => self.plan_from_gateway(party, gateway, called, routing),
-                None => Err(Reject::NotIdentified),
-            },
+            Party::Trunk { name, .. } => {
+                let trunk = self.trunks.get(name).ok_or(Reject::NotIdentified)?;
+                let classified = self.gate().classify(trunk, called)?;
+                self.plan_from_trunk(party, trunk, called, classified, routing)
+            }
+            Party::Gateway { name } => {
+                let gateway = self.gateways.get(name).ok_or(Reject::NotIdentified)?;
+                self.plan_from_gateway(party, gateway, called, routing)
+            }
         }
     }
 
@@ -138,20 +136,21 @@ impl Resources {
     /// A number of ours, with or without its plus: its own entry, else its block, else the number whose extension it is. It
     /// may be unassigned.
     pub fn number(&self, called: &str) -> Option<&Arc<Number>> {
-        self.numbers.get(called).or_else(|| {
-            if called.starts_with('+') {
-                return self.index.ranges.find(&self.numbers, called);
-            }
-            let all_digits = !called.is_empty()
-                && called.len() < Name::BYTES_MAX
-                && called.bytes().all(|b| b.is_ascii_digit());
-            if !all_digits {
-                return None;
-            }
-            let mut with_plus = smallvec::SmallVec::<[u8; 64]>::from_slice(b"+");
-            with_plus.extend_from_slice(called.as_bytes());
-            self.number(std::str::from_utf8(&with_plus).ok()?)
-        })
+        if let Some(number) = self.numbers.get(called) {
+            return Some(number);
+        }
+        if called.starts_with('+') {
+            return self.index.ranges.find(&self.numbers, called);
+        }
+        let all_digits = !called.is_empty()
+            && called.len() < Name::BYTES_MAX
+            && called.bytes().all(|b| b.is_ascii_digit());
+        if !all_digits {
+            return None;
+        }
+        let mut with_plus = SmallVec::<[u8; 64]>::from_slice(b"+");
+        with_plus.extend_from_slice(called.as_bytes());
+        self.number(std::str::from_utf8(&with_plus).ok()?)
     }
 
     /// The trunk of the number that a party calls, if it is one of ours.
@@ -211,7 +210,7 @@ impl Resources {
             tenant: owner.tenant.clone(),
             slots: Vec::new(),
             windows,
-            targets: self.delivered(party, number, &e164, owner, routing)?,
+            targets: self.delivery_targets(party, number, &e164, owner, routing)?,
             emergency: false,
             rating: None,
             max_duration: owner.delivery.max_duration,
@@ -243,13 +242,14 @@ impl Resources {
         if plan.emergency {
             plan.max_duration = plan.max_duration.max(Delivery::default().max_duration);
         }
-        let queue = self.queue(trunk, &called);
+        let queue = self.fallout_queue(trunk, &called);
         // A listed fallout number reaches the queue as it was dialled (FL20), even if its canonical form is a DID.
         let is_listed = queue.is_some() && trunk.destinations.is_fallout(&called.number);
         let hosted = called
             .hosted(self)
             .filter(|(_, form)| !is_listed || *form == called.number);
         let Some((number, form)) = hosted.or(queue) else {
+            // Not a number of ours: the call goes to the PSTN.
             self.check_length(trunk, written, &called)?;
             plan.targets = self
                 .gate()
@@ -294,7 +294,7 @@ impl Resources {
     }
 
     /// The number of the queue that a fallout number of a trunk stands for: the first of its list that its tenant has.
-    fn queue(&self, trunk: &Trunk, called: &Called) -> Option<(&Arc<Number>, &str)> {
+    fn fallout_queue(&self, trunk: &Trunk, called: &Called) -> Option<(&Arc<Number>, &str)> {
         let rules = &trunk.destinations;
         if called.kind == NumberKind::Emergency
             || !called.forms().any(|form| rules.is_fallout(form))
@@ -309,7 +309,7 @@ impl Resources {
         Some((number, &number.e164))
     }
 
-    /// Refuses an international number of others that has no length of its country, where the trunk must dial E.164.
+    /// Refuses an off-net number whose length its country does not use, if the trunk must dial E.164.
     pub(crate) fn check_length(
         &self,
         trunk: &Trunk,
@@ -348,7 +348,7 @@ impl Resources {
         Ok(owner)
     }
 
-    fn delivered(
+    fn delivery_targets(
         &self,
         ingress: &Party,
         number: &Number,
@@ -370,7 +370,7 @@ impl Resources {
     ) -> Vec<Carried<'_>> {
         self.index
             .carriers
-            .carry(tenant, routed, self, &mut Draws::new(draw))
+            .select(tenant, routed, self, &mut Draws::new(draw))
     }
 }
 
@@ -480,6 +480,7 @@ pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String
         })
 }
 
+/// Adds the attempts at a gateway. A service URN, if given, is the whole Request-URI.
 pub(crate) fn push_gateway(
     targets: &mut Order,
     gateway: &Gateway,
@@ -527,7 +528,7 @@ pub(crate) fn push_gateway(
     }
 }
 
-/// A target at a static address, for a party that is held by these slots.
+/// A target at a static address, which takes these slots.
 pub(crate) fn at(
     target: &SipTarget,
     party: Party,

@@ -27,14 +27,12 @@ impl Outbound {
             NumberIn::Asserted => &self.asserted_prefixes,
             NumberIn::Forwarder => &self.forwarder_prefixes,
         };
-        with_prefix(
-            if own.is_empty() {
-                &self.caller_prefixes
-            } else {
-                own
-            },
-            number,
-        )
+        let prefixes = if own.is_empty() {
+            &self.caller_prefixes
+        } else {
+            own
+        };
+        with_prefix(prefixes, number)
     }
 
     /// A target of the party, with its Request-URI and next hop.
@@ -76,7 +74,7 @@ impl Outbound {
         })
     }
 
-    /// `tgrp` and `trunk-context`, each behind its semicolon, if they belong in this URI.
+    /// `tgrp` and `trunk-context`, each with its leading semicolon, if they belong in this URI.
     pub fn trunk_group(&self, place: TrunkGroupIn) -> Option<String> {
         if self.tgrp_in != place {
             return None;
@@ -88,9 +86,9 @@ impl Outbound {
         ))
     }
 
-    /// The parameters of a received number that are passed on to the party, each behind its semicolon. `sender`: the
+    /// The parameters of a received number that are passed on to the party, each with its leading semicolon. `sender`: the
     /// settings of the trunk that wrote them, since a routing number overrides the number that was checked and priced.
-    fn passed(
+    fn passed_parameters(
         &self,
         sender: Option<&Outbound>,
         written: &str,
@@ -101,7 +99,7 @@ impl Outbound {
             let lists = |settings: &Outbound| settings.number_parameters.contains(kind);
             if !lists(self)
                 || !sender.is_none_or(lists)
-                || (*kind == NumberParameter::Tgrp && self.names_group())
+                || (*kind == NumberParameter::Tgrp && self.sets_trunk_group())
             {
                 continue;
             }
@@ -118,13 +116,13 @@ impl Outbound {
         passed
     }
 
-    fn names_group(&self) -> bool {
+    fn sets_trunk_group(&self) -> bool {
         self.tgrp.is_some() && self.tgrp_in == TrunkGroupIn::RequestUri
     }
 
     /// Adds the parameters of the called number, as it was `written`, to a target of the party.
     pub fn pass_parameters(&self, sender: Option<&Outbound>, written: &str, target: &mut Target) {
-        let passed = self.passed(sender, written, OF_CALLED);
+        let passed = self.passed_parameters(sender, written, CALLED_PARAMETERS);
         if !passed.is_empty() {
             add_parameters(&mut target.uri, &passed);
         }
@@ -132,12 +130,10 @@ impl Outbound {
 
     /// `;cpc=…` for a caller whose number was `written` so, or nothing.
     pub fn category(&self, sender: Option<&Outbound>, written: &str) -> String {
-        match (
-            self.passed(sender, written, &[("cpc", NumberParameter::Cpc)]),
-            &self.cpc,
-        ) {
-            (passed, Some(own)) if passed.is_empty() => format!(";cpc={own}"),
-            (passed, _) => passed,
+        let passed = self.passed_parameters(sender, written, &[("cpc", NumberParameter::Cpc)]);
+        match &self.cpc {
+            Some(own) if passed.is_empty() => format!(";cpc={own}"),
+            _ => passed,
         }
     }
 
@@ -154,7 +150,7 @@ impl Outbound {
             return uri.into();
         }
         let is_routing = |parameter: &str| {
-            OF_CALLED
+            CALLED_PARAMETERS
                 .iter()
                 .any(|(name, _)| parameter.split('=').next() == Some(name))
         };
@@ -183,8 +179,12 @@ impl SipTarget {
             let port = |target: &SipTarget| target.port.unwrap_or(self.transport().default_port());
             at.is_some_and(|at| at.host == self.host && port(&at) == port(self))
         };
-        let own = (!later.first().is_some_and(is_own)).then(|| self.route());
-        own.into_iter().chain(later.iter().cloned()).collect()
+        let mut route = Vec::with_capacity(later.len() + 1);
+        if !later.first().is_some_and(is_own) {
+            route.push(self.route());
+        }
+        route.extend_from_slice(later);
+        route
     }
 }
 
@@ -217,7 +217,7 @@ pub fn is_parameter(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || b"+-._()/".contains(&b))
 }
 
-/// Puts parameters behind the number of a URI, and marks it as a number (RFC 3261 §19.1.6). A URI without one stays.
+/// Appends parameters to the number of a URI, and adds `user=phone` (RFC 3261 §19.1.6). Other URIs are unchanged.
 fn add_parameters(uri: &mut String, parameters: &str) {
     let Some((scheme, user, host)) = split_uri(uri).filter(|(_, user, _)| is_number(user)) else {
         return;
@@ -232,7 +232,7 @@ fn add_parameters(uri: &mut String, parameters: &str) {
 }
 
 /// The parameters of a called number, in the order of RFC 3966 §3.
-const OF_CALLED: &[(&str, NumberParameter)] = &[
+const CALLED_PARAMETERS: &[(&str, NumberParameter)] = &[
     ("npdi", NumberParameter::Npdi),
     ("rn", NumberParameter::Rn),
     ("rn-context", NumberParameter::Rn),

@@ -49,6 +49,7 @@ impl<'a> Gate<'a> {
         }
         trunk.destinations.check(called)?;
         self.check_listed(trunk, called)?;
+        // This pass only collects the portability queries. The call is planned again with their results.
         if let Lookups::Wanted(wanted) = routing.lookups {
             crate::NumberQuery::add_of_leg(
                 self.0,
@@ -247,13 +248,8 @@ impl<'a> Gate<'a> {
     /// Classifies what a trunk dials. A suspended trunk may dial emergency numbers only.
     pub(crate) fn classify(self, trunk: &Trunk, written: &str) -> Result<Called, Reject> {
         let called = DialPlan::new(self.0, trunk).dialled(written);
-        if !matches!(
-            called,
-            Ok(Called {
-                kind: NumberKind::Emergency,
-                ..
-            })
-        ) {
+        let is_emergency = matches!(&called, Ok(called) if called.kind == NumberKind::Emergency);
+        if !is_emergency {
             self.0.suspensions().check(trunk)?;
         }
         called
@@ -286,13 +282,10 @@ impl<'a> Gate<'a> {
             .0
             .blocklists
             .check_destination(trunk.tenant.as_ref(), called);
-        blocked.or_else(|reject| {
-            if self.0.is_same_customer(trunk, &owner.name) {
-                Ok(())
-            } else {
-                Err(reject)
-            }
-        })
+        if blocked.is_err() && self.0.is_same_customer(trunk, &owner.name) {
+            return Ok(());
+        }
+        blocked
     }
 
     /// The gateway through which a SIP target dials a number: it has a target at that host and port, which is not `trunk`'s.
@@ -314,7 +307,7 @@ impl<'a> Gate<'a> {
         let port = target
             .port
             .unwrap_or_else(|| target.transport().default_port());
-        if claim(trunk, ip) >= IpNet::from(ip).prefix_len() {
+        if claimed_prefix_len(trunk, ip) >= IpNet::from(ip).prefix_len() {
             return None;
         }
         self.0.index.sources.gateway_at(SocketAddr::new(ip, port))
@@ -329,18 +322,17 @@ impl<'a> Gate<'a> {
             .index
             .sources
             .gateways_at(ip)
-            .any(|(gateway, length)| is_foreign(gateway) && length > claim(trunk, ip))
+            .any(|(gateway, length)| is_foreign(gateway) && length > claimed_prefix_len(trunk, ip))
     }
 
     /// The tenants of the gateways at an address and port, unless a trunk of `tenant` has a better claim to it.
     pub fn carriers_at(self, ip: IpAddr, port: u16, tenant: &Name) -> Vec<Option<&'a Name>> {
-        if let Some(gateway) = self.0.index.sources.gateway_at(SocketAddr::new(ip, port)) {
+        let sources = &self.0.index.sources;
+        if let Some(gateway) = sources.gateway_at(SocketAddr::new(ip, port)) {
             return vec![gateway.tenant.as_ref()];
         }
-        let own = self.0.index.sources.claim_of(tenant, ip);
-        self.0
-            .index
-            .sources
+        let own = sources.claim_of(tenant, ip);
+        sources
             .gateways_at(ip)
             .filter(|(_, length)| *length > own)
             .map(|(gateway, _)| gateway.tenant.as_ref())
@@ -349,21 +341,14 @@ impl<'a> Gate<'a> {
 
     /// Whether a target of `trunk` names any gateway, by address or by name.
     pub fn names_gateway(self, trunk: &Trunk, host: &Host, port: u16) -> bool {
+        let sources = &self.0.index.sources;
         let name = match host {
             Host::Ip(ip) => {
-                let is_target = self
-                    .0
-                    .index
-                    .sources
-                    .gateway_at(SocketAddr::new(*ip, port))
-                    .is_some();
+                let is_target = sources.gateway_at(SocketAddr::new(*ip, port)).is_some();
                 return is_target
-                    || self
-                        .0
-                        .index
-                        .sources
+                    || sources
                         .gateways_at(*ip)
-                        .any(|(_, length)| length > claim(trunk, *ip));
+                        .any(|(_, length)| length > claimed_prefix_len(trunk, *ip));
             }
             Host::Name(name) => name.trim_end_matches('.'),
         };
@@ -380,7 +365,7 @@ impl<'a> Gate<'a> {
 }
 
 /// The length of the longest network of a trunk that has this address; 0 without one.
-fn claim(trunk: &Trunk, ip: IpAddr) -> u8 {
+fn claimed_prefix_len(trunk: &Trunk, ip: IpAddr) -> u8 {
     let networks = trunk
         .access
         .networks

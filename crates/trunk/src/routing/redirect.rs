@@ -196,7 +196,7 @@ impl Redirect {
         let mut targets: Vec<Target> = Vec::new();
         for target in allowed.into_iter().take(TARGETS_MAX) {
             // RFC 3261 §8.1.3.4: a URI is added to the target set only once.
-            let known =
+            let is_known =
                 |uri: &str| tried.contains(&uri) || targets.iter().any(|target| target.uri == uri);
             if planted("redirect-contact-twice") && !tried.contains(&target.uri.as_str()) {
                 targets.push(target);
@@ -206,7 +206,7 @@ impl Redirect {
                 targets.push(target);
                 continue;
             }
-            if !known(&target.uri) {
+            if !is_known(&target.uri) {
                 targets.push(target);
             }
         }

@@ -53,12 +53,10 @@ impl HeaderRule {
             return Some(read.to_owned());
         };
         fill(value, &|key| match (key.parse::<usize>(), &groups) {
-            (Ok(group), Some(groups)) => Some(
-                groups
-                    .get(group)
-                    .map_or("", |group| group.as_str())
-                    .to_owned(),
-            ),
+            (Ok(group), Some(groups)) => {
+                let text = groups.get(group).map_or("", |group| group.as_str());
+                Some(text.to_owned())
+            }
             (Ok(_), None) => Some(read.to_owned()),
             (Err(_), _) => placeholder(key),
         })

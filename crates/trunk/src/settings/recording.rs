@@ -33,7 +33,7 @@ impl Recording {
 
     /// Whether `new` records less than the provider requires by these settings.
     pub fn is_weakened_by(&self, new: &Recording) -> bool {
-        if !self.required || !self.is_on() {
+        if !self.is_required() {
             return false;
         }
         let providers: Vec<_> = self

@@ -233,17 +233,13 @@ impl Quote<'_> {
         if planted("last-second-free") {
             return Some((ms / 1000).max(first));
         }
-        first.checked_add(
-            ms.div_ceil(1000)
-                .saturating_sub(first)
-                .div_ceil(next)
-                .checked_mul(next)?,
-        )
+        let after_first = ms.div_ceil(1000).saturating_sub(first);
+        first.checked_add(after_first.div_ceil(next).checked_mul(next)?)
     }
 
     /// The charge for an answered call, rounded to a millionth, a half up.
     pub fn charge(&self, ms: u64) -> Option<Money> {
-        // In sixtieths of a billionth.
+        // In sixtieths of a billionth, of which 60,000 are a millionth.
         let for_time = u128::from(self.per_minute.0) * u128::from(self.billed_s(ms)?);
         let all = for_time.checked_add(u128::from(self.rate.setup.0) * 60 + 30_000)?;
         u64::try_from(all / 60_000).ok().map(Money)

@@ -32,13 +32,12 @@ pub struct Sum(pub i64);
 impl Sum {
     /// Reads `-4.5`: at most six decimals.
     pub fn parse(text: &str) -> Option<Sum> {
-        let digits = text.strip_prefix('-').unwrap_or(text);
+        let (sign, digits) = match text.strip_prefix('-') {
+            Some(digits) => (-1, digits),
+            None => (1, text),
+        };
         let amount = i64::try_from(Money::parse(digits)?.0).ok()?;
-        Some(Sum(if digits.len() < text.len() {
-            -amount
-        } else {
-            amount
-        }))
+        Some(Sum(sign * amount))
     }
 
     /// The sum after subtracting `cost`.

@@ -44,10 +44,7 @@ impl<'a> Gate<'a> {
             NumberKind::Short {
                 is_toll_free: true, ..
             } => {
-                let tariff = trunk
-                    .tariff
-                    .as_ref()
-                    .and_then(|name| self.0.tariffs.get(name));
+                let tariff = self.trunk_tariff(trunk);
                 match tariff.map(|tariff| tariff.rate(routing.leg(called))) {
                     // A country code without its plus, such as 98, is no rate for 988.
                     Some(Charged::Blocked(rate) | Charged::By(Quote { rate, .. })) => {
@@ -87,13 +84,16 @@ impl<'a> Gate<'a> {
         self.keep_profitable(trunk, billed, carriers)
     }
 
+    fn trunk_tariff(self, trunk: &Trunk) -> Option<&'a crate::Tariff> {
+        self.0
+            .tariffs
+            .get(trunk.tariff.as_ref()?)
+            .map(|tariff| &**tariff)
+    }
+
     /// Whether a trunk may make a call at the price that it has.
     fn check_price(self, trunk: &Trunk, call: Rated<'_>) -> Result<(), Reject> {
-        let Some(tariff) = trunk
-            .tariff
-            .as_ref()
-            .and_then(|name| self.0.tariffs.get(name))
-        else {
+        let Some(tariff) = self.trunk_tariff(trunk) else {
             return Ok(());
         };
         let of_tenant = trunk
@@ -137,11 +137,7 @@ impl<'a> Gate<'a> {
         if !trunk.refuse_loss || carriers.is_empty() {
             return Ok(());
         }
-        let Some(tariff) = trunk
-            .tariff
-            .as_ref()
-            .and_then(|name| self.0.tariffs.get(name))
-        else {
+        let Some(tariff) = self.trunk_tariff(trunk) else {
             return Ok(());
         };
         let price = tariff

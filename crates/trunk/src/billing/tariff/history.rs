@@ -8,7 +8,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use crate::billing::tariff::rates::Rates;
 use crate::billing::tariff::{Rate, Tariff};
 
-/// What a tariff's present rates do not say about the past. It grows only with the rates that change.
+/// The former rates of a tariff, and the start dates of its present ones. It grows only with the rates that change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
 pub struct RateHistory {
     /// Former rates, each with its increments and the period in which it was in force.
@@ -35,23 +35,23 @@ impl RateHistory {
                 ..RateHistory::default()
             };
         }
-        let gone: Vec<&Rate> = old
+        let removed: Vec<&Rate> = old
             .rates
             .counted()
-            .filter(|rate| !continues(rate, old, new))
+            .filter(|rate| !is_unchanged(rate, old, new))
             .collect();
         let added: Rates = new
             .rates
             .counted()
-            .filter(|rate| !continues(rate, new, old))
+            .filter(|rate| !is_unchanged(rate, new, old))
             .cloned()
             .collect();
-        if gone.is_empty() && added.is_empty() {
+        if removed.is_empty() && added.is_empty() {
             return before;
         }
 
         let mut ended: Vec<Rate> = before.ended.iter().cloned().collect();
-        for rate in gone {
+        for rate in removed {
             let mut former = rate.clone().with_start(before.start_of(rate));
             former.effective_until = Some(rate.effective_until.map_or(now, |until| until.min(now)));
             former.increments = Some(rate.increments.unwrap_or(old.increments));
@@ -176,7 +176,7 @@ impl RateHistory {
 }
 
 /// Whether `other` has this rate of `own` too: for the same calls from the same time on, and at the same price.
-fn continues(rate: &Rate, own: &Tariff, other: &Tariff) -> bool {
+fn is_unchanged(rate: &Rate, own: &Tariff, other: &Tariff) -> bool {
     other.rates.same(rate).is_some_and(|same| {
         has_same_prices(rate, same)
             && rate.increments.unwrap_or(own.increments)

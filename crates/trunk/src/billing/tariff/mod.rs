@@ -94,10 +94,7 @@ impl Rate {
 
     /// Whether a price has more than the six decimals that versions before 14 store.
     pub(crate) fn has_extra_decimals(&self) -> bool {
-        self.per_minute
-            .exactly()
-            .and(self.setup.exactly())
-            .is_none()
+        self.per_minute.exactly().is_none() || self.setup.exactly().is_none()
     }
 
     /// Whether both are for the same calls from the same time on, so that only the later one counts.

@@ -52,12 +52,8 @@ impl Rates {
         incoming: bool,
     ) -> impl DoubleEndedIterator<Item = &Rate> + use<'_> {
         let mut rates = SmallVec::<[&Rate; 4]>::new();
-        let mut row = self
-            .0
-            .last_rows
-            .get(&key(prefix, incoming))
-            .copied()
-            .unwrap_or(NO_ROW) as usize;
+        let last = self.0.last_rows.get(&key(prefix, incoming));
+        let mut row = last.copied().unwrap_or(NO_ROW) as usize;
         while let Some(rate) = self.0.rows.get(row) {
             if rate.prefix == prefix && rate.incoming == incoming {
                 rates.push(rate);
@@ -103,7 +99,7 @@ impl Rates {
                 size += 1 + rate.origins.len() / 2;
                 page.push(rate);
             }
-            Some(page).filter(|page| !page.is_empty())
+            (!page.is_empty()).then_some(page)
         })
     }
 
@@ -173,11 +169,8 @@ impl Extend<Rate> for Rates {
             rate.rare.share(&mut recent);
             let row =
                 u32::try_from(rows.len()).expect("a tariff has fewer rates than memory would hold");
-            previous_rows.push_back(
-                last_rows
-                    .insert(key(&rate.prefix, rate.incoming), row)
-                    .unwrap_or(NO_ROW),
-            );
+            let previous = last_rows.insert(key(&rate.prefix, rate.incoming), row);
+            previous_rows.push_back(previous.unwrap_or(NO_ROW));
             *prefix_bytes_max = rate.prefix.len().max(*prefix_bytes_max);
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');

@@ -139,14 +139,14 @@ impl<'a> Reader<'a> {
                     queue.connect = Connect {
                         ring: queue.connect.ring,
                         ..self.connect(&at, value)
-                    }
+                    };
                 }
-                "ring" => queue.connect.ring = Some(self.time(&at, value)),
+                "ring" => queue.connect.ring = Some(self.duration(&at, value)),
                 "music" => queue.music = self.prompt(&at, key, value),
                 "announce" => queue.announce = self.prompt(&at, key, value),
-                "every" => queue.every = self.time(&at, value).max(Duration::from_secs(1)),
-                "retry" => queue.retry = self.time(&at, value),
-                "max_wait" => queue.max_wait = self.time(&at, value),
+                "every" => queue.every = self.duration(&at, value).max(Duration::from_secs(1)),
+                "retry" => queue.retry = self.duration(&at, value),
+                "max_wait" => queue.max_wait = self.duration(&at, value),
                 "max_length" => match value {
                     FlowValue::Number(length @ 1..) => {
                         queue.max_length = Some(u32::try_from(*length).unwrap_or(u32::MAX));
@@ -154,7 +154,7 @@ impl<'a> Reader<'a> {
                     _ => self.report(&at, "`max_length` takes a number of callers", "1 or more"),
                 },
                 "overflow" => queue.overflow = Some(self.connect(&at, value)),
-                _ => self.unknown(
+                _ => self.report_unknown_key(
                     &at,
                     key,
                     "targets, ring, music, announce, every, retry, max_wait, max_length, overflow",
@@ -194,13 +194,13 @@ impl<'a> Reader<'a> {
                         "\"#\" or \"*\"; \"\" for none",
                     );
                 }
-                ("timeout", _) => gather.timeout = self.time(&at, value),
-                ("between", _) => gather.between = self.time(&at, value),
+                ("timeout", _) => gather.timeout = self.duration(&at, value),
+                ("between", _) => gather.between = self.duration(&at, value),
                 ("default", _) => gather.default = self.choice(&at, value),
                 (input, _) if is_digits(input) => {
                     gather.choices.push((key.clone(), self.choice(&at, value)))
                 }
-                _ => self.unknown(
+                _ => self.report_unknown_key(
                     &at,
                     key,
                     "digits, terminator, timeout, between, default, \"1\"",
@@ -260,8 +260,8 @@ impl<'a> Reader<'a> {
                         ..self.targets(&at, value)
                     }
                 }
-                "ring" => connect.ring = Some(self.time(&at, value)),
-                _ => self.unknown(&at, key, "targets, ring"),
+                "ring" => connect.ring = Some(self.duration(&at, value)),
+                _ => self.report_unknown_key(&at, key, "targets, ring"),
             }
         }
         if !entries.iter().any(|(key, _)| key == "targets") {
@@ -308,7 +308,7 @@ impl<'a> Reader<'a> {
         connect.targets.push(target);
     }
 
-    fn time(&mut self, at: &FieldPath, value: &FlowValue) -> Duration {
+    fn duration(&mut self, at: &FieldPath, value: &FlowValue) -> Duration {
         let time = match value {
             FlowValue::Text(text) => span::parse(text).unwrap_or_default(),
             _ => Duration::ZERO,
@@ -319,7 +319,7 @@ impl<'a> Reader<'a> {
         time
     }
 
-    fn unknown(&mut self, at: &FieldPath, key: &str, known: &str) {
+    fn report_unknown_key(&mut self, at: &FieldPath, key: &str, known: &str) {
         self.report(
             at,
             &format!("unknown key `{}`", clip(key)),

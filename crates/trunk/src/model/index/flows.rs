@@ -15,7 +15,7 @@ use crate::value::name::Name;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flows {
     /// Each named resource with a flow that names it.
-    named: OrdSet<(Kind, Name, Name)>,
+    references: OrdSet<(Kind, Name, Name)>,
     /// The named resources that do not exist.
     missing: OrdSet<(Kind, Name)>,
     /// The flows that have a step which can't be read.
@@ -29,8 +29,8 @@ impl Flows {
         kind: Kind,
         name: &'a Name,
     ) -> impl Iterator<Item = &'a Name> {
-        let from = self.named.range((kind, name.clone(), Name::least())..);
-        from.take_while(move |entry| entry.0 == kind && entry.1 == *name)
+        let from = self.references.range((kind, name.clone(), Name::least())..);
+        from.take_while(move |(named_kind, named, _)| *named_kind == kind && named == name)
             .map(|(_, _, flow)| flow)
     }
 
@@ -55,7 +55,8 @@ impl Flows {
             self.unreadable.insert(flow.name.clone());
         }
         for (_, kind, name) in outline.names() {
-            self.named.insert((kind, name.clone(), flow.name.clone()));
+            self.references
+                .insert((kind, name.clone(), flow.name.clone()));
             if !exists(kind, name) {
                 self.missing.insert((kind, name.clone()));
             }
@@ -67,13 +68,14 @@ impl Flows {
         if let Resource::Flow(flow) = resource {
             self.unreadable.remove(&flow.name);
             for (_, kind, name) in flow.outline().names() {
-                self.named.remove(&(kind, name.clone(), flow.name.clone()));
+                self.references
+                    .remove(&(kind, name.clone(), flow.name.clone()));
                 if self.naming(kind, name).next().is_none() {
                     self.missing.remove(&(kind, name.clone()));
                 }
             }
         }
-        if !self.named.is_empty()
+        if !self.references.is_empty()
             && self
                 .naming(resource.kind(), &resource.key())
                 .next()

@@ -58,7 +58,7 @@ impl Links {
     }
 
     /// Notes a reference to a resource that does not exist yet.
-    pub(crate) fn expect(&mut self, reference: Reference) {
+    pub(crate) fn note_unresolved(&mut self, reference: Reference) {
         self.unresolved.insert((reference.kind, reference.name));
     }
 
@@ -69,7 +69,7 @@ impl Links {
             .find_map(|(kind, name)| Some((self.mentions(*kind, name).next()?, *kind, name)))
     }
 
-    pub(super) fn checked(&mut self) {
+    pub(super) fn clear_pending(&mut self) {
         self.unresolved.clear();
     }
 

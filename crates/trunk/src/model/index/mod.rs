@@ -44,7 +44,7 @@ pub(crate) struct Index {
     /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
     accounts: OrdMap<(String, Name), u8>,
     /// User names that were given to a second trunk since the last check.
-    contested: OrdSet<String>,
+    duplicate_usernames: OrdSet<String>,
     /// Tenants by domain, in lower case.
     domains: OrdSet<(String, Name)>,
     /// The number of trunks and gateways that are traced to disk.
@@ -98,7 +98,7 @@ impl Index {
                         .owners(&account.username)
                         .any(|(owner, _)| *owner != trunk.name)
                     {
-                        self.contested.insert(account.username.clone());
+                        self.duplicate_usernames.insert(account.username.clone());
                     }
                     self.accounts
                         .insert((account.username.clone(), trunk.name.clone()), number);
@@ -112,20 +112,14 @@ impl Index {
             }
             Resource::Number(number) => self.ranges.add(number),
             Resource::Gateway(gateway) => {
-                self.carriers.add_gateway(
-                    parties
-                        .gateways
-                        .get(&gateway.name)
-                        .expect("a resource is stored before it is indexed"),
-                );
+                let stored = parties.gateways.get(&gateway.name);
+                self.carriers
+                    .add_gateway(stored.expect("a resource is stored before it is indexed"));
             }
             Resource::Route(route) => {
-                self.carriers.add_route(
-                    parties
-                        .routes
-                        .get(&route.name)
-                        .expect("a resource is stored before it is indexed"),
-                );
+                let stored = parties.routes.get(&route.name);
+                self.carriers
+                    .add_route(stored.expect("a resource is stored before it is indexed"));
             }
             Resource::Tariff(tariff) => self.carriers.add_tariff(tariff),
             _ => {}
@@ -180,7 +174,7 @@ impl Index {
 
     /// Refuses a user name that two trunks have.
     pub(crate) fn check_usernames(&self) -> Result<(), ApplyError> {
-        for username in &self.contested {
+        for username in &self.duplicate_usernames {
             let mut owners = self.owners(username).map(|(owner, _)| owner.clone());
             if let (Some(first), Some(second)) = (owners.next(), owners.next()) {
                 return Err(ApplyError::SharedUsername {
@@ -194,10 +188,10 @@ impl Index {
     }
 
     /// Clears the pending checks.
-    pub(crate) fn checked(&mut self) {
-        self.contested.clear();
-        self.links.checked();
-        self.ranges.checked();
+    pub(crate) fn clear_pending(&mut self) {
+        self.duplicate_usernames.clear();
+        self.links.clear_pending();
+        self.ranges.clear_pending();
     }
 
     /// The trunk and account of a user name.

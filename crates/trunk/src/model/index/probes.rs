@@ -82,6 +82,8 @@ impl Probes {
                         .chain(&trunk.delivery.failover)
                         .filter_map(peer)
                 };
+                // The claims follow `named`, so the trunk's targets are counted before they are claimed, and
+                // uncounted after they are released.
                 if adds {
                     for target in own() {
                         self.count(&trunk.name, &target, true);
@@ -134,6 +136,7 @@ impl Probes {
         false
     }
 
+    /// Adds or removes an owner's claim to a target, and updates the settings with which that is probed.
     fn claim(
         &mut self,
         target: SipTarget,

@@ -27,12 +27,9 @@ impl Ranges {
         if let Some((first, last)) = span(number) {
             self.blocks.insert(first, (last, number.e164.clone()));
             self.unchecked.insert(first);
-            self.of_trunks.extend(
-                number
-                    .trunk
-                    .iter()
-                    .map(|trunk| (trunk.clone(), number.e164.clone())),
-            );
+            if let Some(trunk) = &number.trunk {
+                self.of_trunks.insert((trunk.clone(), number.e164.clone()));
+            }
         }
     }
 
@@ -68,7 +65,7 @@ impl Ranges {
         Ok(())
     }
 
-    pub(super) fn checked(&mut self) {
+    pub(super) fn clear_pending(&mut self) {
         self.unchecked.clear();
     }
 

@@ -21,24 +21,24 @@ pub type Hosts = BTreeMap<String, Vec<IpAddr>>;
 /// Trunks and gateways by the sources that they admit.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sources {
-    /// The candidates of each place: trunks before gateways, then by name. Of trunks that differ only by user name, the
-    /// first represents all.
-    listed: OrdMap<Place, Arc<Vec<Candidate>>>,
+    /// The candidates of each source network: trunks before gateways, then by name. Of trunks that differ only by user
+    /// name, the first represents all.
+    listed: OrdMap<SourceNetwork, Arc<Vec<Candidate>>>,
     /// The number of listed networks by family (IPv6: true) and prefix length, longest first.
     lengths: BTreeMap<(bool, Reverse<u8>), usize>,
     /// All trunks that differ only by user name.
-    alike: OrdMap<(Place, Arc<AccessKey>, Name), Arc<Trunk>>,
-    /// The same by name, with their places.
-    by_username: OrdMap<Name, (Candidate, Arc<[Place]>)>,
+    equivalent: OrdMap<(SourceNetwork, Arc<AccessKey>, Name), Arc<Trunk>>,
+    /// The same by name, with their source networks.
+    by_username: OrdMap<Name, (Candidate, Arc<[SourceNetwork]>)>,
     /// Gateways by the addresses of their targets, with the port; by name.
     targets: OrdMap<IpAddr, Arc<Vec<(Candidate, u16)>>>,
-    /// Those whose places or targets depend on `hosts`.
+    /// Those whose source networks or targets depend on `hosts`.
     with_names: OrdMap<(bool, Name), Candidate>,
     hosts: Arc<Hosts>,
 }
 
 /// A network; absent: any source that authenticates.
-type Place = Option<IpNet>;
+type SourceNetwork = Option<IpNet>;
 
 /// The settings that determine which requests a trunk admits, rejects or challenges before the user name is known.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,13 +116,8 @@ impl Candidate {
         let Candidate::Trunk(trunk) = self else {
             return None;
         };
-        (self.has_no_networks()
-            || trunk
-                .access
-                .auth
-                .iter()
-                .all(|method| *method == AuthMethod::Digest))
-        .then_some(trunk)
+        let is_digest = |method: &AuthMethod| *method == AuthMethod::Digest;
+        (self.has_no_networks() || trunk.access.auth.iter().all(is_digest)).then_some(trunk)
     }
 
     /// A gateway's targets and its outbound proxy.
@@ -239,11 +234,10 @@ impl Sources {
         let source = source.to_canonical();
         self.by_username
             .get(trunk)
-            .is_some_and(|(candidate, places)| {
-                places
-                    .iter()
-                    .any(|place| place.is_none_or(|network| network.contains(&source)))
-                    && candidate.serves(source, transport, local_port)
+            .is_some_and(|(candidate, source_networks)| {
+                source_networks.iter().any(|source_network| {
+                    source_network.is_none_or(|network| network.contains(&source))
+                }) && candidate.serves(source, transport, local_port)
             })
     }
 
@@ -270,12 +264,13 @@ impl Sources {
                     Candidate::Trunk(trunk) => Some(trunk),
                     Candidate::Gateway(_) => None,
                 });
-                let alike = self
-                    .alike
+                let equivalent = self
+                    .equivalent
                     .range((Some(network), Arc::<AccessKey>::default(), Name::least())..);
-                let alike = alike.take_while(move |((place, ..), _)| *place == Some(network));
+                let equivalent = equivalent
+                    .take_while(move |((source_network, ..), _)| *source_network == Some(network));
                 listed
-                    .chain(alike.map(|(_, trunk)| trunk))
+                    .chain(equivalent.map(|(_, trunk)| trunk))
                     .map(move |trunk| (&**trunk, network.prefix_len()))
             })
     }
@@ -325,7 +320,10 @@ impl Sources {
 
     /// The length of the longest network with this address that a trunk of a tenant has; 0 without one.
     pub(crate) fn claim_of(&self, tenant: &Name, ip: IpAddr) -> u8 {
-        let is_tenants = |candidate: &Candidate| matches!(candidate, Candidate::Trunk(trunk) if trunk.tenant.as_ref() == Some(tenant));
+        let is_tenants = |candidate: &Candidate| match candidate {
+            Candidate::Trunk(trunk) => trunk.tenant.as_ref() == Some(tenant),
+            Candidate::Gateway(_) => false,
+        };
         self.at(ip)
             .filter(|(candidate, _)| is_tenants(candidate))
             .map(|(_, length)| length)
@@ -335,10 +333,10 @@ impl Sources {
 
     /// The first gateway that has a target at this address and port.
     pub(crate) fn gateway_at(&self, at: SocketAddr) -> Option<&Gateway> {
-        self.targets_at(at.ip())
-            .find(|(_, port)| *port == at.port())?
-            .0
-            .gateway()
+        let (candidate, _) = self
+            .targets_at(at.ip())
+            .find(|(_, port)| *port == at.port())?;
+        candidate.gateway()
     }
 
     /// Whether a gateway has a target at this address and port.
@@ -381,30 +379,32 @@ impl Sources {
                 (candidate.clone(), port),
             );
         }
-        let places = self.places(candidate);
+        let source_networks = self.source_networks(candidate);
         let Some(trunk) = candidate.by_username() else {
-            for place in places.iter() {
-                self.list(*place, candidate.clone());
+            for source_network in source_networks.iter() {
+                self.list(*source_network, candidate.clone());
             }
             return;
         };
         let access_key = AccessKey::of(trunk);
-        for place in places.iter().copied() {
-            let first = self.first_alike(place, &access_key);
-            self.alike
-                .insert((place, access_key.clone(), name.clone()), trunk.clone());
+        for source_network in source_networks.iter().copied() {
+            let first = self.first_equivalent(source_network, &access_key);
+            self.equivalent.insert(
+                (source_network, access_key.clone(), name.clone()),
+                trunk.clone(),
+            );
             if first
                 .as_ref()
                 .is_none_or(|first| first.key() > candidate.key())
             {
-                self.list(place, candidate.clone());
+                self.list(source_network, candidate.clone());
                 if let Some(first) = &first {
-                    self.unlist(place, first);
+                    self.unlist(source_network, first);
                 }
             }
         }
         self.by_username
-            .insert(name.clone(), (candidate.clone(), places));
+            .insert(name.clone(), (candidate.clone(), source_networks));
     }
 
     pub(super) fn remove(&mut self, candidate: &Candidate) {
@@ -417,27 +417,27 @@ impl Sources {
                 self.targets.remove(&ip);
             }
         }
-        let places = self.places(candidate);
-        for place in places.iter() {
-            self.unlist(*place, candidate);
+        let source_networks = self.source_networks(candidate);
+        for source_network in source_networks.iter() {
+            self.unlist(*source_network, candidate);
         }
         let Some(trunk) = candidate.by_username() else {
             return;
         };
         let access_key = AccessKey::of(trunk);
-        for place in places.iter().copied() {
-            self.alike
-                .remove(&(place, access_key.clone(), name.clone()));
-            if let Some(first) = self.first_alike(place, &access_key) {
-                self.list(place, first);
+        for source_network in source_networks.iter().copied() {
+            self.equivalent
+                .remove(&(source_network, access_key.clone(), name.clone()));
+            if let Some(first) = self.first_equivalent(source_network, &access_key) {
+                self.list(source_network, first);
             }
         }
         self.by_username.remove(name);
     }
 
-    fn list(&mut self, place: Place, candidate: Candidate) {
-        let all = Arc::make_mut(self.listed.entry(place).or_default());
-        if let Some(network) = place
+    fn list(&mut self, source_network: SourceNetwork, candidate: Candidate) {
+        let all = Arc::make_mut(self.listed.entry(source_network).or_default());
+        if let Some(network) = source_network
             && all.is_empty()
         {
             *self.lengths.entry(length_of(network)).or_default() += 1;
@@ -447,16 +447,17 @@ impl Sources {
         }
     }
 
-    fn unlist(&mut self, place: Place, candidate: &Candidate) {
-        let Some(all) = self.listed.get_mut(&place) else {
+    fn unlist(&mut self, source_network: SourceNetwork, candidate: &Candidate) {
+        let Some(all) = self.listed.get_mut(&source_network) else {
             return;
         };
         if let Ok(at) = all.binary_search_by(|listed| listed.key().cmp(&candidate.key())) {
             Arc::make_mut(all).remove(at);
         }
         if all.is_empty() {
-            self.listed.remove(&place);
-            if let Some(count) = place.and_then(|network| self.lengths.get_mut(&length_of(network)))
+            self.listed.remove(&source_network);
+            if let Some(count) =
+                source_network.and_then(|network| self.lengths.get_mut(&length_of(network)))
             {
                 *count -= 1;
             }
@@ -464,17 +465,23 @@ impl Sources {
         }
     }
 
-    fn first_alike(&self, place: Place, access_key: &Arc<AccessKey>) -> Option<Candidate> {
+    fn first_equivalent(
+        &self,
+        source_network: SourceNetwork,
+        access_key: &Arc<AccessKey>,
+    ) -> Option<Candidate> {
         let ((at, like, _), trunk) = self
-            .alike
-            .range((place, access_key.clone(), Name::least())..)
+            .equivalent
+            .range((source_network, access_key.clone(), Name::least())..)
             .next()?;
-        (*at == place && like == access_key).then(|| Candidate::Trunk(trunk.clone()))
+        (*at == source_network && like == access_key).then(|| Candidate::Trunk(trunk.clone()))
     }
 
-    fn places(&self, candidate: &Candidate) -> Arc<[Place]> {
+    fn source_networks(&self, candidate: &Candidate) -> Arc<[SourceNetwork]> {
         // A trunk without an account can't authenticate an unknown source, so challenging one is pointless.
-        if matches!(candidate, Candidate::Trunk(trunk) if candidate.has_no_networks() && !trunk.accounts.is_empty())
+        if let Candidate::Trunk(trunk) = candidate
+            && candidate.has_no_networks()
+            && !trunk.accounts.is_empty()
         {
             return Arc::new([None]);
         }
@@ -535,6 +542,7 @@ impl Sources {
             .flat_map(|all| all.iter())
     }
 
+    /// The candidates with a network or a target at an address, each with its prefix length.
     fn at(&self, ip: IpAddr) -> impl Iterator<Item = (&Candidate, u8)> {
         let ip = ip.to_canonical();
         let targets = self

@@ -133,7 +133,7 @@ impl Resources {
         self.index.flows = flows;
         for reference in resource.references() {
             if !self.contains(reference.kind, &reference.name) {
-                self.index.links.expect(reference);
+                self.index.links.note_unresolved(reference);
             }
         }
         if old.is_some() {
@@ -206,7 +206,7 @@ impl Resources {
 
     /// Ends a change: calls can be routed by the resources again.
     pub(crate) fn settle(&mut self) {
-        self.index.checked();
+        self.index.clear_pending();
         self.index.routing_changes = self.index.routing_changes.conflicts(self);
     }
 
@@ -257,7 +257,7 @@ impl Resources {
             }
             Kind::Tenant => {
                 self.tenants.remove(name);
-                self.blocklists.forget(name);
+                self.blocklists.remove_tenant(name);
             }
             Kind::Gateway => {
                 self.gateways.remove(name);

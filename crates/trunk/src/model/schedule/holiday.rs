@@ -54,7 +54,7 @@ impl Holiday {
     }
 
     /// Whether a local date is this holiday.
-    pub(super) fn has(self, date: Date) -> bool {
+    pub(super) fn matches(self, date: Date) -> bool {
         let this_month = date.month().unsigned_abs() - 1;
         let this_day = date.day().unsigned_abs();
         match self.0 {

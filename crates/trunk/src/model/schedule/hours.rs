@@ -49,7 +49,7 @@ impl Hours {
     }
 
     /// Whether a local time is within them.
-    pub(super) fn has(self, local: DateTime) -> bool {
+    pub(super) fn includes(self, local: DateTime) -> bool {
         let minute =
             u16::from(local.hour().unsigned_abs()) * 60 + u16::from(local.minute().unsigned_abs());
         let today = weekday(local.date());
@@ -110,10 +110,13 @@ fn read_times(range: &str) -> Option<(u16, u16)> {
             .filter(|(_, minute)| minute.len() == 2)?;
         let hour = u16::from(hour.parse::<u8>().ok()?);
         let minute = minute.parse::<u16>().ok()?;
-        Some(hour * 60 + minute).filter(|sum| minute < 60 && *sum <= DAY)
+        let total = hour * 60 + minute;
+        (minute < 60 && total <= DAY).then_some(total)
     };
     let (from, until) = range.split_once('-')?;
-    Some((minute(from)?, minute(until)?)).filter(|(from, until)| from != until && *from < DAY)
+    let from = minute(from)?;
+    let until = minute(until)?;
+    (from != until && from < DAY).then_some((from, until))
 }
 
 const EVERY_DAY: u8 = 0x7f;

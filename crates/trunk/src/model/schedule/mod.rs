@@ -57,11 +57,11 @@ impl Schedule {
         if let Some(holiday) = self
             .holidays
             .iter()
-            .find(|holiday| holiday.has(local.date()))
+            .find(|holiday| holiday.matches(local.date()))
         {
             return Opening::Holiday(*holiday);
         }
-        let is_open = self.hours.is_empty() || self.hours.iter().any(|hours| hours.has(local));
+        let is_open = self.hours.is_empty() || self.hours.iter().any(|hours| hours.includes(local));
         if is_open {
             Opening::Open
         } else {
@@ -143,17 +143,17 @@ impl Schedule {
     ) -> Vec<&'a Arc<Schedule>> {
         let mut names = BTreeSet::new();
         let mut seen = BTreeSet::new();
-        let mut waiting = vec![(trunk.tenant.as_ref(), called)];
-        while let Some((tenant, called)) = waiting.pop()
+        let mut pending = vec![(trunk.tenant.as_ref(), called)];
+        while let Some((tenant, called)) = pending.pop()
             && seen.len() < FORWARDS_MAX
         {
             if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
                 continue;
             }
-            let Some((number, owner)) = called
+            let hosted = called
                 .hosted(resources)
-                .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)))
-            else {
+                .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)));
+            let Some((number, owner)) = hosted else {
                 let routes = resources
                     .routes
                     .values()
@@ -170,18 +170,16 @@ impl Schedule {
                 names.extend(spec.schedule());
                 match spec.plain() {
                     TargetSpec::Number(next) => {
-                        waiting.push((
+                        pending.push((
                             owner.tenant.as_ref(),
                             DialPlan::new(resources, owner).target(next),
                         ));
                     }
                     TargetSpec::Trunk { name, .. } => {
-                        let targets = resources
-                            .trunks
-                            .get(name)
-                            .into_iter()
-                            .flat_map(|trunk| &trunk.delivery.targets);
-                        names.extend(targets.filter_map(TargetSpec::schedule));
+                        if let Some(trunk) = resources.trunks.get(name) {
+                            let targets = trunk.delivery.targets.iter();
+                            names.extend(targets.filter_map(TargetSpec::schedule));
+                        }
                     }
                     _ => {}
                 }

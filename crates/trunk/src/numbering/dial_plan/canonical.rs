@@ -1,6 +1,8 @@
 //! The canonical form of a dialled number: a plus and its international digits (E.164).
 
-use super::national::{NationalPlan, Reading, UNMARKED_DIGITS_MIN, behind, without_trunk_zero};
+use super::national::{
+    NationalPlan, Reading, UNMARKED_DIGITS_MIN, strip_international_prefix, without_trunk_zero,
+};
 use super::numbering::{Numbering, is_valid_number};
 use crate::numbering::country::has_possible_length;
 use crate::numbering::number::is_extension;
@@ -54,14 +56,15 @@ pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading>
     }
     // A prefix such as Finland's 990 can also begin a local number.
     let own = match plan {
-        Some(plan) if number.starts_with('0') => plan.behind_international_prefixes(number).next(),
+        Some(plan) if number.starts_with('0') => plan.after_international_prefixes(number).next(),
         _ => None,
     };
-    if let Some(digits) = own.or_else(|| {
+    let usual = || {
         USUAL_PREFIXES
             .iter()
-            .find_map(|prefix| behind(prefix, number))
-    }) {
+            .find_map(|prefix| strip_international_prefix(prefix, number))
+    };
+    if let Some(digits) = own.or_else(usual) {
         // Outside North America 011 may begin a national number that the plan does not describe.
         let may_be_national =
             number.starts_with("011") && plan.is_some_and(|plan| plan.national_prefix == Some("0"));
@@ -69,9 +72,9 @@ pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading>
             .then(|| Reading::International(digits.to_owned()));
     }
     let has_own_code = plan.is_some_and(|plan| number.starts_with(plan.code));
-    (number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN
-        && has_possible_length(number, false))
-    .then(|| Reading::Unmarked(number.to_owned()))
+    let is_long_enough = number.len() + usize::from(has_own_code) >= UNMARKED_DIGITS_MIN;
+    (is_long_enough && has_possible_length(number, false))
+        .then(|| Reading::Unmarked(number.to_owned()))
 }
 
 /// The international numbers that a carrier might reach by digits that are no valid number: a number of a wrong length, or
@@ -93,10 +96,7 @@ pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String
                 readings.push(plan.with_code(rest));
             }
         }
-        readings.extend(
-            plan.behind_international_prefixes(number)
-                .map(str::to_owned),
-        );
+        readings.extend(plan.after_international_prefixes(number).map(str::to_owned));
         if number.starts_with('0') || plan.without_prefix(number).is_some() {
             readings.push(plan.with_code(number));
         }

@@ -38,12 +38,14 @@ impl<'a> DialPlan<'a> {
             .any(|written| match Dialled::read(written) {
                 Dialled::Number { digits, .. } => {
                     let is_known = |digits: &str| {
-                        find(listed(resources).chain(UNIVERSAL), digits).is_some()
-                            || is_short_enough(digits)
-                                && NationalPlan::all().any(|plan| {
-                                    find(plan.emergency_numbers(), digits).is_some()
-                                        && has_customers_in(resources, plan)
-                                })
+                        if find(listed(resources).chain(UNIVERSAL), digits).is_some() {
+                            return true;
+                        }
+                        is_short_enough(digits)
+                            && NationalPlan::all().any(|plan| {
+                                find(plan.emergency_numbers(), digits).is_some()
+                                    && has_customers_in(resources, plan)
+                            })
                     };
                     is_known(&digits)
                         || digits.strip_prefix(OUTSIDE_LINES).is_some_and(is_known)
@@ -231,7 +233,7 @@ impl<'a> DialPlan<'a> {
         if self.is_listed(number) && !named.is_empty() {
             return named;
         }
-        let find = |tenant: Option<&Name>, prefixes: Prefixes| -> Vec<&'a Gateway> {
+        let select = |tenant: Option<&Name>, prefixes: Prefixes| -> Vec<&'a Gateway> {
             let routed = Routed {
                 call: routing.rated(number),
                 country: self.national_plan(),
@@ -246,12 +248,13 @@ impl<'a> DialPlan<'a> {
         };
         let tenant = self.trunk.tenant.as_ref();
         let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
-        let dedicated = find(tenant, Prefixes::Exact)
+        let dedicated = select(tenant, Prefixes::Exact)
             .into_iter()
-            .chain(find(tenant, Prefixes::Dedicated));
+            .chain(select(tenant, Prefixes::Dedicated));
         let (own_specific, specific): (Vec<_>, Vec<_>) = dedicated.partition(is_own);
-        let (own_general, general): (Vec<_>, Vec<_>) =
-            find(tenant, Prefixes::Short).into_iter().partition(is_own);
+        let (own_general, general): (Vec<_>, Vec<_>) = select(tenant, Prefixes::Short)
+            .into_iter()
+            .partition(is_own);
         let mut gateways: Vec<&Gateway> = Vec::new();
         for gateway in [own_specific, own_general, specific, named, general].concat() {
             if gateways.iter().all(|known| known.name != gateway.name) {
@@ -260,7 +263,7 @@ impl<'a> DialPlan<'a> {
         }
         // A carrier for a calling code that the number happens to begin with is better than none.
         if gateways.is_empty() {
-            find(tenant, Prefixes::All)
+            select(tenant, Prefixes::All)
         } else {
             gateways
         }
@@ -271,12 +274,11 @@ impl<'a> DialPlan<'a> {
 fn has_customers_in(resources: &Resources, plan: &NationalPlan) -> bool {
     let code = format!("+{}", plan.code);
     let from_code = (Bound::Included(code.as_str()), Bound::Unbounded);
-    resources.index.countries().any(|known| known == plan)
-        || resources
-            .numbers
-            .range::<_, str>(from_code)
-            .next()
-            .is_some_and(|(e164, _)| e164.starts_with(&code))
+    if resources.index.countries().any(|known| known == plan) {
+        return true;
+    }
+    let first = resources.numbers.range::<_, str>(from_code).next();
+    first.is_some_and(|(e164, _)| e164.starts_with(&code))
 }
 
 /// Whether digits can be an emergency number, with an international prefix and a country code.

@@ -86,11 +86,8 @@ impl<'a> DialPlan<'a> {
     /// caller ID, since they may be extensions.
     pub(crate) fn country(self) -> Option<&'static NationalPlan> {
         let of_tenant = || {
-            self.resources
-                .tenants
-                .get(self.trunk.tenant.as_ref()?)?
-                .country
-                .as_deref()
+            let tenant = self.resources.tenants.get(self.trunk.tenant.as_ref()?)?;
+            tenant.country.as_deref()
         };
         NationalPlan::of(self.trunk.country.as_deref().or_else(of_tenant)?)
     }
@@ -145,6 +142,7 @@ impl<'a> DialPlan<'a> {
         ))
     }
 
+    /// Classifies a number that is neither an emergency number nor a public short number.
     fn ordinary(self, number: String) -> Called {
         let digits = canonical::without_service_codes(&number);
         if is_extension(digits.trim_start_matches('+')) && self.is_foreign_extension(digits) {
@@ -173,7 +171,7 @@ impl<'a> DialPlan<'a> {
         }
         let is_certain = reading.as_ref().is_some_and(|reading| {
             is_valid_number(reading.digits())
-                || matches!(reading, Reading::International(_)) && digits.starts_with("00")
+                || (matches!(reading, Reading::International(_)) && digits.starts_with("00"))
         });
         let suspected = match (&reading, plan) {
             _ if !is_certain => canonical::suspected(digits, plan),

@@ -55,11 +55,10 @@ pub(super) enum Reading {
 impl NationalPlan {
     /// The plan of a country, by its ISO 3166 code.
     pub fn of(country: &str) -> Option<&'static NationalPlan> {
-        PLANS.get(
-            PLANS
-                .binary_search_by(|plan| plan.country.cmp(country))
-                .ok()?,
-        )
+        let at = PLANS
+            .binary_search_by(|plan| plan.country.cmp(country))
+            .ok()?;
+        PLANS.get(at)
     }
 
     /// The plan of the largest country that has a calling code.
@@ -150,7 +149,7 @@ impl NationalPlan {
     /// Reads a whole number as the country's networks do. A valid number comes before one that is only possible.
     pub(super) fn read(&self, digits: &str) -> Option<Reading> {
         if let Some(abroad) = self
-            .behind_international_prefixes(digits)
+            .after_international_prefixes(digits)
             .find(|abroad| is_valid_number(abroad))
         {
             return Some(Reading::International(abroad.to_owned()));
@@ -163,7 +162,7 @@ impl NationalPlan {
             return Some(Reading::National(number));
         }
         if let Some(abroad) = self
-            .behind_international_prefixes(digits)
+            .after_international_prefixes(digits)
             .find(|abroad| has_possible_length(abroad, true))
         {
             return Some(Reading::International(abroad.to_owned()));
@@ -171,25 +170,24 @@ impl NationalPlan {
         let has_own_code = digits.starts_with(self.code) && has_possible_length(digits, false);
         let national = self.read_national(digits, Numbering::is_possible);
         // In North America the calling code is also the national prefix.
-        let is_unmarked = self.code != "1" && has_own_code && digits.len() > 10
-            || !digits.starts_with(self.code)
-                && digits.len() >= UNMARKED_DIGITS_MIN
-                && is_valid_number(digits);
-        match national {
-            _ if is_unmarked => Some(Reading::Unmarked(digits.to_owned())),
-            Some(number) => Some(Reading::National(number)),
-            None => None,
+        let is_own_unmarked = self.code != "1" && has_own_code && digits.len() > 10;
+        let is_foreign_unmarked = !digits.starts_with(self.code)
+            && digits.len() >= UNMARKED_DIGITS_MIN
+            && is_valid_number(digits);
+        if is_own_unmarked || is_foreign_unmarked {
+            return Some(Reading::Unmarked(digits.to_owned()));
         }
+        national.map(Reading::National)
     }
 
     /// What follows each of the country's international prefixes that a number has, the longest prefix first.
-    pub(super) fn behind_international_prefixes<'d>(
+    pub(super) fn after_international_prefixes<'d>(
         &self,
         digits: &'d str,
     ) -> impl Iterator<Item = &'d str> + use<'d> {
         self.international_prefixes
             .iter()
-            .filter_map(|prefix| behind(prefix, digits))
+            .filter_map(|prefix| strip_international_prefix(prefix, digits))
     }
 
     /// The international digits of a national number that passes a test.
@@ -295,7 +293,7 @@ pub fn without_trunk_zero(digits: &str) -> Option<String> {
 }
 
 /// The digits behind an international prefix. No calling code begins with 0.
-pub(super) fn behind<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
+pub(super) fn strip_international_prefix<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
     digits
         .strip_prefix(prefix)
         .filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))

@@ -22,11 +22,10 @@ struct Format {
 
 impl Numbering {
     pub fn of(code: &str) -> Option<&'static Numbering> {
-        NUMBERINGS.get(
-            NUMBERINGS
-                .binary_search_by(|numbering| numbering.code.cmp(code))
-                .ok()?,
-        )
+        let at = NUMBERINGS
+            .binary_search_by(|numbering| numbering.code.cmp(code))
+            .ok()?;
+        NUMBERINGS.get(at)
     }
 
     /// The numbering of international digits, and their national part.

@@ -22,10 +22,8 @@ impl DialPlan<'_> {
         let write = |number: &str| Carrier(carrier).write(number);
         let number =
             write(canonical).or_else(|| write(&without_mexican_mobile_digit(canonical)?))?;
-        Some(Cow::Owned(format!(
-            "{}{number}",
-            split_caller_id_code(&called.number).0
-        )))
+        let (caller_id_code, _) = split_caller_id_code(&called.number);
+        Some(Cow::Owned(format!("{caller_id_code}{number}")))
     }
 
     /// The same for a user that a target has written out, and to which no `sent_prefixes` apply unless it would be misread.
@@ -52,12 +50,12 @@ impl DialPlan<'_> {
         let sent = without_service_codes(sent);
         let Some(canonical) = called.international() else {
             // A local number, or one behind a carrier selection code, has its meaning only in the trunk's country.
-            let is_at_home = || match (carrier.plan(), self.national_plan()) {
+            let is_same_country = || match (carrier.plan(), self.national_plan()) {
                 (Some(theirs), Some(ours)) => theirs.code == ours.code,
                 (theirs, _) => theirs.is_some(),
             };
             return match carrier.read(sent) {
-                Some(number) => is_at_home() || called.suspected.contains(&number),
+                Some(number) => is_same_country() || called.suspected.contains(&number),
                 None => carrier
                     .plan()
                     .zip(self.country())
@@ -158,7 +156,7 @@ impl<'a> Carrier<'a> {
                 Some(format!("+{digits}"))
             }
             _ if national.is_some_and(|national| plan.has_first_digits(national)) => {
-                let abroad = plan.behind_international_prefixes(sent).next();
+                let abroad = plan.after_international_prefixes(sent).next();
                 // Without a national prefix, too few digits are a local number.
                 let is_whole = |number: &String| {
                     !is_prefix_omitted || has_possible_length(number.trim_start_matches('+'), false)

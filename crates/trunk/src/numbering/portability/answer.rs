@@ -53,14 +53,14 @@ impl Listing {
         if uri.value("npdi").is_some_and(|value| !is_yes(value)) {
             return Some(Listing::Unlisted);
         }
-        let not_ported = if uri.filled("cic").is_some() {
+        let not_ported = if uri.non_empty("cic").is_some() {
             Listing::CarrierCode
         } else {
             Listing::NotPorted
         };
-        let number = match uri.filled("rn") {
+        let number = match uri.non_empty("rn") {
             Some(number) if is_placeholder(e164, number) => return Some(Listing::Unlisted),
-            Some(number) => RoutingNumber::read(e164, number, uri.filled("rn-context"))?,
+            Some(number) => RoutingNumber::read(e164, number, uri.non_empty("rn-context"))?,
             None if uri.value("npdi").is_some() => return Some(not_ported),
             None if is_placeholder(e164, &uri.user) => return Some(Listing::Unlisted),
             None => RoutingNumber::read(e164, &uri.user, None)
@@ -128,7 +128,7 @@ impl AnswerUri {
     }
 
     /// The first value of a parameter that is not empty.
-    fn filled(&self, name: &str) -> Option<&str> {
+    fn non_empty(&self, name: &str) -> Option<&str> {
         let (_, value) = self
             .parameters
             .iter()
@@ -137,7 +137,9 @@ impl AnswerUri {
     }
 
     fn has_portability(&self) -> bool {
-        self.value("npdi").is_some() || self.filled("rn").is_some() || self.filled("cic").is_some()
+        self.value("npdi").is_some()
+            || self.non_empty("rn").is_some()
+            || self.non_empty("cic").is_some()
     }
 }
 
@@ -287,7 +289,7 @@ const PATTERN_BYTES_MAX: usize = 64 << 10;
 mod tests {
     use super::*;
 
-    fn shown(listing: Option<Listing>) -> String {
+    fn printed(listing: Option<Listing>) -> String {
         match listing {
             None => "unusable".to_owned(),
             Some(Listing::Ported(RoutingNumber::Full(number))) => number,
@@ -339,7 +341,7 @@ mod tests {
             ("", "unusable"),
         ] {
             assert_eq!(
-                shown(Listing::in_uri("+12025331234", uri)),
+                printed(Listing::in_uri("+12025331234", uri)),
                 expected,
                 "{uri}"
             );
@@ -376,20 +378,20 @@ mod tests {
         ] {
             let uri = format!("tel:+12025331234{parameters}");
             assert_eq!(
-                shown(Listing::in_uri("+12025331234", &uri)),
+                printed(Listing::in_uri("+12025331234", &uri)),
                 expected,
                 "{uri}"
             );
         }
         assert_eq!(
-            shown(Listing::in_uri("+12025331234", "sip:0000000000@h")),
+            printed(Listing::in_uri("+12025331234", "sip:0000000000@h")),
             "Unlisted"
         );
     }
 
     #[test]
     fn a_national_code_keeps_its_context() {
-        let read = |uri| shown(Listing::in_uri("+4915112345678", uri));
+        let read = |uri| printed(Listing::in_uri("+4915112345678", uri));
         assert_eq!(
             read("tel:+4915112345678;npdi;rn=d123;rn-context=+49"),
             "code D123;rn-context=+49"
@@ -416,7 +418,7 @@ mod tests {
                 regexp: regexp.to_owned(),
                 replacement: String::new(),
             };
-            shown(Listing::in_records(
+            printed(Listing::in_records(
                 "+12155550123",
                 &records.iter().map(record).collect::<Vec<_>>(),
             ))

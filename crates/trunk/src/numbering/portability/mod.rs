@@ -188,25 +188,23 @@ impl NumberQuery {
                     .find(covers)
             }
         };
-        let query = |service: &Portability| NumberQuery {
-            called: called.number.clone(),
-            e164: e164.to_string(),
-            service: service.clone(),
-        };
-        wanted.extend(service.map(query));
+        if let Some(service) = service {
+            wanted.push(NumberQuery {
+                called: called.number.clone(),
+                e164: e164.to_string(),
+                service: service.clone(),
+            });
+        }
     }
 }
 
 impl Listing {
     /// Adds `npdi` and `rn` to a target, as far as its gateway takes them.
     pub(crate) fn pass_to(&self, resources: &Resources, target: &mut Target) {
-        let Some(outbound) = resources
-            .gateways
-            .get(target.party.name())
-            .map(|gateway| &gateway.outbound)
-        else {
+        let Some(gateway) = resources.gateways.get(target.party.name()) else {
             return;
         };
+        let outbound = &gateway.outbound;
         let written = match self {
             Listing::Unlisted | Listing::CarrierCode => return,
             Listing::NotPorted => ";npdi".to_owned(),

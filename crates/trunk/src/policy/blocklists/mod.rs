@@ -152,14 +152,15 @@ impl Blocklists {
     }
 
     /// Removes the lists of a tenant.
-    pub(crate) fn forget(&mut self, tenant: &str) {
+    pub(crate) fn remove_tenant(&mut self, tenant: &str) {
+        let Ok(tenant) = Name::new(tenant) else {
+            return;
+        };
         for kind in [ListKind::Callers, ListKind::Destinations] {
-            if let Ok(tenant) = Name::new(tenant) {
-                self.0.remove(&ListId {
-                    tenant: Some(tenant),
-                    kind,
-                });
-            }
+            self.0.remove(&ListId {
+                tenant: Some(tenant.clone()),
+                kind,
+            });
         }
     }
 

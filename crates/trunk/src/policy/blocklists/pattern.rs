@@ -46,9 +46,10 @@ impl Pattern {
     /// The text is not a number or a prefix.
     pub fn parse(written: &str, country_code: Option<&str>) -> Result<Pattern, PatternError> {
         let text = compact(written);
-        let (text, is_prefix) = text
-            .strip_suffix('*')
-            .map_or((&*text, false), |rest| (rest, true));
+        let (text, is_prefix) = match text.strip_suffix('*') {
+            Some(rest) => (rest, true),
+            None => (&*text, false),
+        };
         let global = text.strip_prefix('+').or_else(|| text.strip_prefix("00"));
         let given = global.unwrap_or(text);
         if given.is_empty() || !given.bytes().all(|b| b.is_ascii_digit()) {
