@@ -45,13 +45,14 @@ impl Capture {
     }
 
     /// Copies a packet that was received on `local`, unless the recordings are paused.
-    pub(crate) fn take(&mut self, local: SocketAddr, packet: &[u8], payload: u8) {
+    pub(crate) fn record(&mut self, local: SocketAddr, packet: &[u8], payload: u8) {
         if self.is_paused {
             return;
         }
         self.bytes.clear();
         self.bytes.extend_from_slice(packet);
-        if self.tap.digits >> payload & 1 == 1 {
+        let is_event = (self.tap.digits >> payload) & 1 == 1;
+        if is_event {
             let start = header_length(&self.bytes).unwrap_or_default();
             // Each event begins with its code (RFC 4733 §2.3); its duration need not be masked.
             let events = self

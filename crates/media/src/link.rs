@@ -18,7 +18,7 @@ pub(crate) struct Link {
     transform: Transform,
     /// A paused link carries RTCP but no RTP.
     is_paused: bool,
-    /// A cut link carries nothing: the processor ends both RTP and RTCP.
+    /// A cut link carries nothing: the processor terminates both RTP and RTCP.
     is_cut: bool,
 }
 
@@ -95,8 +95,9 @@ impl Link {
 
     /// Pauses or resumes RTP. A pause discards pending digits, which would otherwise be sent long after they were pressed.
     pub fn set_paused(&mut self, is_paused: bool) {
-        if let (true, false, Transform::Dtmf(converter)) =
-            (is_paused, self.is_paused, &mut self.transform)
+        if is_paused
+            && !self.is_paused
+            && let Transform::Dtmf(converter) = &mut self.transform
         {
             converter.reset();
         }
@@ -105,7 +106,9 @@ impl Link {
 
     /// Queues a digit that the source sent by SIP INFO.
     pub fn press(&mut self, digit: char, ms: u16) {
-        if let (false, Transform::Dtmf(converter)) = (self.is_paused, &mut self.transform) {
+        if !self.is_paused
+            && let Transform::Dtmf(converter) = &mut self.transform
+        {
             converter.press(digit, ms);
         }
     }
@@ -121,18 +124,17 @@ impl Link {
         if self.is_paused && packet.component() == Component::Rtp {
             return Err(DropReason::Playback);
         }
+        if self.is_cut {
+            return Err(DropReason::Transcoded);
+        }
         let (converter, header) = match (&mut self.transform, packet.header()) {
-            _ if self.is_cut => return Err(DropReason::Transcoded),
             (Transform::Dtmf(converter), Some(header)) => (converter, header),
             (Transform::Law(translation), Some(header)) => {
                 let header = buffer
                     .get_mut(..packet.length())
-                    .and_then(|bytes| translation.apply(header, bytes));
-                return Ok(Packet::new(
-                    Component::Rtp,
-                    Some(header.ok_or(DropReason::Transcoded)?),
-                    packet.length(),
-                ));
+                    .and_then(|bytes| translation.apply(header, bytes))
+                    .ok_or(DropReason::Transcoded)?;
+                return Ok(Packet::new(Component::Rtp, Some(header), packet.length()));
             }
             _ => return Ok(packet),
         };

@@ -54,10 +54,10 @@ fn pairs(ports: &RangeInclusive<u16>) -> Option<(u16, u16)> {
     let first = (u32::from(*ports.start()).max(1) + 1) & !1;
     // The odd port must be in the range too.
     let count = (u32::from(*ports.end()) + 1).saturating_sub(first) / 2;
-    Some((
-        u16::try_from(first).ok()?,
-        u16::try_from(count).ok().filter(|count| *count > 0)?,
-    ))
+    if count == 0 {
+        return None;
+    }
+    Some((u16::try_from(first).ok()?, u16::try_from(count).ok()?))
 }
 
 /// The capacity of a port range, in calls with one stream. Each stream has one pair per side.
@@ -113,7 +113,7 @@ fn emergency_reserve(calls: usize) -> usize {
 
 /// The state of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Use {
+enum PairState {
     Free,
     Taken,
     /// Kept for a call that is still to claim it.
@@ -129,13 +129,14 @@ enum Use {
 pub struct PortPool {
     first: u16,
     quarantine: Duration,
-    uses: Vec<Use>,
-    /// The free pairs, the longest unused first. Pairs that were claimed since stand here too: `Slot` knows.
+    states: Vec<PairState>,
+    /// The free pairs, the longest unused first. Pairs that were claimed since stay queued, and are skipped by their state.
     queue: VecDeque<u16>,
     /// The same for spare pairs, where they are set aside.
     spare: Option<VecDeque<u16>>,
     /// Whether calls are still to claim pairs, and not all of those are known.
     awaits_calls: bool,
+    /// For each pair, whether it is in one of the queues.
     queued: Vec<bool>,
     quarantined: VecDeque<(Instant, u16)>,
     reserved: Vec<PortPair>,
@@ -144,7 +145,7 @@ pub struct PortPool {
 
 impl PortPool {
     /// All pairs within `ports`; each is quarantined for `quarantine` after use. They are handed out in an order drawn from
-    /// `rng`, so that a stranger cannot guess the next one.
+    /// `rng`, so that an attacker cannot guess the next one.
     ///
     /// # Errors
     /// The range holds no pair.
@@ -163,7 +164,7 @@ impl PortPool {
         Ok(PortPool {
             first,
             quarantine,
-            uses: vec![Use::Free; usize::from(count)],
+            states: vec![PairState::Free; usize::from(count)],
             queue,
             spare: None,
             awaits_calls: false,
@@ -197,11 +198,11 @@ impl PortPool {
         now: Instant,
         ports: &RangeInclusive<u16>,
     ) -> Option<PortPair> {
-        self.wake(now);
+        self.end_quarantines(now);
         let fits = |pair: PortPair| ports.contains(&pair.rtp()) && ports.contains(&pair.rtcp());
         for is_spare in [self.awaits_calls, !self.awaits_calls] {
             if let Some(index) = self.dequeue(is_spare, fits) {
-                self.set(index, Use::Taken);
+                self.set(index, PairState::Taken);
                 self.free -= 1;
                 return Some(self.pair(index));
             }
@@ -211,7 +212,7 @@ impl PortPool {
             .iter()
             .position(|(_, index)| fits(self.pair(*index)))?;
         let (_, index) = self.quarantined.remove(at)?;
-        self.set(index, Use::Taken);
+        self.set(index, PairState::Taken);
         Some(self.pair(index))
     }
 
@@ -220,8 +221,8 @@ impl PortPool {
         let mut at = 0;
         loop {
             let index = *self.queue_of(is_spare)?.get(at)?;
-            // It may have been claimed while it stood in the queue.
-            let is_free = self.uses.get(usize::from(index)) == Some(&Use::Free);
+            // It may have been claimed while it was queued.
+            let is_free = self.states.get(usize::from(index)) == Some(&PairState::Free);
             if is_free && !fits(self.pair(index)) {
                 at += 1;
                 continue;
@@ -248,15 +249,15 @@ impl PortPool {
         let Some(index) = self.index(pair) else {
             return false;
         };
-        match self.uses.get(usize::from(index)) {
-            Some(Use::Free) => self.free -= 1,
-            Some(Use::Quarantined) => self
+        match self.states.get(usize::from(index)) {
+            Some(PairState::Free) => self.free -= 1,
+            Some(PairState::Quarantined) => self
                 .quarantined
                 .retain(|(_, quarantined)| *quarantined != index),
-            Some(Use::Reserved) => {}
-            Some(Use::Taken) | None => return false,
+            Some(PairState::Reserved) => {}
+            Some(PairState::Taken) | None => return false,
         }
-        self.set(index, Use::Taken);
+        self.set(index, PairState::Taken);
         true
     }
 
@@ -268,13 +269,13 @@ impl PortPool {
             if let Some(index) = self.index(pair)
                 && self.claim(pair)
             {
-                self.set(index, Use::Reserved);
+                self.set(index, PairState::Reserved);
                 self.reserved.push(pair);
             }
         }
     }
 
-    /// Whether that is still so.
+    /// Whether restored calls are still awaited.
     pub const fn awaits_calls(&self) -> bool {
         self.awaits_calls
     }
@@ -285,8 +286,8 @@ impl PortPool {
         for pair in std::mem::take(&mut self.reserved) {
             let state = self
                 .index(pair)
-                .and_then(|index| self.uses.get(usize::from(index)));
-            if state == Some(&Use::Reserved) && self.claim(pair) {
+                .and_then(|index| self.states.get(usize::from(index)));
+            if state == Some(&PairState::Reserved) && self.claim(pair) {
                 self.release(now, pair);
             }
         }
@@ -297,15 +298,15 @@ impl PortPool {
         let Some(index) = self.index(pair) else {
             return;
         };
-        if self.uses.get(usize::from(index)) == Some(&Use::Taken) {
-            self.set(index, Use::Quarantined);
+        if self.states.get(usize::from(index)) == Some(&PairState::Taken) {
+            self.set(index, PairState::Quarantined);
             self.quarantined.push_back((now + self.quarantine, index));
         }
     }
 
     /// The number of pairs that are unused and out of quarantine.
     pub fn free(&mut self, now: Instant) -> usize {
-        self.wake(now);
+        self.end_quarantines(now);
         self.free
     }
 
@@ -316,17 +317,17 @@ impl PortPool {
 
     /// The total number of pairs.
     pub fn size(&self) -> usize {
-        self.uses.len()
+        self.states.len()
     }
 
     /// Frees the pairs whose quarantine is over.
-    fn wake(&mut self, now: Instant) {
+    fn end_quarantines(&mut self, now: Instant) {
         while let Some((until, index)) = self.quarantined.front().copied() {
             if until > now {
                 break;
             }
             self.quarantined.pop_front();
-            self.set(index, Use::Free);
+            self.set(index, PairState::Free);
             self.free += 1;
             if self.queued.get(usize::from(index)) == Some(&false) {
                 self.set_queued(index, true);
@@ -345,19 +346,15 @@ impl PortPool {
 
     fn index(&self, pair: PortPair) -> Option<u16> {
         let index = pair.rtp().checked_sub(self.first)? / 2;
-        (usize::from(index) < self.uses.len()).then_some(index)
+        (usize::from(index) < self.states.len()).then_some(index)
     }
 
-    fn set(&mut self, index: u16, to: Use) {
-        if let Some(slot) = self.uses.get_mut(usize::from(index)) {
-            *slot = to;
-        }
+    fn set(&mut self, index: u16, to: PairState) {
+        self.states[usize::from(index)] = to;
     }
 
     fn set_queued(&mut self, index: u16, queued: bool) {
-        if let Some(slot) = self.queued.get_mut(usize::from(index)) {
-            *slot = queued;
-        }
+        self.queued[usize::from(index)] = queued;
     }
 }
 

@@ -115,7 +115,7 @@ impl Reception {
     }
 
     /// Whether the next packet may confirm a new sequence.
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn may_be_restarting(&self) -> bool {
         self.source
             .is_some_and(|source| source.confirming.is_some())
     }

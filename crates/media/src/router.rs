@@ -56,15 +56,13 @@ impl Router {
         id
     }
 
-    /// Puts an endpoint in the place with this id.
+    /// Sets the endpoint with this id.
     pub fn put(&mut self, id: EndpointId, endpoint: Endpoint) {
-        self.endpoints
-            .resize_with(self.endpoints.len().max(id.index() + 1), || {
-                Endpoint::Vacant
-            });
-        if let Some(slot) = self.endpoints.get_mut(id.index()) {
-            *slot = endpoint;
+        if self.endpoints.len() <= id.index() {
+            self.endpoints
+                .resize_with(id.index() + 1, || Endpoint::Vacant);
         }
+        self.endpoints[id.index()] = endpoint;
     }
 
     /// Adds a link without a transform. A link from a player pauses the RTP of all other peers to the same endpoint.
@@ -118,7 +116,7 @@ impl Router {
         let bytes = buffer.get_mut(..length).ok_or(DropReason::Invalid)?;
         let packet = source.receive(now, component, from, bytes, &mut self.events)?;
         if let (Some(capture), Some(header)) = (&mut self.capture, packet.header()) {
-            capture.take(source.local(), packet.bytes(buffer), header.payload);
+            capture.record(source.local(), packet.bytes(buffer), header.payload);
         }
         if component == Component::Rtcp {
             self.correct_reports(
@@ -126,9 +124,11 @@ impl Router {
                 buffer.get_mut(..packet.length()).unwrap_or_default(),
             );
         }
-        let is_relayed =
-            self.forward(now, endpoint, packet, buffer, deliver) && component == Component::Rtp;
-        if is_relayed && let Some(source) = self.udp_mut(endpoint) {
+        let is_sent = self.forward(now, endpoint, packet, buffer, deliver);
+        if is_sent
+            && component == Component::Rtp
+            && let Some(source) = self.udp_mut(endpoint)
+        {
             source.count_relayed();
         }
         Ok(())

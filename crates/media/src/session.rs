@@ -315,13 +315,8 @@ const fn sides(entry: &RelayEntry) -> [(RelaySide, &SideConfig); 2] {
 /// The SRTP checkpoints that earlier owners of the call committed for one side.
 fn resumed(entry: &RelayEntry, side: RelaySide) -> Option<Vec<SrtpMark>> {
     let marks = entry.resumed.as_ref()?;
-    Some(
-        marks
-            .iter()
-            .filter(|(at, _)| *at == side)
-            .map(|(_, mark)| *mark)
-            .collect(),
-    )
+    let own = marks.iter().filter(|(at, _)| *at == side);
+    Some(own.map(|(_, mark)| *mark).collect())
 }
 
 // The endpoints, in the order in which they are added.

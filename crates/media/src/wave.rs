@@ -52,7 +52,7 @@ const CONVERT: &str = "convert it with `ffmpeg -i FILE -ac 1 -ar 8000 prompt.wav
 /// # Errors
 /// The bytes are not a supported WAV file.
 pub fn read_wave(bytes: &[u8]) -> Result<Vec<i16>, WaveError> {
-    let (format, data) = chunks(bytes)?;
+    let (format, data) = parse(bytes)?;
     let coding = format.coding()?;
     let frame = usize::from(format.channels) * coding.length();
     let mixed = data.chunks_exact(frame).map(|frame| {
@@ -89,7 +89,7 @@ pub struct WaveSize {
 /// # Errors
 /// The bytes are not a supported WAV file.
 pub fn measure_wave(bytes: &[u8]) -> Result<WaveSize, WaveError> {
-    let (format, data) = chunks(bytes)?;
+    let (format, data) = parse(bytes)?;
     let frames = data.len() / (usize::from(format.channels) * format.coding()?.length());
     let seconds = frames / format.rate as usize;
     let samples = (seconds + 1) * RATE as usize;
@@ -100,18 +100,18 @@ pub fn measure_wave(bytes: &[u8]) -> Result<WaveSize, WaveError> {
 }
 
 /// The format and the audio of a file.
-fn chunks(bytes: &[u8]) -> Result<(Format, &[u8]), WaveError> {
-    let parts = bytes
+fn parse(bytes: &[u8]) -> Result<(Format, &[u8]), WaveError> {
+    let riff_chunks = bytes
         .strip_prefix(b"RIFF")
         .and_then(|rest| rest.get(4..))
         .unwrap_or_default();
-    let parts = parts.strip_prefix(b"WAVE");
-    let parts =
-        parts.ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
-    let format = part(parts, *b"fmt ")
+    let riff_chunks = riff_chunks.strip_prefix(b"WAVE");
+    let riff_chunks = riff_chunks
+        .ok_or_else(|| other_format(bytes).map_or(WaveError::NotWave, WaveError::Format))?;
+    let format = chunk(riff_chunks, *b"fmt ")
         .and_then(Format::read)
         .ok_or(WaveError::Missing("fmt "))?;
-    let data = part(parts, *b"data").ok_or(WaveError::Missing("data"))?;
+    let data = chunk(riff_chunks, *b"data").ok_or(WaveError::Missing("data"))?;
     if !(1..=CHANNELS_MAX).contains(&format.channels) || !RATES.contains(&format.rate) {
         return Err(WaveError::Shape {
             channels: format.channels,
@@ -163,20 +163,20 @@ const RATES: std::ops::RangeInclusive<u32> = 4_000..=192_000;
 
 /// The first chunk with this name. Its length is capped at the available bytes, because recorders write the length
 /// last.
-fn part(mut parts: &[u8], name: [u8; 4]) -> Option<&[u8]> {
+fn chunk(mut riff_chunks: &[u8], name: [u8; 4]) -> Option<&[u8]> {
     loop {
-        let (head, rest) = parts.split_first_chunk::<8>()?;
+        let (head, rest) = riff_chunks.split_first_chunk::<8>()?;
         let [a, b, c, d, length @ ..] = *head;
         let length = usize::try_from(u32::from_le_bytes(length)).ok()?;
         if [a, b, c, d] == name {
             return Some(
                 rest.get(..length)
-                    .filter(|part| !part.is_empty())
+                    .filter(|chunk| !chunk.is_empty())
                     .unwrap_or(rest),
             );
         }
         // Chunks begin at even offsets.
-        parts = rest.get(length.checked_add(length & 1)?..)?;
+        riff_chunks = rest.get(length.checked_add(length & 1)?..)?;
     }
 }
 
@@ -188,19 +188,21 @@ struct Format {
 }
 
 impl Format {
-    fn read(part: &[u8]) -> Option<Format> {
-        let two = |at: usize| Some(u16::from_le_bytes(part.get(at..at + 2)?.try_into().ok()?));
-        let four = |at: usize| Some(u32::from_le_bytes(part.get(at..at + 4)?.try_into().ok()?));
-        let code = match two(0)? {
-            // The true code stands further on.
-            EXTENSIBLE => two(24)?,
+    fn read(chunk: &[u8]) -> Option<Format> {
+        let read_u16 =
+            |at: usize| Some(u16::from_le_bytes(chunk.get(at..at + 2)?.try_into().ok()?));
+        let read_u32 =
+            |at: usize| Some(u32::from_le_bytes(chunk.get(at..at + 4)?.try_into().ok()?));
+        let code = match read_u16(0)? {
+            // The real format tag is the start of the SubFormat GUID.
+            EXTENSIBLE => read_u16(24)?,
             code => code,
         };
         Some(Format {
             code,
-            channels: two(2)?,
-            rate: four(4)?,
-            bits: two(14)?,
+            channels: read_u16(2)?,
+            rate: read_u32(4)?,
+            bits: read_u16(14)?,
         })
     }
 
@@ -248,7 +250,7 @@ impl Coding {
     fn read(self, sample: &[u8]) -> i16 {
         match (self, sample) {
             (Coding::G711(law), [octet]) => decode(law, *octet),
-            // Eight bits have no sign.
+            // 8-bit PCM is unsigned.
             (Coding::Pcm(_), [octet]) => (i16::from(*octet) - 128) << 8,
             (Coding::Pcm(_), [.., low, high]) => i16::from_le_bytes([*low, *high]),
             // The cast clips what is above full scale, and makes NaN 0.

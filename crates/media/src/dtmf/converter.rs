@@ -26,9 +26,9 @@ pub const REPLACED_MAX: usize = 12 + PACKET_MAX as usize;
 const TONE_MIN: u32 = 400;
 const PAUSE: u32 = 320;
 /// The number of times that the end of an event is sent (RFC 4733 §2.5.1.4).
-const ENDS: u8 = 3;
+const END_REPEATS: u8 = 3;
 /// An event without a packet for 100 ms has ended.
-const LOST: u32 = 800;
+const EVENT_TIMEOUT: u32 = 800;
 /// A timestamp more than a second behind the generated audio means that the stream's clock jumped.
 const PAST_MAX: i32 = 8_000;
 /// The maximum number of queued digits, more than a user types ahead.
@@ -53,7 +53,7 @@ pub(crate) fn event_code(key: char) -> u8 {
 struct Press {
     key: char,
     /// Its duration in samples at 8 kHz, so far.
-    lasted: u32,
+    duration_samples: u32,
     is_over: bool,
     /// Its start as an RTP timestamp; `None` if it was received by SIP INFO.
     began: Option<u32>,
@@ -67,9 +67,9 @@ struct IncomingEvent {
     is_over: bool,
 }
 
-/// The time span that a packet covers.
+/// The time span that a packet covers, in samples at 8 kHz.
 #[derive(Clone, Copy, Debug)]
-struct Slot {
+struct Span {
     at: u32,
     length: u32,
 }
@@ -162,7 +162,7 @@ impl Converter {
     pub fn press(&mut self, key: char, ms: u16) {
         self.push(Press {
             key,
-            lasted: u32::from(ms) * 8,
+            duration_samples: u32::from(ms) * 8,
             is_over: true,
             began: None,
         });
@@ -176,7 +176,7 @@ impl Converter {
             .filter(|press| press.is_over && self.to == DigitsAs::Info)?;
         let digit = (
             press.key,
-            u16::try_from(press.lasted / 8).unwrap_or(u16::MAX),
+            u16::try_from(press.duration_samples / 8).unwrap_or(u16::MAX),
         );
         self.presses.pop_front();
         Some(digit)
@@ -192,16 +192,16 @@ impl Converter {
     ) -> Option<(RtpHeader, usize)> {
         let start = header_length(buffer.get(..length)?)?;
         let is_event = matches!(self.from, DigitsAs::Events { inbound: payload, .. } if payload == header.payload);
-        let number = match self.numbers.take(&header) {
+        let number = match self.numbers.receive(&header) {
             Order::Next(number) => number,
             Order::Late(number) => {
                 if is_event {
                     return None;
                 }
-                return self.numbered(header, number?, buffer, length);
+                return self.renumber(header, number?, buffer, length);
             }
         };
-        let slot = {
+        let span = {
             let payload = buffer.get(start..length)?;
             if is_event {
                 self.receive_event(&header, payload)
@@ -209,8 +209,8 @@ impl Converter {
                 Some(self.receive_audio(&header, payload))
             }
         };
-        match self.action(header, slot, is_event, buffer) {
-            Action::Pass => self.numbered(header, number, buffer, length),
+        match self.action(header, span, is_event, buffer) {
+            Action::Pass => self.renumber(header, number, buffer, length),
             Action::Mute => {
                 let law = self.law.unwrap_or(Law::A);
                 // The padding becomes silence, too.
@@ -218,12 +218,12 @@ impl Converter {
                     *flags &= !0x20;
                 }
                 buffer.get_mut(start..length)?.fill(encode(law, 0));
-                self.numbered(header, number, buffer, length)
+                self.renumber(header, number, buffer, length)
             }
             Action::Replace(header, replaced) => {
                 self.numbers
                     .resize(length - start, replaced.saturating_sub(12));
-                self.numbered(header, number, buffer, replaced)
+                self.renumber(header, number, buffer, replaced)
             }
             Action::Omit => {
                 self.numbers.resize(length - start, 0);
@@ -233,7 +233,7 @@ impl Converter {
         }
     }
 
-    fn numbered(
+    fn renumber(
         &self,
         header: RtpHeader,
         sequence: u16,
@@ -257,7 +257,8 @@ impl Converter {
         self.presses.back_mut().filter(|press| !press.is_over)
     }
 
-    fn receive_event(&mut self, header: &RtpHeader, payload: &[u8]) -> Option<Slot> {
+    /// Tracks a telephone event. Returns the time that the packet adds to it; `None` if the packet is of no use.
+    fn receive_event(&mut self, header: &RtpHeader, payload: &[u8]) -> Option<Span> {
         let &[code, flags, d0, d1] = payload.first_chunk::<4>()?;
         let key = key(code)?;
         let is_over = flags & 0x80 != 0;
@@ -268,7 +269,7 @@ impl Converter {
         let before = known.map_or(0, |known| known.duration);
         let duration = duration.max(before);
         let samples = |ticks: u16| u32::from(ticks) * 8_000 / clock_rate(self.from);
-        let grown = samples(duration) - samples(before);
+        let added = samples(duration) - samples(before);
         let continues = self.event.is_some_and(|last| {
             // A key that is held for long is sent as several segments (§2.5.1.3).
             !last.is_over && last.timestamp.wrapping_add(last.duration.into()) == header.timestamp
@@ -281,9 +282,10 @@ impl Converter {
         });
         match self.held() {
             Some(press) if press.key == key && (known.is_some() || continues) => {
-                press.lasted += grown;
+                press.duration_samples += added;
                 press.is_over = is_over;
             }
+            // A repeated packet of an event that has ended.
             _ if known.is_some() => {}
             held => {
                 if let Some(press) = held {
@@ -291,7 +293,7 @@ impl Converter {
                 }
                 self.push(Press {
                     key,
-                    lasted: grown,
+                    duration_samples: added,
                     is_over,
                     began: Some(header.timestamp),
                 });
@@ -300,19 +302,20 @@ impl Converter {
         let now = header
             .timestamp
             .wrapping_add(u32::from(duration) * 8_000 / clock_rate(self.from));
-        match grown.min(PACKET_MAX) {
-            0 => is_over.then_some(Slot {
+        match added.min(PACKET_MAX) {
+            0 => is_over.then_some(Span {
                 at: now,
                 length: PACKET,
             }),
-            length => Some(Slot {
+            length => Some(Span {
                 at: now.wrapping_sub(length),
                 length,
             }),
         }
     }
 
-    fn receive_audio(&mut self, header: &RtpHeader, payload: &[u8]) -> Slot {
+    /// Detects tones in an audio packet, or ends an event whose last packets were lost.
+    fn receive_audio(&mut self, header: &RtpHeader, payload: &[u8]) -> Span {
         let law = [Law::Mu, Law::A]
             .into_iter()
             .find(|law| law.payload() == header.payload);
@@ -322,7 +325,7 @@ impl Converter {
             let is_lost = |event: IncomingEvent| {
                 let end = event.timestamp.wrapping_add(event.duration.into());
                 header.timestamp.wrapping_sub(end).cast_signed()
-                    > ticks(LOST, self.from).cast_signed()
+                    > ticks(EVENT_TIMEOUT, self.from).cast_signed()
             };
             if event.is_some_and(is_lost)
                 && let Some(press) = self.held()
@@ -330,7 +333,7 @@ impl Converter {
                 press.is_over = true;
             }
             let length = law.map_or(PACKET, |_| payload.len() as u32);
-            return Slot {
+            return Span {
                 at: header.timestamp,
                 length: length.min(PACKET_MAX),
             };
@@ -342,16 +345,18 @@ impl Converter {
             at = at.wrapping_add(part.len() as u32);
             let pressed = self.tones.pressed();
             match (self.held(), pressed) {
-                (Some(press), Some((key, lasted))) if press.key == key => press.lasted = lasted,
+                (Some(press), Some((key, duration_samples))) if press.key == key => {
+                    press.duration_samples = duration_samples
+                }
                 (held, pressed) => {
                     if let Some(press) = held {
                         press.is_over = true;
                     }
-                    if let Some((key, lasted)) = pressed {
-                        let began = Some(at.wrapping_sub(lasted));
+                    if let Some((key, duration_samples)) = pressed {
+                        let began = Some(at.wrapping_sub(duration_samples));
                         self.push(Press {
                             key,
-                            lasted,
+                            duration_samples,
                             is_over: false,
                             began,
                         });
@@ -359,7 +364,7 @@ impl Converter {
                 }
             }
         }
-        Slot {
+        Span {
             at: header.timestamp,
             length: (payload.len() as u32).min(PACKET_MAX),
         }
@@ -368,23 +373,23 @@ impl Converter {
     fn action(
         &mut self,
         header: RtpHeader,
-        slot: Option<Slot>,
+        span: Option<Span>,
         is_event: bool,
         buffer: &mut [u8],
     ) -> Action {
-        let Some(slot) = slot else {
+        let Some(span) = span else {
             return Action::Omit;
         };
-        let is_tone = matches!(self.from, DigitsAs::Tones { .. }) && self.tones.suspects();
+        let is_tone = matches!(self.from, DigitsAs::Tones { .. }) && self.tones.may_be_tone();
         match self.to {
             DigitsAs::Info if is_event => Action::Omit,
             DigitsAs::Events {
                 outbound: payload, ..
-            } if !self.presses.is_empty() => self.send_event(header, payload, slot, buffer),
+            } if !self.presses.is_empty() => self.send_event(header, payload, span, buffer),
             DigitsAs::Info | DigitsAs::Events { .. } if is_tone => Action::Mute,
             DigitsAs::Info | DigitsAs::Events { .. } => Action::Pass,
             DigitsAs::Tones { law, .. } => {
-                self.send_tone(header, self.law.unwrap_or(law), slot, is_event, buffer)
+                self.send_tone(header, self.law.unwrap_or(law), span, is_event, buffer)
             }
         }
     }
@@ -394,14 +399,14 @@ impl Converter {
         &mut self,
         header: RtpHeader,
         payload: u8,
-        slot: Slot,
+        span: Span,
         buffer: &mut [u8],
     ) -> Action {
         let Some(press) = self.presses.front().copied() else {
             return Action::Pass;
         };
         let is_first = self.outgoing.is_none();
-        let timestamp = press.began.unwrap_or(slot.at);
+        let timestamp = press.began.unwrap_or(span.at);
         let mut outgoing = self.outgoing.unwrap_or(OutgoingEvent {
             timestamp,
             duration: 0,
@@ -409,13 +414,14 @@ impl Converter {
             ends: 0,
         });
         outgoing.duration = match press.began {
-            Some(_) => press.lasted,
-            None => (outgoing.duration + slot.length).min(press.lasted),
+            Some(_) => press.duration_samples,
+            None => (outgoing.duration + span.length).min(press.duration_samples),
         };
         let segment = outgoing.segments.advance(ticks(outgoing.duration, self.to));
-        let is_over = press.is_over && outgoing.duration >= press.lasted && !segment.is_continued;
+        let is_over =
+            press.is_over && outgoing.duration >= press.duration_samples && !segment.is_continued;
         outgoing.ends += u8::from(is_over);
-        if outgoing.ends < ENDS {
+        if outgoing.ends < END_REPEATS {
             self.outgoing = Some(outgoing);
         } else {
             self.outgoing = None;
@@ -437,33 +443,34 @@ impl Converter {
         &mut self,
         header: RtpHeader,
         law: Law,
-        slot: Slot,
+        span: Span,
         is_event: bool,
         buffer: &mut [u8],
     ) -> Action {
-        let ahead = |to: &u32| (1..PAST_MAX).contains(&to.wrapping_sub(slot.at).cast_signed());
+        let ahead = |to: &u32| (1..PAST_MAX).contains(&to.wrapping_sub(span.at).cast_signed());
         let generated_to = self.generated_to.filter(ahead);
         let is_generated = !is_event && generated_to.is_some();
         // Some peers keep sending audio during an event.
-        let is_beside =
+        let is_during_event =
             !is_event && matches!(self.from, DigitsAs::Events { .. }) && self.held().is_some();
-        if is_generated || is_beside {
+        if is_generated || is_during_event {
             return Action::Omit;
         }
         if self.presses.is_empty() && self.pause == 0 {
             return if is_event { Action::Omit } else { Action::Pass };
         }
-        let timestamp = generated_to.unwrap_or(slot.at);
-        self.generated_to = Some(timestamp.wrapping_add(slot.length));
+        let timestamp = generated_to.unwrap_or(span.at);
+        self.generated_to = Some(timestamp.wrapping_add(span.length));
         let header = RtpHeader {
             payload: law.payload(),
             timestamp,
             ..header
         };
-        let samples = (0..slot.length).map(|_| encode(law, self.sample()));
+        let samples = (0..span.length).map(|_| encode(law, self.sample()));
         replace(header, false, samples, buffer)
     }
 
+    /// The next sample of the queued keys: a tone, or the pause after it.
     fn sample(&mut self) -> i16 {
         if self.pause > 0 {
             self.pause -= 1;
@@ -473,9 +480,9 @@ impl Converter {
             return 0;
         };
         let length = if press.is_over {
-            press.lasted.max(TONE_MIN)
+            press.duration_samples.max(TONE_MIN)
         } else {
-            press.lasted
+            press.duration_samples
         };
         if self.tone_sent < length {
             self.tone_sent += 1;

@@ -37,7 +37,7 @@ impl Renumbering {
     }
 
     /// Records a received packet, and gives its outgoing number.
-    pub(super) fn take(&mut self, header: &RtpHeader) -> Order {
+    pub(super) fn receive(&mut self, header: &RtpHeader) -> Order {
         let number = header.sequence;
         // The distance behind the newest packet; 0 for a duplicate.
         let behind = match self.newest {

@@ -22,7 +22,9 @@ pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: 
         // RFC 3550 §6.4.1 and §6.4.2.
         let blocks = match (kind, words) {
             (SENDER_REPORT, [_, ssrc, _, _, _, packets, octets, blocks @ ..]) => {
-                if let Some(sent) = sent.filter(|sent| sent.ssrc.to_be_bytes() == *ssrc) {
+                if let Some(sent) = sent
+                    && sent.ssrc.to_be_bytes() == *ssrc
+                {
                     add(packets, u32::from(sent.packets).wrapping_neg());
                     add(octets, sent.octets.wrapping_neg());
                 }
@@ -31,13 +33,11 @@ pub(crate) fn correct(mut compound: &mut [u8], sent: Option<Omitted>, received: 
             (RECEIVER_REPORT, [_, _, blocks @ ..]) => blocks,
             _ => continue,
         };
-        for [ssrc, _, highest, ..] in blocks
-            .as_chunks_mut::<6>()
-            .0
-            .iter_mut()
-            .take(usize::from(flags & 0x1f))
-        {
-            if let Some(received) = received.filter(|received| received.ssrc.to_be_bytes() == *ssrc)
+        let (blocks, _) = blocks.as_chunks_mut::<6>();
+        let count = usize::from(flags & 0x1f);
+        for [ssrc, _, highest, ..] in blocks.iter_mut().take(count) {
+            if let Some(received) = received
+                && received.ssrc.to_be_bytes() == *ssrc
             {
                 add(highest, received.packets.into());
             }

@@ -69,7 +69,7 @@ pub struct ToneDetector {
     limits: Limits,
     samples: Vec<f32>,
     /// The key that is measured, and how often in a row.
-    now: Option<(char, u8)>,
+    candidate: Option<(char, u8)>,
     pressed: Option<Pressed>,
 }
 
@@ -80,7 +80,7 @@ struct Pressed {
     /// The number of consecutive measurements without it.
     misses: u8,
     /// The samples from its first detection to its last.
-    lasted: u32,
+    duration_samples: u32,
 }
 
 impl ToneDetector {
@@ -90,7 +90,7 @@ impl ToneDetector {
         ToneDetector {
             limits,
             samples: Vec::with_capacity(WINDOW * 2),
-            now: None,
+            candidate: None,
             pressed: None,
         }
     }
@@ -102,7 +102,7 @@ impl ToneDetector {
         let mut at = 0;
         while let Some(window) = self.samples.get(at..at + WINDOW) {
             let key = self.limits.key(window);
-            found = self.measured(key).or(found);
+            found = self.debounce(key).or(found);
             at += HOP;
         }
         self.samples.drain(..at);
@@ -111,22 +111,24 @@ impl ToneDetector {
 
     /// The key that is pressed, and for how many samples it was.
     pub(crate) fn pressed(&self) -> Option<(char, u32)> {
-        self.pressed.map(|pressed| (pressed.key, pressed.lasted))
+        self.pressed
+            .map(|pressed| (pressed.key, pressed.duration_samples))
     }
 
     /// Whether the latest samples may be part of a digit.
-    pub(crate) fn suspects(&self) -> bool {
-        self.now.is_some() || self.pressed.is_some()
+    pub(crate) fn may_be_tone(&self) -> bool {
+        self.candidate.is_some() || self.pressed.is_some()
     }
 
-    fn measured(&mut self, key: Option<char>) -> Option<char> {
-        self.now = key.map(|key| match self.now {
+    /// Takes the result of one measurement, and returns the digit that begins with it.
+    fn debounce(&mut self, key: Option<char>) -> Option<char> {
+        self.candidate = key.map(|key| match self.candidate {
             Some((known, times)) if known == key => (key, times.saturating_add(1)),
             _ => (key, 1),
         });
         if let Some(pressed) = &mut self.pressed {
             if key == Some(pressed.key) {
-                pressed.lasted += HOP as u32 * u32::from(pressed.misses + 1);
+                pressed.duration_samples += HOP as u32 * u32::from(pressed.misses + 1);
                 pressed.misses = 0;
             } else {
                 pressed.misses += 1;
@@ -135,15 +137,15 @@ impl ToneDetector {
                 }
             }
         }
-        let (begun, _) = self.now.filter(|(_, times)| *times >= HITS)?;
+        let (begun, _) = self.candidate.filter(|(_, times)| *times >= HITS)?;
         if self.pressed.is_some_and(|pressed| pressed.key == begun) {
             return None;
         }
-        let lasted = (WINDOW + HOP * usize::from(HITS - 1)) as u32;
+        let duration_samples = (WINDOW + HOP * usize::from(HITS - 1)) as u32;
         self.pressed = Some(Pressed {
             key: begun,
             misses: 0,
-            lasted,
+            duration_samples,
         });
         Some(begun)
     }
@@ -153,8 +155,8 @@ impl Limits {
     /// The key whose tones these samples are.
     fn key(&self, window: &[f32]) -> Option<char> {
         let energy: f32 = window.iter().map(|sample| sample * sample).sum();
-        let least = self.amplitude * self.amplitude * window.len() as f32 / 2.0;
-        if energy < 2.0 * least {
+        let energy_min = self.amplitude * self.amplitude * window.len() as f32 / 2.0;
+        if energy < 2.0 * energy_min {
             return None;
         }
         let [a, b, c, d] = LOW;
@@ -166,16 +168,16 @@ impl Limits {
         if low + high < energy * self.near {
             return None;
         }
-        let low = self.pitched(window, *LOW.get(row)?)?;
-        let high = self.pitched(window, *HIGH.get(column)?)?;
-        let is_loud = low >= least && high >= least;
-        let is_even = high <= low * self.high && low <= high * self.low;
-        let is_all = low + high >= energy * self.share;
-        (is_loud && is_even && is_all).then_some(*KEYS.get(row)?.get(column)?)
+        let low = self.energy_near(window, *LOW.get(row)?)?;
+        let high = self.energy_near(window, *HIGH.get(column)?)?;
+        let is_loud = low >= energy_min && high >= energy_min;
+        let is_twist_allowed = high <= low * self.high && low <= high * self.low;
+        let is_pure = low + high >= energy * self.share;
+        (is_loud && is_twist_allowed && is_pure).then_some(*KEYS.get(row)?.get(column)?)
     }
 
-    /// The energy of a tone, if its pitch is right.
-    fn pitched(&self, window: &[f32], hertz: f32) -> Option<f32> {
+    /// The energy of a tone, if its frequency is within the tolerance.
+    fn energy_near(&self, window: &[f32], hertz: f32) -> Option<f32> {
         let steps: [i8; PITCHES] = std::array::from_fn(|at| at as i8 - PITCHES as i8 / 2);
         let energies = energies(
             window,
@@ -221,14 +223,14 @@ fn energies<const N: usize>(window: &[f32], hertz: [f32; N]) -> [f32; N] {
 }
 
 /// A sample of a key's tones, the low one at -10 dBm0 and the high one 2 dB above it, as lines damp it more.
-pub(crate) fn tone(key: char, place: u32) -> i16 {
+pub(crate) fn tone(key: char, position: u32) -> i16 {
     let find = |row: &[char; 4]| row.iter().position(|known| *known == key);
     let found = KEYS
         .iter()
         .enumerate()
         .find_map(|(row, keys)| Some((LOW.get(row)?, HIGH.get(find(keys)?)?)));
     let Some((low, high)) = found else { return 0 };
-    let wave = |hertz: f32| (TAU * (hertz * place as f32 / 8_000.0).fract()).sin();
+    let wave = |hertz: f32| (TAU * (hertz * position as f32 / 8_000.0).fract()).sin();
     (7_210.0 * wave(*low) + 9_077.0 * wave(*high)) as i16
 }
 

@@ -28,7 +28,7 @@ pub(super) struct Latch {
     remote: Option<RelayRemote>,
     state: State,
     is_rtcp_learned: bool,
-    /// Whether the RTP address in use is the entry's, and no packet has come from there yet.
+    /// Whether the RTP address in use is the entry's learned one, and no packet has come from there yet.
     is_presumed: bool,
     ports: SourcePorts,
     rebinding: Rebinding,
@@ -129,6 +129,7 @@ impl Latch {
                     return rebinds.then_some(Admission::Rebinding);
                 }
                 State::Open(ip) if ip == from.ip() => {}
+                // The learned address is only presumed, so the signalled host may still be the real one.
                 State::Open(_)
                     if self.is_presumed
                         && self
@@ -218,9 +219,10 @@ impl Latch {
 
     /// Records an admitted RTCP packet that proved valid. Returns true if it changed the address in use.
     pub fn accept_rtcp(&mut self, from: SocketAddr) -> bool {
-        let (State::Learned(_), false, Some(remote)) =
-            (self.state, self.is_rtcp_learned, &mut self.remote)
-        else {
+        if self.is_rtcp_learned || !matches!(self.state, State::Learned(_)) {
+            return false;
+        }
+        let Some(remote) = &mut self.remote else {
             return false;
         };
         self.is_rtcp_learned = true;

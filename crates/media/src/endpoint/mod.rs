@@ -42,8 +42,8 @@ pub(crate) enum Endpoint {
     Udp(UdpEndpoint),
     /// Audio that the node generates itself.
     Player(Box<Player>),
-    /// Work on samples.
+    /// Transcoding, recording and streaming.
     Processor(Box<crate::processor::Processor>),
-    /// The place of an endpoint that has not been needed.
+    /// A placeholder for an endpoint that has not been needed yet.
     Vacant,
 }

@@ -121,8 +121,8 @@ impl Player {
     /// Supplies the audio of the playback with this number; `None` if it cannot be played. Until then, silence is sent.
     pub fn load(&mut self, number: u32, prompt: Option<Prompt>) {
         let is_current = number == self.playback.number && !self.is_stopped;
-        if let (true, Sound::Prompt { from, .. } | Sound::Music { from, .. }) =
-            (is_current, &self.playback.sound)
+        if is_current
+            && let Sound::Prompt { from, .. } | Sound::Music { from, .. } = &self.playback.sound
         {
             let from = from.as_millis() as usize * (RATE as usize / 1000);
             self.position = from;
@@ -201,7 +201,7 @@ impl Player {
 
     /// Takes a packet from the side that is played to, and returns the digit that begins in it.
     pub fn detect(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) -> Option<char> {
-        // No step takes digits from a caller who waits, and the search for tones is half of what that caller costs.
+        // No step takes digits from a waiting caller, and tone detection would double that caller's CPU cost.
         let is_waiting = matches!(self.playback.sound, Sound::Music { .. } | Sound::Ringing);
         if is_waiting && self.playback.events != Some(header.payload) {
             return None;

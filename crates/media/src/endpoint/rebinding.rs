@@ -35,7 +35,7 @@ impl Rebinding {
     /// port alone, the old stream is ignored as soon as the new one arrives.
     pub fn signalled(&mut self, now: Instant, remote: Option<RelayRemote>, is_replaced: bool) {
         let ssrc = self.ssrc;
-        let stale_until = if is_replaced { now + MOVING } else { now };
+        let stale_until = if is_replaced { now + MOVE_WINDOW } else { now };
         self.previous = remote.map(|remote| {
             Box::new(Previous {
                 remote,
@@ -55,7 +55,7 @@ impl Rebinding {
             && is_in_use
             && from != previous.remote.rtp
         {
-            previous.stale_until = now + MOVING;
+            previous.stale_until = now + MOVE_WINDOW;
         }
     }
 
@@ -91,11 +91,12 @@ impl Rebinding {
             .previous
             .as_deref()
             .filter(|previous| previous.remote.rtp == learned);
-        let is_moving = previous.is_some_and(|previous| now.since(previous.changed_at) < MOVING);
+        let is_moving =
+            previous.is_some_and(|previous| now.since(previous.changed_at) < MOVE_WINDOW);
         let is_held_by_previous = previous.is_some_and(|previous| {
             previous.ssrc == self.ssrc && (is_moving || previous.is_replaced)
         });
-        let is_silent = now.since(last) >= SILENT;
+        let is_silent = now.since(last) >= SILENCE_MIN;
         match ssrc {
             Some(_) if ssrc == self.ssrc => is_silent,
             Some(_) if is_held_by_previous => true,
@@ -105,6 +106,6 @@ impl Rebinding {
 }
 
 /// The silence of the learned port that allows a move: several packets of the longest usual packet time.
-const SILENT: Duration = Duration::from_millis(200);
+const SILENCE_MIN: Duration = Duration::from_millis(200);
 /// For this long after a signalled move, the old stream may still arrive and the new one may begin.
-const MOVING: Duration = Duration::from_secs(5);
+const MOVE_WINDOW: Duration = Duration::from_secs(5);

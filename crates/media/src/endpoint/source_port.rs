@@ -8,11 +8,11 @@ use std::time::Duration;
 use machine::Instant;
 
 /// The number of packets dropped from an unconfirmed stream: four of 20 ms outlast the gap between two of 60 ms.
-const RUN: u16 = 4;
+const DROPPED_MIN: u16 = 4;
 /// A stream that has run beside the peer's own needs five seconds of its silence, at 20 ms a packet.
-const RUN_MAX: u16 = 250;
+const DROPPED_MAX: u16 = 250;
 /// A peer's RTP never precedes its SDP by this much.
-const AHEAD: Duration = Duration::from_millis(250);
+const EARLY_MEDIA_MAX: Duration = Duration::from_millis(250);
 
 /// Distinguishes one peer's stream from others with the same IP address.
 #[derive(Debug, Default)]
@@ -22,9 +22,9 @@ pub(super) struct SourcePorts {
     /// The source that was sending before the peer's SDP arrived, and since when.
     early: Option<(SocketAddr, Instant)>,
     /// Doubtful packets since the last of the peer's own.
-    run: u16,
+    doubtful_packets: u16,
     /// The number of times that the peer's own stream has interrupted them.
-    clashes: u16,
+    interruptions: u16,
 }
 
 impl SourcePorts {
@@ -35,7 +35,9 @@ impl SourcePorts {
 
     /// The peer has signalled its address, or another.
     pub fn signalled(&mut self, now: Instant) {
-        let early = self.early.filter(|(_, since)| now.since(*since) >= AHEAD);
+        let early = self
+            .early
+            .filter(|(_, since)| now.since(*since) >= EARLY_MEDIA_MAX);
         *self = SourcePorts {
             early,
             ..SourcePorts::default()
@@ -46,16 +48,21 @@ impl SourcePorts {
     #[inline]
     pub fn accepts(&mut self, signalled: SocketAddr, from: SocketAddr, ssrc: u32) -> bool {
         if from == signalled {
-            self.clashes = self.clashes.saturating_add(u16::from(self.run > 0));
+            self.interruptions = self
+                .interruptions
+                .saturating_add(u16::from(self.doubtful_packets > 0));
             self.own = Some(ssrc);
-            self.run = 0;
+            self.doubtful_packets = 0;
             return true;
         }
         let is_doubtful = match self.own {
             Some(own) => own != ssrc,
             None => self.early.is_some_and(|(early, _)| early == from),
         };
-        self.run = self.run.saturating_add(u16::from(is_doubtful));
-        !is_doubtful || self.run > RUN.saturating_mul(self.clashes).clamp(RUN, RUN_MAX)
+        self.doubtful_packets = self.doubtful_packets.saturating_add(u16::from(is_doubtful));
+        let dropped = DROPPED_MIN
+            .saturating_mul(self.interruptions)
+            .clamp(DROPPED_MIN, DROPPED_MAX);
+        !is_doubtful || self.doubtful_packets > dropped
     }
 }

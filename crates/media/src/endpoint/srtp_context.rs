@@ -118,5 +118,5 @@ impl SrtpContext {
     }
 }
 
-/// One for each suite, and some for attempts that failed.
+/// The most senders that are kept: one for each suite, and some for attempts that failed.
 const KEYS_MAX: usize = 8;

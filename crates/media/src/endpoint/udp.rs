@@ -132,10 +132,8 @@ impl UdpEndpoint {
         if let Some(mark) = mark {
             events.request_mark(now, self.id, mark);
         }
-        if self.silence.received(
-            now,
-            header.is_some_and(|header| header.payload == COMFORT_NOISE),
-        ) {
+        let is_comfort_noise = header.is_some_and(|header| header.payload == COMFORT_NOISE);
+        if self.silence.received(now, is_comfort_noise) {
             events.push(self.id, Event::Resumed);
         }
         Ok(Packet::new(Component::Rtp, header, length))
@@ -194,12 +192,11 @@ impl UdpEndpoint {
         if let Some(mark) = self.srtp.poll_wanted() {
             events.request_mark(now, self.id, mark);
         }
-        if sealed.is_err() {
+        let Ok(length) = sealed else {
             self.statistics.dropped(DropReason::Unsent);
-        }
-        sealed
-            .map(|length| (to, length))
-            .map_err(|_| DropReason::Unsent)
+            return Err(DropReason::Unsent);
+        };
+        Ok((to, length))
     }
 
     /// Counts an RTP packet from this peer that was forwarded to at least one other peer.
@@ -242,12 +239,13 @@ impl UdpEndpoint {
         };
         let source = self.remote()?.rtp;
         let destination = to.remote()?.rtp;
-        let is_watched = self.silence.is_reported() || self.statistics.reception().is_in_doubt();
+        let needs_packets =
+            self.silence.is_reported() || self.statistics.reception().may_be_restarting();
         let is_plain = to.receives
             && !self.uses_srtp()
             && !to.uses_srtp()
             && !destination.ip().is_unspecified();
-        (is_plain && !is_watched).then_some(Offload {
+        (is_plain && !needs_packets).then_some(Offload {
             source,
             receiver: self.local,
             sender: to.local,
@@ -268,10 +266,8 @@ impl UdpEndpoint {
         self.statistics.forwarded(forwarded, clock_rate);
         self.latch
             .forwarded(forwarded.last_at, forwarded.position.ssrc);
-        if self
-            .silence
-            .received(forwarded.last_at, forwarded.last_payload == COMFORT_NOISE)
-        {
+        let is_comfort_noise = forwarded.last_payload == COMFORT_NOISE;
+        if self.silence.received(forwarded.last_at, is_comfort_noise) {
             events.push(self.id, Event::Resumed);
         }
     }

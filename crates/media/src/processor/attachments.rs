@@ -9,7 +9,7 @@ use machine::Instant;
 use super::fork::Fork;
 use super::recording::Recording;
 use super::stream::Stream;
-use super::{Chunk, Generated, of};
+use super::{Chunk, Generated, of_side};
 use crate::packet::RtpHeader;
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ struct Pause {
 }
 
 impl Pause {
-    fn holds(&self, number: u16) -> bool {
+    fn applies_to(&self, number: u16) -> bool {
         self.is_on && !self.except.contains(&number)
     }
 }
@@ -121,7 +121,7 @@ impl Attachments {
         );
         for (number, attached) in &mut self.all {
             if let Attached::Forks(forks) = attached
-                && before.holds(*number) != self.pause.holds(*number)
+                && before.applies_to(*number) != self.pause.applies_to(*number)
             {
                 for fork in forks.iter_mut().flatten() {
                     fork.interrupt();
@@ -138,15 +138,15 @@ impl Attachments {
         chunk: Chunk<'_>,
         out: &mut VecDeque<Generated>,
     ) {
-        *of(&mut self.undecoded, from) = 0;
+        *of_side(&mut self.undecoded, from) = 0;
         for (number, attached) in &mut self.all {
-            let is_paused = self.pause.holds(*number);
+            let is_paused = self.pause.applies_to(*number);
             match attached {
                 Attached::Stream(stream) if stream.is_bot() || !is_paused => {
                     stream.write(now, from, chunk)
                 }
                 Attached::Forks(forks) if !is_paused => {
-                    if let Some(fork) = of(forks, from) {
+                    if let Some(fork) = of_side(forks, from) {
                         fork.write(now, chunk, out);
                     }
                 }
@@ -165,13 +165,10 @@ impl Attachments {
         payload: &[u8],
         out: &mut VecDeque<Generated>,
     ) {
-        for (_, attached) in self
-            .all
-            .iter_mut()
-            .filter(|(number, _)| !self.pause.holds(*number))
-        {
-            if let Attached::Forks(forks) = attached
-                && let Some(fork) = of(forks, from)
+        for (number, attached) in &mut self.all {
+            if !self.pause.applies_to(*number)
+                && let Attached::Forks(forks) = attached
+                && let Some(fork) = of_side(forks, from)
             {
                 fork.pass(now, header, payload, out);
             }
@@ -183,7 +180,7 @@ impl Attachments {
     }
 
     fn count_undecoded(&mut self, from: RelaySide, payload: u8) {
-        let count = of(&mut self.undecoded, from);
+        let count = of_side(&mut self.undecoded, from);
         *count += 1;
         if *count < UNDECODED_MAX {
             return;
@@ -191,13 +188,13 @@ impl Attachments {
         *count = 0;
         for (number, attached) in &mut self.all {
             let lacks_audio = match attached {
-                Attached::Forks(forks) => of(forks, from)
+                Attached::Forks(forks) => of_side(forks, from)
                     .as_ref()
                     .is_some_and(|fork| !fork.passes(payload)),
                 Attached::Recording(_) => true,
                 Attached::Stream(stream) => stream.has_track(from),
             };
-            if lacks_audio && !self.pause.holds(*number) && !self.failed.contains(number) {
+            if lacks_audio && !self.pause.applies_to(*number) && !self.failed.contains(number) {
                 self.failed.push(*number);
             }
         }
@@ -229,9 +226,11 @@ impl Attachments {
                         fork.tick(now, out);
                     }
                 }
-                Attached::Recording(recording) => self
-                    .parts
-                    .extend(recording.poll(now).map(|part| (*number, part))),
+                Attached::Recording(recording) => {
+                    if let Some(part) = recording.poll(now) {
+                        self.parts.push_back((*number, part));
+                    }
+                }
                 Attached::Stream(stream) => {
                     stream.tick(now);
                     if bot_audio.is_none() && !is_held {

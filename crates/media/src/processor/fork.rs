@@ -96,19 +96,17 @@ impl Fork {
             .passed
             .replace((header.ssrc, header.timestamp))
             .filter(|(ssrc, _)| *ssrc == header.ssrc);
-        let idle = || {
-            self.source.pause_before(
-                now,
-                Chunk {
+        let elapsed = match before {
+            Some((_, timestamp)) => header.timestamp.wrapping_sub(timestamp),
+            None => {
+                let empty = Chunk {
                     samples: &[],
                     pause: None,
-                },
-            )
+                };
+                self.source.pause_before(now, empty)
+            }
         };
-        self.source
-            .advance(before.map_or_else(idle, |(_, timestamp)| {
-                header.timestamp.wrapping_sub(timestamp)
-            }));
+        self.source.advance(elapsed);
         self.source.touch(now);
         let bytes = self.source.packet(header.payload, None, |packet| {
             packet.extend_from_slice(payload)

@@ -45,6 +45,7 @@ impl Inbound {
     ) -> Option<Decoded<'_>> {
         let last = self.last.filter(|(ssrc, _)| *ssrc == header.ssrc);
         match last.map(|(_, sequence)| header.sequence.wrapping_sub(sequence).cast_signed()) {
+            // A duplicate, or a late packet.
             Some(-100..=0) => return None,
             Some(step @ 1..3_000) => self.has_loss |= step > 1,
             // A new source, or one that has restarted (RFC 3550 A.1).
@@ -71,8 +72,9 @@ impl Inbound {
             .map(|expected| header.timestamp.wrapping_sub(expected) / ticks_per_sample);
         let mut pause = missing.filter(|samples| *samples < PAUSE_MAX);
         self.samples.clear();
-        if let Some(missing) =
-            pause.filter(|samples| self.has_loss && (8..=CONCEALED_MAX).contains(samples))
+        if let Some(missing) = pause
+            && self.has_loss
+            && (8..=CONCEALED_MAX).contains(&missing)
         {
             decoder.conceal(missing as usize / 8, payload, &mut self.samples);
             pause = Some(missing % 8);

@@ -21,7 +21,7 @@ pub(super) struct Key {
 
 #[derive(Debug, Default)]
 pub(super) struct Keypad {
-    /// When it began to follow a stream whose earlier packets have gone another way.
+    /// When it began to follow a stream whose earlier packets bypassed the processor.
     joined: Option<Instant>,
     /// The timestamp and the duration of the last event, and whether it has ended.
     event: Option<(u32, u32, bool)>,
@@ -84,16 +84,13 @@ impl Keypad {
             self.earlier_ms = 0;
         }
         self.event = Some((header.timestamp, duration, is_over));
-        self.report(
-            now,
-            Key {
-                key,
-                ms: self.earlier_ms.saturating_add(ms(duration)),
-                is_new,
-                is_over,
-            },
-            true,
-        )
+        let key = Key {
+            key,
+            ms: self.earlier_ms.saturating_add(ms(duration)),
+            is_new,
+            is_over,
+        };
+        self.report(now, key, true)
     }
 
     /// Takes decoded audio of 8 kHz.
@@ -127,15 +124,16 @@ impl Keypad {
     }
 
     /// Whether the latest audio may be part of a tone.
-    pub fn suspects_tone(&self) -> bool {
-        self.tones.as_ref().is_some_and(ToneDetector::suspects)
+    pub fn may_be_tone(&self) -> bool {
+        self.tones.as_ref().is_some_and(ToneDetector::may_be_tone)
     }
 
     /// A peer may send a digit both as an event and as a tone. Only the one that came first counts.
     fn report(&mut self, now: Instant, key: Key, is_event: bool) -> Option<Key> {
-        if self.reported.is_some_and(|(known, at, as_event)| {
+        let is_duplicate = self.reported.is_some_and(|(known, at, as_event)| {
             known == key.key && as_event != is_event && now.since(at) < SAME_DIGIT_WITHIN
-        }) {
+        });
+        if is_duplicate {
             return None;
         }
         self.reported = Some((key.key, now, is_event));

@@ -59,7 +59,7 @@ impl Keys {
     /// §2.5.1.4), or the pause after a tone (ITU-T Q.24).
     pub fn step(&mut self, now: Instant) -> Option<KeyStep> {
         let (held, at) = self.queue.front_mut()?;
-        held.is_over |= now.since(*at) > LOST;
+        held.is_over |= now.since(*at) > REPORT_TIMEOUT;
         let key = held.key;
         let ms = held.ms.clamp(40, HELD_MS_MAX);
         if !held.is_over || self.steps * 20 < ms.max(60) {
@@ -82,6 +82,6 @@ impl Keys {
 }
 
 /// A key without a report for this long has been released.
-const LOST: Duration = Duration::from_millis(250);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(250);
 const QUEUED_MAX: usize = 64;
 const HELD_MS_MAX: u32 = 8_000;

@@ -120,7 +120,7 @@ impl Processor {
 
     /// Applies the formats of a new offer or answer.
     pub fn update(&mut self, now: Instant, mut audio: Audio) {
-        // They have the payload types of the old formats.
+        // Held packets have the payload types of the old formats.
         self.release_held(now);
         // A running digit is finished in the formats that it began with, even if the relay needs none any more.
         if SIDES.into_iter().any(|side| self.sends_digits_to(side)) {
@@ -134,7 +134,7 @@ impl Processor {
                 None
             };
             let ssrc = self.next_ssrc();
-            let peer = of(&mut self.peers, side);
+            let peer = of_side(&mut self.peers, side);
             if self.audio.of(side).is_none() {
                 peer.keypad.join(now);
             }
@@ -198,7 +198,7 @@ impl Processor {
     /// Takes a decrypted packet of a peer.
     pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
         let Some(header) = packet.header() else {
-            let reports = &mut of(&mut self.peers, side).reports;
+            let reports = &mut of_side(&mut self.peers, side).reports;
             reports.received_rtcp(now, packet.bytes(buffer));
             return;
         };
@@ -207,7 +207,7 @@ impl Processor {
             || self.carries(side)
             || self.plays_to(side)
             || !self.attachments.is_empty();
-        let peer = of(&mut self.peers, side);
+        let peer = of_side(&mut self.peers, side);
         if !is_decoded {
             // A digit that has begun on the link must not begin again if the processor takes over.
             if let Some(format) = self.audio.of(side)
@@ -223,11 +223,11 @@ impl Processor {
                 .received_rtp(now, &header, format.codec.clock_rate());
         }
         match peer.reorder.receive(now, &header, payload) {
-            Arrival::Passes => self.process_rtp(now, side, &header, payload),
-            Arrival::Waits => {}
-            Arrival::Restarts => {
+            Arrival::InOrder => self.process_rtp(now, side, &header, payload),
+            Arrival::Buffered => {}
+            Arrival::Restart => {
                 self.release_held_of(now, side);
-                of(&mut self.peers, side).reorder.passed(&header);
+                of_side(&mut self.peers, side).reorder.passed(&header);
                 self.process_rtp(now, side, &header, payload);
             }
         }
@@ -242,13 +242,13 @@ impl Processor {
     }
 
     fn release_held_of(&mut self, now: Instant, side: RelaySide) {
-        while let Some(held) = of(&mut self.peers, side).reorder.take_next() {
+        while let Some(held) = of_side(&mut self.peers, side).reorder.take_next() {
             self.process_rtp(now, side, &held.header, &held.payload);
         }
     }
 
     fn release_due(&mut self, now: Instant, side: RelaySide) {
-        while let Some(held) = of(&mut self.peers, side).reorder.poll(now) {
+        while let Some(held) = of_side(&mut self.peers, side).reorder.poll(now) {
             self.process_rtp(now, side, &held.header, &held.payload);
         }
     }
@@ -267,7 +267,7 @@ impl Processor {
             listener,
             ..
         } = self;
-        let (peer, far) = if side == RelaySide::Ingress {
+        let (peer, other_side) = if side == RelaySide::Ingress {
             (ingress, egress)
         } else {
             (egress, ingress)
@@ -279,14 +279,16 @@ impl Processor {
             }
             return;
         };
-        let mut far = if is_carried {
-            far.outbound.as_mut()
+        let mut other_side = if is_carried {
+            other_side.outbound.as_mut()
         } else {
             None
         };
         // Tones stay in the audio if both peers use them.
         let converts_tones = format.digits == DigitMethod::Tones
-            && far.as_ref().is_some_and(|far| !far.takes_tones());
+            && other_side
+                .as_ref()
+                .is_some_and(|other_side| !other_side.takes_tones());
         let event = events_of(format, header);
         let negotiated = format
             .received
@@ -310,16 +312,16 @@ impl Processor {
             if feeds_attachments {
                 attachments.write(now, side, decoded.narrow, packets);
             }
-            if let Some(far) = &mut far {
-                let may_be_tone = converts_tones && peer.keypad.suspects_tone();
-                far.write(now, decoded.narrow, decoded.wide, may_be_tone, packets);
+            if let Some(other_side) = &mut other_side {
+                let may_be_tone = converts_tones && peer.keypad.may_be_tone();
+                other_side.write(now, decoded.narrow, decoded.wide, may_be_tone, packets);
             }
         } else if event.is_none() && feeds_attachments {
             attachments.pass(now, side, header, payload, packets);
         }
         let Some(key) = key else { return };
-        if is_converted && let Some(far) = far {
-            far.key(now, key);
+        if is_converted && let Some(other_side) = other_side {
+            other_side.key(now, key);
         }
         if key.is_new && *listener == Some(side) {
             events.push_back((side, Event::Digit(key.key)));
@@ -349,7 +351,7 @@ impl Processor {
         };
         self.attachments
             .write(now, side.other(), chunk, &mut self.packets);
-        if let Some(outbound) = &mut of(&mut self.peers, side).outbound {
+        if let Some(outbound) = &mut of_side(&mut self.peers, side).outbound {
             outbound.write(now, chunk, None, false, &mut self.packets);
         }
     }
@@ -366,7 +368,7 @@ impl Processor {
             self.attachments.digit(key);
         }
         let is_sent = !is_from_peer || self.carries(to.other());
-        if is_sent && let Some(outbound) = &mut of(&mut self.peers, to).outbound {
+        if is_sent && let Some(outbound) = &mut of_side(&mut self.peers, to).outbound {
             let key = keypad::Key {
                 key,
                 ms: ms.into(),
@@ -400,7 +402,7 @@ impl Processor {
                     outbound: Some(outbound),
                     reports,
                     ..
-                } = of(&mut self.peers, side)
+                } = of_side(&mut self.peers, side)
                 else {
                     continue;
                 };
@@ -456,7 +458,7 @@ impl Processor {
 }
 
 /// The element for a side, of a pair that has the caller's first.
-const fn of<T>([ingress, egress]: &mut [T; 2], side: RelaySide) -> &mut T {
+const fn of_side<T>([ingress, egress]: &mut [T; 2], side: RelaySide) -> &mut T {
     match side {
         RelaySide::Ingress => ingress,
         RelaySide::Egress => egress,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use env::{AttachmentOutput, RelaySide};
 use machine::Instant;
 
-use super::{Chunk, of, samples_in};
+use super::{Chunk, of_side, samples_in};
 
 #[derive(Debug)]
 pub(super) struct Recording {
@@ -38,13 +38,14 @@ impl Recording {
     pub fn write(&mut self, now: Instant, side: RelaySide, chunk: Chunk<'_>) {
         let position = self.position(now);
         let length = chunk.samples.len() as u64;
-        let end = of(&mut self.ends, side);
+        let end = of_side(&mut self.ends, side);
         let follows = *end + u64::from(chunk.pause.unwrap_or(0));
-        let at = if (position.saturating_sub(BEHIND_MAX)..position + AHEAD_MAX).contains(&follows)
-            && follows >= self.start
-        {
+        let is_in_sync =
+            (position.saturating_sub(BEHIND_MAX)..position + AHEAD_MAX).contains(&follows);
+        let at = if is_in_sync && follows >= self.start {
             follows
         } else if *end > position {
+            // The track is too far ahead. Its audio is dropped until our clock catches up.
             return;
         } else {
             position.saturating_sub(length).max(self.start).max(*end)

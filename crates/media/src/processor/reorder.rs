@@ -26,11 +26,11 @@ pub(super) struct Held {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
     /// It is passed on now.
-    Passes,
+    InOrder,
     /// It waits for an earlier one, or is a copy of one that waits.
-    Waits,
+    Buffered,
     /// It is of another source, or far ahead. The packets that wait are passed on first.
-    Restarts,
+    Restart,
 }
 
 impl Reorder {
@@ -39,10 +39,10 @@ impl Reorder {
         match self.distance(header) {
             Some(1) => {
                 self.passed(header);
-                Arrival::Passes
+                Arrival::InOrder
             }
             // The decoder drops it.
-            Some(LATE_MAX..=0) => Arrival::Passes,
+            Some(LATE_MAX..=0) => Arrival::InOrder,
             Some(distance @ 2..=GAP_MAX) => {
                 let place = self
                     .held
@@ -61,9 +61,9 @@ impl Reorder {
                     self.held.len() < GAP_MAX as usize,
                     "each held packet has a number of its own"
                 );
-                Arrival::Waits
+                Arrival::Buffered
             }
-            _ => Arrival::Restarts,
+            _ => Arrival::Restart,
         }
     }
 
@@ -87,7 +87,7 @@ impl Reorder {
         }
     }
 
-    /// The next packet, whether or not its turn has come.
+    /// The next packet, even if an earlier one is missing.
     pub fn take_next(&mut self) -> Option<Held> {
         if self.held.is_empty() {
             return None;

@@ -6,7 +6,7 @@ use codec::{decode, encode_all};
 use env::{AttachmentOutput, BotCommand, Law, MediaStream, RelaySide};
 use machine::Instant;
 
-use super::{Chunk, FRAME, SIDES, of, samples_in};
+use super::{Chunk, FRAME, SIDES, of_side, samples_in};
 
 #[derive(Debug)]
 pub(super) struct Stream {
@@ -62,12 +62,12 @@ impl Stream {
 
     pub fn write(&mut self, now: Instant, from: RelaySide, chunk: Chunk<'_>) {
         let elapsed = samples_in(now.since(self.began));
-        let Some(track) = of(&mut self.tracks, from)
-            .as_mut()
-            .filter(|track| track.sent < elapsed + AHEAD_MAX)
-        else {
+        let Some(track) = of_side(&mut self.tracks, from) else {
             return;
         };
+        if track.sent >= elapsed + AHEAD_MAX {
+            return;
+        }
         encode_all(Law::Mu, chunk.samples, &mut track.pending);
         while track.pending.len() >= FRAME {
             let audio = track.pending.drain(..FRAME).collect();
@@ -82,20 +82,21 @@ impl Stream {
 
     /// Only a bot gets digits.
     pub fn digit(&mut self, digit: char) {
-        self.outputs
-            .extend(self.is_bot().then_some(AttachmentOutput::Digit(digit)));
+        if self.is_bot() {
+            self.outputs.push_back(AttachmentOutput::Digit(digit));
+        }
     }
 
     /// Fills the pauses of the tracks with silence, by which a bot finds the end of an utterance.
     pub fn tick(&mut self, now: Instant) {
         let elapsed = samples_in(now.since(self.began));
         for side in SIDES {
-            let Some(track) = of(&mut self.tracks, side)
-                .as_mut()
-                .filter(|track| track.sent + BEHIND_MAX < elapsed)
-            else {
+            let Some(track) = of_side(&mut self.tracks, side) else {
                 continue;
             };
+            if track.sent + BEHIND_MAX >= elapsed {
+                continue;
+            }
             track.sent = track
                 .sent
                 .max(elapsed.saturating_sub(AHEAD_MAX) / FRAME as u64 * FRAME as u64);
@@ -113,7 +114,7 @@ impl Stream {
     /// The bot's next 20 ms, which are silence if it has queued nothing.
     pub fn play(&mut self) -> Option<Vec<i16>> {
         let playout = self.playout.as_mut()?;
-        // The rest of a frame may be on its way.
+        // A partial frame waits for one tick, since its rest may still arrive.
         let is_short = (1..FRAME).contains(&playout.queue.len());
         playout.was_short = is_short && !playout.was_short;
         let length = if playout.was_short {

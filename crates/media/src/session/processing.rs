@@ -35,12 +35,12 @@ impl RelaySession {
     /// Applies the formats of an entry.
     pub(super) fn set_audio(&mut self, now: Instant, audio: Option<Box<Audio>>) {
         self.audio = audio;
-        let known = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
-        if known.is_translated() {
+        let formats = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
+        if formats.is_translated() {
             for side in [RelaySide::Ingress, RelaySide::Egress] {
-                let translation = known
+                let translation = formats
                     .of(side)
-                    .zip(known.of(side.other()))
+                    .zip(formats.of(side.other()))
                     .map(|(from, to)| Translation::new(from, to));
                 if let (Some(link), Some(translation)) = (self.link_from(side), translation) {
                     link.translate(translation);
@@ -48,22 +48,24 @@ impl RelaySession {
             }
         }
         if let Some(player) = self.router.player_mut(PLAYER)
-            && let Some(format) = player.side().and_then(|side| known.of(side))
+            && let Some(format) = player.side().and_then(|side| formats.of(side))
         {
             player.follow(format);
         }
-        let transcodes = known.is_transcoded && known.egress.is_some() && !known.is_translated();
+        let transcodes =
+            formats.is_transcoded && formats.egress.is_some() && !formats.is_translated();
         match self.router.processor_mut(PROCESSOR) {
-            Some(processor) => processor.update(now, known),
+            Some(processor) => processor.update(now, formats),
             None if transcodes => {
-                self.processor(now);
+                self.ensure_processor(now);
             }
             None => {}
         }
         self.relink(now);
     }
 
-    fn processor(&mut self, now: Instant) -> Option<&mut Processor> {
+    /// The processor, which is added if the stream has none yet.
+    fn ensure_processor(&mut self, now: Instant) -> Option<&mut Processor> {
         if !self.is_processed() {
             let audio = self.audio.as_deref().cloned().unwrap_or(NO_AUDIO);
             self.router.put(
@@ -80,11 +82,10 @@ impl RelaySession {
     /// Links the player, and pauses the links whose destination gets something else.
     pub(super) fn relink(&mut self, now: Instant) {
         let listener = self.playback_side();
-        if listener
-            .and_then(|side| self.audio.as_ref()?.of(side))
-            .is_some_and(|format| format.codec.law().is_none())
-        {
-            self.processor(now);
+        // The player generates G.711, so any other codec needs the processor.
+        let format = listener.and_then(|side| self.audio.as_ref()?.of(side));
+        if format.is_some_and(|format| format.codec.law().is_none()) {
+            self.ensure_processor(now);
         }
         self.router.unlink(PLAYER);
         match (
@@ -94,7 +95,7 @@ impl RelaySession {
             (Some(processor), _) => {
                 processor.set_listener(listener);
                 self.router.link(PLAYER, PROCESSOR);
-                self.hold_links();
+                self.update_link_pauses();
             }
             (None, Some(listener)) => {
                 self.router.link(PLAYER, listener);
@@ -104,7 +105,7 @@ impl RelaySession {
         }
     }
 
-    fn hold_links(&mut self) {
+    fn update_link_pauses(&mut self) {
         for side in [RelaySide::Ingress, RelaySide::Egress] {
             let Some(processor) = self.router.processor(PROCESSOR) else {
                 return;
@@ -121,7 +122,7 @@ impl RelaySession {
     /// Adds or changes the attachment with this number; `None` removes it.
     pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
         if attachment.is_some() || self.is_processed() {
-            if let Some(processor) = self.processor(now) {
+            if let Some(processor) = self.ensure_processor(now) {
                 processor.attach(now, number, attachment);
             }
             self.relink(now);
@@ -141,7 +142,7 @@ impl RelaySession {
         if let Some(capture) = self.router.capture_mut() {
             capture.set_paused(is_paused);
         }
-        if let Some(processor) = self.processor(now) {
+        if let Some(processor) = self.ensure_processor(now) {
             // A packet counts as paused or not by the time of its arrival.
             processor.release_held(now);
             processor.attachments().set_paused(is_paused, except);
@@ -158,7 +159,7 @@ impl RelaySession {
 
     /// Queues a digit of `ms` milliseconds for a side.
     pub fn send_digit(&mut self, now: Instant, to: RelaySide, digit: char, ms: u16) {
-        if let Some(processor) = self.processor(now) {
+        if let Some(processor) = self.ensure_processor(now) {
             processor.press(now, to, (digit, ms), false);
         }
         self.relink(now);
@@ -169,7 +170,7 @@ impl RelaySession {
         if let Some(processor) = self.router.processor_mut(PROCESSOR) {
             processor.tick(now);
         }
-        self.hold_links();
+        self.update_link_pauses();
     }
 
     /// Writes the next packet that the processor has generated into `buffer`.
@@ -189,10 +190,10 @@ impl RelaySession {
                 None
             };
             let packet = Packet::new(component, header, length);
-            let sent = generated
-                .to
-                .map(|to| (to, length))
-                .or_else(|| self.router.send(now, endpoint_of(side), packet, buffer));
+            let sent = match generated.to {
+                Some(to) => Some((to, length)),
+                None => self.router.send(now, endpoint_of(side), packet, buffer),
+            };
             if let Some((to, length)) = sent {
                 return Some(Transmit {
                     side,

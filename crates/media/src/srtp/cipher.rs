@@ -33,7 +33,7 @@ pub(super) enum Cipher {
 /// The parameters of a packet that its transform needs.
 #[derive(Clone, Copy)]
 pub(super) enum Packet {
-    /// RTP: so much of it is header; under this index (ROC and sequence number, 48 bits).
+    /// RTP, with the length of its header and its index (ROC and sequence number, 48 bits).
     Rtp {
         header: usize,
         ssrc: u32,
@@ -50,15 +50,12 @@ pub(super) enum Packet {
 impl Cipher {
     /// The session keys for RTP.
     pub fn rtp(master: &SrtpKey) -> Cipher {
-        Cipher::derive(
-            master,
-            [0, 1, 2],
-            if master.suite() == SrtpSuite::AesCm32 {
-                4
-            } else {
-                10
-            },
-        )
+        let tag = if master.suite() == SrtpSuite::AesCm32 {
+            4
+        } else {
+            10
+        };
+        Cipher::derive(master, [0, 1, 2], tag)
     }
 
     /// The session keys for RTCP: its tag is never short (RFC 4568 §6.2.2).
@@ -66,6 +63,7 @@ impl Cipher {
         Cipher::derive(master, [3, 4, 5], 10)
     }
 
+    /// Derives the session keys with these labels (RFC 3711 §4.3.2).
     fn derive(
         master: &SrtpKey,
         [encryption, authentication, salting]: [u8; 3],
@@ -108,7 +106,7 @@ impl Cipher {
     /// Encrypts the first `length` octets of `buffer` in place, and returns the new length. `None`: the buffer has no
     /// room, or the packet has no header.
     pub fn seal(&self, packet: Packet, buffer: &mut [u8], length: usize) -> Option<usize> {
-        let from = packet.clear();
+        let from = packet.header_length();
         let trailer = packet.trailer();
         let tag_at = match self {
             Cipher::Cm { .. } => length + trailer.len(),
@@ -149,7 +147,7 @@ impl Cipher {
     /// Authenticates and decrypts a packet in place, and returns its new length. `None`: the tag is wrong, and the
     /// buffer's content is undefined.
     pub fn open(&self, packet: Packet, bytes: &mut [u8]) -> Option<usize> {
-        let from = packet.clear();
+        let from = packet.header_length();
         let trailer = packet.trailer();
         let length = bytes
             .len()
@@ -182,7 +180,7 @@ impl Cipher {
 
 impl Packet {
     /// The length of the unencrypted header.
-    fn clear(self) -> usize {
+    fn header_length(self) -> usize {
         match self {
             Packet::Rtp { header, .. } => header,
             Packet::Rtcp { .. } => 8,
@@ -257,7 +255,7 @@ fn gcm(algorithm: &'static aead::Algorithm, key: &[u8], salt: [u8; 12]) -> Ciphe
     }
 }
 
-/// HMAC over the packet as it is sent; of RTP, and its rollover counter (RFC 3711 §4.2).
+/// The HMAC of the packet as it is sent, followed for RTP by its rollover counter (RFC 3711 §4.2).
 fn authenticate(mac: &Hmac<Sha1>, packet: Packet, sent: &[u8]) -> [u8; 20] {
     let mut mac = mac.clone();
     mac.update(sent);
@@ -282,9 +280,7 @@ fn derived<const N: usize>(master: &SrtpKey, label: u8) -> [u8; N] {
     for (octet, salt) in counter.iter_mut().zip(master.salt()) {
         *octet = *salt;
     }
-    if let Some(octet) = counter.get_mut(7) {
-        *octet ^= label;
-    }
+    counter[7] ^= label;
     let mut out = [0; N];
     match master.suite() {
         SrtpSuite::AesGcm256 => {

@@ -27,13 +27,13 @@ impl ControlReceiver {
     pub fn open(&mut self, bytes: &mut [u8]) -> Result<usize, Refused> {
         let ssrc = ssrc(bytes).ok_or(Refused::Forged)?;
         // With counter mode the tag follows the index; with an AEAD it precedes it (RFC 7714 §9.4).
-        let behind = match &self.cipher {
+        let after_index = match &self.cipher {
             Cipher::Cm { tag, .. } => *tag,
             Cipher::Gcm { .. } => 0,
         };
         let word = bytes
             .len()
-            .checked_sub(behind + 4)
+            .checked_sub(after_index + 4)
             .and_then(|at| bytes.get(at..)?.first_chunk::<4>());
         let word = u32::from_be_bytes(*word.ok_or(Refused::Forged)?);
         let index = word & 0x7FFF_FFFF;
@@ -56,7 +56,7 @@ impl ControlReceiver {
         };
         let length = self.cipher.open(packet, bytes).ok_or(Refused::Forged)?;
         if let Some(window) = known {
-            window.take(index.into());
+            window.mark_used(index.into());
         } else {
             if self.windows.len() == SOURCES_MAX {
                 self.windows.pop_front();

@@ -7,7 +7,7 @@ use env::{SrtpCount, SrtpKey, SrtpMark};
 
 use super::cipher::{Cipher, Packet};
 use super::control::ControlReceiver;
-use super::window::{FIRST_MARK, Window, half_of, is_late, resume};
+use super::window::{FIRST_MARK, Window, half_of, is_near_next_half, resume};
 use crate::packet::{RtpHeader, header_length};
 
 /// Why a packet of a peer's is dropped.
@@ -33,8 +33,8 @@ pub struct Receiver {
 struct Source {
     ssrc: u32,
     window: Window,
-    /// The mark that was asked for last.
-    asked: u32,
+    /// The last checkpoint that was requested.
+    requested_mark: u32,
     /// It began in an earlier round than expected: it restarted its count under this key, or its first packet was a replay.
     is_behind: bool,
 }
@@ -94,29 +94,29 @@ impl Receiver {
         bytes: &mut [u8],
         header: &RtpHeader,
     ) -> Result<(usize, Option<SrtpMark>), Refused> {
-        let clear = header_length(bytes).ok_or(Refused::Forged)?;
+        let header_bytes = header_length(bytes).ok_or(Refused::Forged)?;
         let at = self
             .sources
             .iter()
             .rposition(|source| source.ssrc == header.ssrc);
         let Some(at) = at else {
-            return self
-                .open_first(bytes, header, clear, 0)
-                .map(|length| (length, None));
+            let length = self.open_first(bytes, header, header_bytes, 0)?;
+            return Ok((length, None));
         };
         let estimate = match self.sources.get(at) {
             Some(source) if source.is_behind => source.window.estimate(header.sequence),
-            _ => return self.open_next(at, bytes, header, clear),
+            _ => return self.open_next(at, bytes, header, header_bytes),
         };
         // A replayed packet must not tie the source to a round that it has left.
         let mut copy = SecuredPacket::from_slice(bytes);
-        self.open_next(at, bytes, header, clear).or_else(|refused| {
-            let length = self
-                .open_first(&mut copy, header, clear, estimate + 1)
-                .map_err(|_| refused)?;
-            bytes.copy_from_slice(&copy);
-            Ok((length, None))
-        })
+        self.open_next(at, bytes, header, header_bytes)
+            .or_else(|refused| {
+                let length = self
+                    .open_first(&mut copy, header, header_bytes, estimate + 1)
+                    .map_err(|_| refused)?;
+                bytes.copy_from_slice(&copy);
+                Ok((length, None))
+            })
     }
 
     fn open_next(
@@ -124,7 +124,7 @@ impl Receiver {
         at: usize,
         bytes: &mut [u8],
         header: &RtpHeader,
-        clear: usize,
+        header_bytes: usize,
     ) -> Result<(usize, Option<SrtpMark>), Refused> {
         let source = self.sources.get_mut(at).ok_or(Refused::Forged)?;
         let index = source.window.estimate(header.sequence);
@@ -132,16 +132,16 @@ impl Receiver {
             return Err(Refused::Replayed);
         }
         let packet = Packet::Rtp {
-            header: clear,
+            header: header_bytes,
             ssrc: header.ssrc,
             index,
         };
         let length = self.cipher.open(packet, bytes).ok_or(Refused::Forged)?;
-        source.window.take(index);
+        source.window.mark_used(index);
         let next = half_of(index) + 1;
-        let wanted = is_late(index) && next > source.asked;
+        let wanted = is_near_next_half(index) && next > source.requested_mark;
         if wanted {
-            source.asked = next;
+            source.requested_mark = next;
         }
         let mark = SrtpMark {
             count: SrtpCount::Received(header.ssrc),
@@ -156,7 +156,7 @@ impl Receiver {
         &mut self,
         bytes: &mut [u8],
         header: &RtpHeader,
-        clear: usize,
+        header_bytes: usize,
         lowest: u64,
     ) -> Result<usize, Refused> {
         let count = SrtpCount::Received(header.ssrc);
@@ -179,7 +179,7 @@ impl Receiver {
         let opened = indices.find_map(|index| {
             bytes.copy_from_slice(&secured);
             let packet = Packet::Rtp {
-                header: clear,
+                header: header_bytes,
                 ssrc: header.ssrc,
                 index,
             };
@@ -193,11 +193,11 @@ impl Receiver {
         }
         // The mark may come from the previous key on this node, and so may not be committed.
         let window = Window::new(index);
-        let asked = half_of(index).max(FIRST_MARK);
+        let requested_mark = half_of(index).max(FIRST_MARK);
         self.sources.push_back(Source {
             ssrc: header.ssrc,
             window,
-            asked,
+            requested_mark,
             is_behind: index < expected,
         });
         Ok(length)

@@ -11,7 +11,7 @@ use env::{SrtpCount, SrtpKey, SrtpMark};
 use super::cipher::{Cipher, Packet};
 use super::control::ControlSender;
 use super::receiver::SOURCES_MAX;
-use super::window::{FIRST_MARK, Window, half_of, is_late, resume};
+use super::window::{FIRST_MARK, Window, half_of, is_near_next_half, resume};
 use crate::packet::{RtpHeader, header_length};
 
 /// Why a packet can't go to the peer.
@@ -47,26 +47,24 @@ struct Source {
     window: Window,
     /// The half-round that may be used up to; `None` until its new SSRC is recorded.
     mark: Option<u32>,
-    asked: u32,
+    requested_mark: u32,
 }
 
 impl Source {
-    /// It sends `header` next, from this mark on.
+    /// A source that resumes at a checkpoint, and the index of its next packet, `header`.
     fn new(header: &RtpHeader, restarts: u32, mark: Option<u32>) -> (Source, u64) {
         let index = resume(mark.unwrap_or(FIRST_MARK), header.sequence);
-        // The index itself is not used yet; that before it is as good as used.
+        // The index itself is not used yet; the one before it counts as used.
         let window = Window::new(index.saturating_sub(1));
-        (
-            Source {
-                ssrc: header.ssrc,
-                restarts,
-                confirms: None,
-                window,
-                mark,
-                asked: mark.unwrap_or(0),
-            },
-            index,
-        )
+        let source = Source {
+            ssrc: header.ssrc,
+            restarts,
+            confirms: None,
+            window,
+            mark,
+            requested_mark: mark.unwrap_or(0),
+        };
+        (source, index)
     }
 
     /// The index for a packet; `None` if it was used.
@@ -76,7 +74,7 @@ impl Source {
         if self.window.is_fresh(index) {
             return Some(index);
         }
-        if !self.window.is_past(index) || self.restarts >= RESTARTS_MAX {
+        if !self.window.is_too_old(index) || self.restarts >= RESTARTS_MAX {
             return None;
         }
         // RFC 3550 A.1: two packets in sequence show a restart.
@@ -143,7 +141,7 @@ impl Sender {
         length: usize,
         header: &RtpHeader,
     ) -> Result<usize, Unsent> {
-        let clear =
+        let header_bytes =
             header_length(buffer.get(..length).unwrap_or_default()).ok_or(Unsent::Malformed)?;
         let known = self
             .sources
@@ -159,11 +157,16 @@ impl Sender {
         let source = self.sources.get_mut(at).ok_or(Unsent::Malformed)?;
         let half = half_of(index);
         let ssrc = source.sent_as();
-        let next = if is_late(index) { half + 1 } else { half }.max(FIRST_MARK);
+        let next = if is_near_next_half(index) {
+            half + 1
+        } else {
+            half
+        }
+        .max(FIRST_MARK);
         // The request is repeated periodically, because it is lost if the call's actor fails.
-        let again = if source.mark.is_some() { 0x1FF } else { 0xF };
-        if Some(next) > source.mark && (next > source.asked || index & again == 0) {
-            source.asked = next;
+        let repeat_mask = if source.mark.is_some() { 0x1FF } else { 0xF };
+        if Some(next) > source.mark && (next > source.requested_mark || index & repeat_mask == 0) {
+            source.requested_mark = next;
             self.wanted = Some(SrtpMark {
                 count: SrtpCount::Sent(ssrc),
                 value: next,
@@ -177,7 +180,7 @@ impl Sender {
             .ok_or(Unsent::Malformed)?
             .copy_from_slice(&ssrc.to_be_bytes());
         let packet = Packet::Rtp {
-            header: clear,
+            header: header_bytes,
             ssrc,
             index,
         };
@@ -185,7 +188,7 @@ impl Sender {
             .cipher
             .seal(packet, buffer, length)
             .ok_or(Unsent::Malformed)?;
-        source.window.take(index);
+        source.window.mark_used(index);
         Ok(length)
     }
 
@@ -211,9 +214,9 @@ impl Sender {
         (self.sources.len() - 1, index)
     }
 
-    /// Gives reports, descriptions and BYE of a source that has restarted the SSRC of its packets. In each packet of a
-    /// compound one it follows the first word (RFC 3550 §6.4 to §6.6).
-    fn rename(&self, mut compound: &mut [u8]) {
+    /// Replaces the SSRC of a restarted source in reports, SDES and BYE by the one that it is sent as. In each packet of a
+    /// compound one the SSRC follows the first word (RFC 3550 §6.4 to §6.6).
+    fn rewrite_ssrcs(&self, mut compound: &mut [u8]) {
         while let Some(&[_, _, high, low]) = compound.first_chunk::<4>() {
             let length = (usize::from(u16::from_be_bytes([high, low])) + 1) * 4;
             let Some((packet, rest)) = std::mem::take(&mut compound).split_at_mut_checked(length)
@@ -237,7 +240,7 @@ impl Sender {
     /// # Errors
     /// It can't be sent.
     pub fn seal_rtcp(&mut self, buffer: &mut [u8], length: usize) -> Result<usize, Unsent> {
-        self.rename(buffer.get_mut(..length).unwrap_or_default());
+        self.rewrite_ssrcs(buffer.get_mut(..length).unwrap_or_default());
         let sealed = self.control.seal(buffer, length);
         if let Err(Unsent::Unrecorded(value)) = sealed {
             self.wanted = Some(SrtpMark {

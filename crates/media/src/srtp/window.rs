@@ -12,7 +12,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// Nothing was used but this.
+    /// A window in which only this index is used.
     pub const fn new(first: u64) -> Window {
         Window {
             highest: first,
@@ -37,7 +37,7 @@ impl Window {
     }
 
     /// Whether an index is too far back to be remembered.
-    pub const fn is_past(self, index: u64) -> bool {
+    pub const fn is_too_old(self, index: u64) -> bool {
         self.highest.saturating_sub(index) >= WIDTH
     }
 
@@ -47,7 +47,7 @@ impl Window {
     }
 
     /// Notes that a fresh index is used.
-    pub fn take(&mut self, index: u64) {
+    pub fn mark_used(&mut self, index: u64) {
         match self.highest.checked_sub(index) {
             Some(behind) => self.used |= 1_u64.checked_shl(behind as u32).unwrap_or(0),
             None => {
@@ -63,13 +63,13 @@ impl Window {
     }
 }
 
-/// The half-round that an index is in.
+/// The half-round that an index is in. A round is the 2¹⁶ indices of one rollover counter.
 pub(super) const fn half_of(index: u64) -> u32 {
     (index >> 15) as u32
 }
 
 /// Whether the next half-round begins soon: for a wrap, from sequence number 0xF000 on.
-pub(super) const fn is_late(index: u64) -> bool {
+pub(super) const fn is_near_next_half(index: u64) -> bool {
     index & 0x7FFF >= 0x7000
 }
 
@@ -115,12 +115,12 @@ mod tests {
     fn an_index_is_fresh_once_and_not_when_it_is_long_past() {
         let mut window = Window::new(1000);
         assert!(!window.is_fresh(1000));
-        window.take(1002);
+        window.mark_used(1002);
         assert!(window.is_fresh(1001) && !window.is_fresh(1000));
-        window.take(1001);
+        window.mark_used(1001);
         assert!(!window.is_fresh(1001));
         assert!(window.is_fresh(939) && !window.is_fresh(938)); // 1002 - 63, 1002 - 64
-        window.take(5000);
+        window.mark_used(5000);
         assert!(!window.is_fresh(1002) && !window.is_fresh(5000) && window.is_fresh(4999));
     }
 
