@@ -241,13 +241,13 @@ impl Parts {
             counter(out, name, help, value.load(Ordering::Relaxed));
         }
         write_certificates(self.site.config.tls.as_ref(), out);
-        let (open, strangers) = self.transport.streams.open();
+        let (open, of_unknown_sources) = self.transport.streams.open();
         gauge(out, "connections", "open connections", open as u64);
         gauge(
             out,
             "connections_of_strangers",
             "open connections from unknown sources",
-            strangers as u64,
+            of_unknown_sources as u64,
         );
     }
 
@@ -266,22 +266,22 @@ impl Parts {
             "homes that this node holds",
             self.homes.all().len() as u64,
         );
-        let standing = self.site.cluster.cluster().lease_status();
+        let lease = self.site.cluster.cluster().lease_status();
         let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         gauge(
             out,
             "round_trip_milliseconds",
             "to the leader, or from the leader to a majority",
-            ms(standing.round_trip),
+            ms(lease.round_trip),
         );
-        let needed = standing.detect_needed.map_or(0, ms);
+        let needed = lease.detect_needed.map_or(0, ms);
         gauge(
             out,
             "detect_needed_milliseconds",
             "what cluster.detect should be for that round trip; 0 where it is enough",
             needed,
         );
-        self.write_lease(out, standing.stalls);
+        self.write_lease(out, lease.stalls);
         self.write_log(out, &status);
         self.write_state(out);
     }

@@ -74,7 +74,7 @@ pub trait Documents: Send + Sync + 'static {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>>;
 
     /// Sends the POST of a look-up, and gives the body of a 2xx.
-    fn post(&self, _question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn post(&self, _lookup: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         Box::pin(async { Err("this node sends no POST".to_owned()) })
     }
 

@@ -189,11 +189,14 @@ impl Base {
         let lease = Arc::new(Lease::new(site.clone()));
         let forwarding = Arc::new(Forwarding::new(site.clone()));
         let (counters, streams) = streams(&site, sink);
-        let to_homes = homes.clone();
-        let to_lease = lease.clone();
-        let to_others = forwarding.clone();
-        let transport =
-            TransportLayer::new(&site, counters, streams, to_homes, to_lease, to_others);
+        let transport = TransportLayer::new(
+            &site,
+            counters,
+            streams,
+            homes.clone(),
+            lease.clone(),
+            forwarding.clone(),
+        );
         let transport = Arc::new(transport);
         let responses = Arc::new(ResponseCache::new(site.config.times.give_up()));
         let responder = Arc::new(Responder::new(

@@ -453,7 +453,7 @@ impl Authenticator {
             let account = trunk.accounts.get(usize::from(number).checked_sub(1)?)?;
             account.password.ha1()
         });
-        let taken: Vec<Algorithm> = match account {
+        let accepted: Vec<Algorithm> = match account {
             Some((trunk, _)) => trunk
                 .access
                 .digest
@@ -463,11 +463,17 @@ impl Authenticator {
             None => Vec::new(),
         };
         let without_qop = account.is_none_or(|(trunk, _)| trunk.access.qop == Qop::Optional);
-        let taken = AcceptedDigests {
-            algorithms: &taken,
+        let accepted = AcceptedDigests {
+            algorithms: &accepted,
             without_qop,
         };
-        auth::check(&self.nonces, self.site.cluster.time(), &claim, ha1, taken)
+        auth::check(
+            &self.nonces,
+            self.site.cluster.time(),
+            &claim,
+            ha1,
+            accepted,
+        )
     }
 }
 

@@ -100,7 +100,9 @@ impl Inquiries {
                 } else {
                     Findings::default()
                 };
-                let findings = self.clone().ask(context.resources.cnam.clone(), inquiry);
+                let findings = self
+                    .clone()
+                    .look_up(context.resources.cnam.clone(), inquiry);
                 Begin::Inquiry(
                     Box::new(Arrival {
                         findings: pending,
@@ -112,19 +114,19 @@ impl Inquiries {
         }
     }
 
-    async fn ask(self: Arc<Inquiries>, cnam: Option<Arc<Cnam>>, inquiry: Inquiry) -> Findings {
+    async fn look_up(self: Arc<Inquiries>, cnam: Option<Arc<Cnam>>, inquiry: Inquiry) -> Findings {
         let Inquiry { name_of, claim } = inquiry;
-        let named = async { Some(self.name(&*cnam?, &name_of?).await) };
-        let checked = async {
+        let caller_name = async { Some(self.name(&*cnam?, &name_of?).await) };
+        let verified = async {
             Some(
                 self.verifier
                     .verify(&claim?, self.site.now() + LOOKUP_TIMEOUT)
                     .await,
             )
         };
-        let (named, checked) = join(named, checked).await;
-        let mut findings = checked.unwrap_or_default();
-        match named {
+        let (caller_name, verified) = join(caller_name, verified).await;
+        let mut findings = verified.unwrap_or_default();
+        match caller_name {
             Some(Ok(name)) => findings.name = name.map(|name| name.to_string()),
             Some(Err(why)) => findings.remarks.push(format!("cnam: {why}")),
             None => {}
@@ -134,7 +136,7 @@ impl Inquiries {
 
     /// Looks up the name of a number. Returns the reason if no result arrives in time.
     async fn name(&self, cnam: &Cnam, number: &str) -> Result<Option<Arc<str>>, Arc<str>> {
-        let patience = cnam.timeout.min(LOOKUP_TIMEOUT);
+        let timeout = cnam.timeout.min(LOOKUP_TIMEOUT);
         // In a query a plus would be a space.
         let address = cnam.url.replace("{number}", &number.replace('+', "%2B"));
         let answer = self.names.of(&self.site, &address, || {
@@ -142,7 +144,7 @@ impl Inquiries {
                 &self.site,
                 Page {
                     address: address.clone(),
-                    patience,
+                    patience: timeout,
                     bytes_max: NAME_BYTES,
                     is_ours: true,
                 },
@@ -150,7 +152,7 @@ impl Inquiries {
             page.map(|body| Ok(body?.as_deref().and_then(name_in).map(Arc::from)))
                 .boxed()
         });
-        until(&self.site, self.site.now() + patience, answer).await
+        until(&self.site, self.site.now() + timeout, answer).await
     }
 }
 
@@ -165,15 +167,11 @@ fn name_in(body: &[u8]) -> Option<String> {
         Ok(serde_json::Value::Null) => return None,
         _ => String::from_utf8_lossy(body).into_owned(),
     };
-    let name = text
+    let words: Vec<&str> = text
         .split(|c: char| c.is_whitespace() || c.is_control())
-        .filter(|word| !word.is_empty());
-    let name: String = name
-        .collect::<Vec<_>>()
-        .join(" ")
-        .chars()
-        .take(NAME_MAX)
+        .filter(|word| !word.is_empty())
         .collect();
+    let name: String = words.join(" ").chars().take(NAME_MAX).collect();
     // An HTML page is not a name.
     (!name.is_empty() && !name.starts_with('<')).then_some(name)
 }

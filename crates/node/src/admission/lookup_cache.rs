@@ -69,10 +69,13 @@ impl<T: Clone + Send + Sync + 'static> LookupCache<T> {
     /// Drops a result that has turned out wrong, unless it is as new as a cached failure. Returns whether it did.
     pub(crate) fn forget(&self, site: &Site, key: &str) -> bool {
         let mut entries = lock(&self.entries);
-        entries
+        let is_old = entries
             .get(key)
-            .is_some_and(|entry| site.now() >= entry.started_at + FAILURE_TTL)
-            && entries.remove(key).is_some()
+            .is_some_and(|entry| site.now() >= entry.started_at + FAILURE_TTL);
+        if is_old {
+            entries.remove(key);
+        }
+        is_old
     }
 
     fn is_fresh(&self, entry: &Entry<T>, now: Instant) -> bool {

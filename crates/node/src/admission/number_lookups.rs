@@ -53,7 +53,7 @@ impl NumberLookups {
     pub(crate) fn start(self: &Arc<Self>, home: &Arc<Home>, queries: Vec<NumberQuery>) -> Started {
         let all: Vec<(Pending, NumberQuery)> = queries
             .into_iter()
-            .map(|query| (self.one(home, &query), query))
+            .map(|query| (self.cached_or_start(home, &query), query))
             .collect();
         let cached = all
             .iter()
@@ -69,20 +69,20 @@ impl NumberLookups {
         }
     }
 
-    fn one(self: &Arc<Self>, home: &Arc<Home>, query: &NumberQuery) -> Pending {
+    fn cached_or_start(self: &Arc<Self>, home: &Arc<Home>, query: &NumberQuery) -> Pending {
         let servers = query
             .service
             .servers
             .iter()
             .map(|server| server.uri(&query.user()));
-        let asked = query.enum_name().unwrap_or_else(|| servers.collect());
+        let service = query.enum_name().unwrap_or_else(|| servers.collect());
         // A shorter `cache` takes effect at once.
-        let key = format!("{} {asked} {}", query.e164, query.service.cache.as_secs());
+        let key = format!("{} {service} {}", query.e164, query.service.cache.as_secs());
         let mut cache = lock(&self.cache);
         cache.get(&key, self.site.now()).unwrap_or_else(|| {
             let lookup = self
                 .clone()
-                .ask(home.clone(), query.clone())
+                .look_up(home.clone(), query.clone())
                 .boxed()
                 .shared();
             cache.insert(key.into(), lookup.clone());
@@ -92,14 +92,14 @@ impl NumberLookups {
         })
     }
 
-    async fn ask(self: Arc<Self>, home: Arc<Home>, query: NumberQuery) -> Outcome {
+    async fn look_up(self: Arc<Self>, home: Arc<Home>, query: NumberQuery) -> Outcome {
         add(&self.site.metrics.number_lookups);
         let end = self.site.now() + query.service.timeout;
         let cache = query.service.cache;
         let found = match query.enum_name() {
-            Some(name) => until(&self.site, end, self.ask_enum(name, &query.e164)).await,
+            Some(name) => until(&self.site, end, self.query_enum(name, &query.e164)).await,
             None => self
-                .ask_servers(&home, &query, end)
+                .query_servers(&home, &query, end)
                 .await
                 .map(|listing| (listing, cache)),
         };
@@ -112,7 +112,7 @@ impl NumberLookups {
         }
     }
 
-    async fn ask_enum(&self, name: String, e164: &str) -> Result<(Listing, Duration), Arc<str>> {
+    async fn query_enum(&self, name: String, e164: &str) -> Result<(Listing, Duration), Arc<str>> {
         let question = Question {
             name,
             kind: RecordKind::Naptr,
@@ -129,7 +129,7 @@ impl NumberLookups {
         }
     }
 
-    async fn ask_servers(
+    async fn query_servers(
         self: &Arc<Self>,
         home: &Arc<Home>,
         query: &NumberQuery,
@@ -144,7 +144,7 @@ impl NumberLookups {
             self.site.spawn(
                 "number query",
                 self.clone()
-                    .ask_server(home.clone(), server.clone(), query.clone(), end, sender),
+                    .query_server(home.clone(), server.clone(), query.clone(), end, sender),
             );
             let result_of_server = receiver.map(|received| {
                 received.unwrap_or_else(|_| Err("the server can't be reached".into()))
@@ -158,7 +158,7 @@ impl NumberLookups {
     }
 
     /// Runs one INVITE transaction, which outlasts the wait for its result.
-    async fn ask_server(
+    async fn query_server(
         self: Arc<Self>,
         home: Arc<Home>,
         server: SipTarget,

@@ -129,7 +129,7 @@ impl Overload {
         if !self.transport.answers_unleased(flow.local) || !self.site.readiness.has_started() {
             return self.site.metrics.dropped(Drop::Ignored);
         }
-        let why = if self.site.readiness.leaves().is_some() {
+        let why = if self.site.readiness.removal_reason().is_some() {
             ShedReason::Stopping
         } else {
             ShedReason::NoQuorum
@@ -144,7 +144,7 @@ impl Overload {
 
     /// Builds a 503, with a reason if the cause is not mere load.
     fn answer(&self, incoming: &Incoming<'_>, lacks: Option<&'static str>) -> Bytes {
-        match self.site.readiness.leaves().or(lacks) {
+        match self.site.readiness.removal_reason().or(lacks) {
             Some(text) => self.responder.lacking(incoming, text),
             None => self.responder.overloaded(incoming),
         }

@@ -10,14 +10,14 @@ use machine::WallTime;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
 use crate::lock;
-use crate::observe::refused_sources::{LogBatch, Refusal, Rule, Wanted};
+use crate::observe::refused_sources::{LogBatch, Refusal, RequestSummary, Rule};
 use crate::sip::incoming::Incoming;
 use crate::site::Site;
 
 /// Records that the sender of a request was rejected; `why` gives the detail for a rule with several causes.
 pub(crate) fn note(site: &Site, incoming: &Incoming<'_>, rule: Rule, why: &str) {
-    let wanted = || Wanted::of(&incoming.message);
-    lock(&site.refused).note(site.now(), incoming.flow.remote.ip(), rule, wanted, why);
+    let summary = || RequestSummary::of(&incoming.message);
+    lock(&site.refused).note(site.now(), incoming.flow.remote.ip(), rule, summary, why);
 }
 
 /// The sources that the nodes of a cluster have rejected.

@@ -161,19 +161,16 @@ impl Responder {
                 .answer(&incoming.message),
             );
         }
-        let remote = verdict::answer_target(&incoming.message, flow.remote);
-        if remote.is_none() {
+        let Some(remote) = verdict::answer_target(&incoming.message, flow.remote) else {
             self.site.metrics.dropped(Drop::Malformed);
-        }
-        Some(Flow {
-            remote: remote?,
-            ..flow
-        })
+            return None;
+        };
+        Some(Flow { remote, ..flow })
     }
 
     /// Caches a response for retransmissions of its request.
-    pub(crate) fn remember(&self, remains: CachedResponse) {
-        self.responses.insert(self.site.now(), vec![remains]);
+    pub(crate) fn remember(&self, cached: CachedResponse) {
+        self.responses.insert(self.site.now(), vec![cached]);
     }
 
     /// Resends the cached response if this message is a retransmission.

@@ -115,7 +115,7 @@ impl Writer {
 struct TraceFiles {
     directory: PathBuf,
     limits: Limits,
-    open: Option<Open>,
+    open: Option<OpenFile>,
     /// Whether the current write failure has been logged.
     is_failing: bool,
     stats: Arc<Stats>,
@@ -123,7 +123,7 @@ struct TraceFiles {
     system: Arc<SystemResources>,
 }
 
-struct Open {
+struct OpenFile {
     file: File,
     bytes: u64,
     begun_us: u64,
@@ -131,7 +131,7 @@ struct Open {
 
 /// A file that was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Written {
+struct TraceFile {
     path: PathBuf,
     bytes: u64,
     last_us: u64,
@@ -168,11 +168,11 @@ impl TraceFiles {
         let now_us = self.clock.wall_us();
         let size_max = (self.limits.bytes / FILES_MIN).clamp(1, FILE_MAX);
         let is_done =
-            |open: &mut Open| open.bytes >= size_max || open.begun_us + FILE_AGE_US < now_us;
+            |open: &mut OpenFile| open.bytes >= size_max || open.begun_us + FILE_AGE_US < now_us;
         if self.open.as_mut().is_none_or(is_done) {
             self.open = None;
             self.prune();
-            self.open = Some(begin(&self.directory, now_us)?);
+            self.open = Some(create_file(&self.directory, now_us)?);
         }
         let Some(open) = &mut self.open else {
             return Ok(());
@@ -187,9 +187,9 @@ impl TraceFiles {
 
     /// Deletes files beyond the age or size limit.
     fn prune(&mut self) {
-        let files = written(&self.directory);
-        let gone = overdue(&files, self.limits, self.clock.wall_us());
-        let (old, rest) = files.split_at(gone);
+        let files = list_files(&self.directory);
+        let expired = expired_count(&files, self.limits, self.clock.wall_us());
+        let (old, rest) = files.split_at(expired);
         for file in old {
             // One that can't be removed is tried again.
             let _ = fs::remove_file(&file.path);
@@ -200,14 +200,14 @@ impl TraceFiles {
     }
 }
 
-fn begin(directory: &Path, now_us: u64) -> io::Result<Open> {
+fn create_file(directory: &Path, now_us: u64) -> io::Result<OpenFile> {
     use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
     // Traces reveal who calls whom, so only this user may read them.
     fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(directory)?;
-    let path = directory.join(format!("{now_us:017}{END}"));
+    let path = directory.join(format!("{now_us:017}{EXTENSION}"));
     let mut file = File::options()
         .append(true)
         .create(true)
@@ -218,7 +218,7 @@ fn begin(directory: &Path, now_us: u64) -> io::Result<Open> {
         let _ = fs::remove_file(&path);
         return Err(error);
     }
-    Ok(Open {
+    Ok(OpenFile {
         file,
         bytes: MAGIC.len() as u64,
         begun_us: now_us,
@@ -226,17 +226,17 @@ fn begin(directory: &Path, now_us: u64) -> io::Result<Open> {
 }
 
 /// The files of a directory, oldest first.
-fn written(directory: &Path) -> Vec<Written> {
+fn list_files(directory: &Path) -> Vec<TraceFile> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let files = entries.filter(|entry| entry.file_name().to_string_lossy().ends_with(END));
-    let mut files: Vec<Written> = files
+    let files = entries.filter(|entry| entry.file_name().to_string_lossy().ends_with(EXTENSION));
+    let mut files: Vec<TraceFile> = files
         .filter_map(|entry| {
-            let about = entry.metadata().ok()?;
-            let last = about.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
+            let metadata = entry.metadata().ok()?;
+            let last = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
             let last_us = u64::try_from(last.as_micros()).unwrap_or(u64::MAX);
-            Some(Written {
+            Some(TraceFile {
                 path: entry.path(),
-                bytes: about.len(),
+                bytes: metadata.len(),
                 last_us,
             })
         })
@@ -246,7 +246,7 @@ fn written(directory: &Path) -> Vec<Written> {
 }
 
 /// The number of files, counted from the oldest, that exceed the age or size limit.
-fn overdue(files: &[Written], limits: Limits, now_us: u64) -> usize {
+fn expired_count(files: &[TraceFile], limits: Limits, now_us: u64) -> usize {
     let age_us = limits.age.map_or(u64::MAX, |age| {
         u64::try_from(age.as_micros()).unwrap_or(u64::MAX)
     });
@@ -255,19 +255,19 @@ fn overdue(files: &[Written], limits: Limits, now_us: u64) -> usize {
         .take_while(|file| file.last_us.saturating_add(age_us) < now_us)
         .count();
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
-    let much = files.iter().take_while(|file| {
-        let is_much = bytes > limits.bytes;
+    let oversize = files.iter().take_while(|file| {
+        let is_over_limit = bytes > limits.bytes;
         bytes -= file.bytes;
-        is_much
+        is_over_limit
     });
-    old.max(much.count())
+    old.max(oversize.count())
 }
 
 /// Searches the files of a directory for the call with one of these names.
 fn find(directory: &Path, names: Vec<Vec<u8>>) -> Found {
     let mut search = Search::new(names);
     loop {
-        for (number, file) in (0u64..).zip(written(directory)) {
+        for (number, file) in (0u64..).zip(list_files(directory)) {
             // A file that was deleted meanwhile counts as empty.
             let bytes = fs::read(&file.path).unwrap_or_default();
             if let Some(records) = bytes.strip_prefix(MAGIC) {
@@ -281,7 +281,7 @@ fn find(directory: &Path, names: Vec<Vec<u8>>) -> Found {
 }
 
 const MAGIC: &[u8; 8] = b"BANTRF01";
-const END: &str = ".trace";
+const EXTENSION: &str = ".trace";
 /// The capacity of the writer's queue.
 const WAITING_MAX: usize = 10_000;
 /// The maximum number of messages in one write.
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn the_oldest_files_are_deleted_at_the_age_or_size_limit() {
-        let file = |last_s: u64, bytes| Written {
+        let file = |last_s: u64, bytes| TraceFile {
             path: PathBuf::new(),
             bytes,
             last_us: last_s * 1_000_000,
@@ -312,7 +312,7 @@ mod tests {
                 age: age.map(Duration::from_secs),
             };
             assert_eq!(
-                overdue(&files, limits, now_s * 1_000_000),
+                expired_count(&files, limits, now_s * 1_000_000),
                 expected,
                 "{limits:?}"
             );
@@ -325,7 +325,7 @@ mod tests {
         check(300, Some(15), 25, 0);
         check(199, Some(15), 30, 2);
         assert_eq!(
-            overdue(
+            expired_count(
                 &[],
                 Limits {
                     bytes: 0,

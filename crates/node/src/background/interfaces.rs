@@ -61,7 +61,7 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
                     health.set(clock.now(), Aspect::Interface, found.into_problems(&health));
                 }
             }
-            thread::sleep(POLL_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
     };
     thread::Builder::new()
@@ -248,7 +248,7 @@ fn read_address(answer: &[u8]) -> Option<(IpAddr, u32)> {
     Some((address.ok()?, index))
 }
 
-const POLL_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A link that is back within 200 ms moves no home.
 const FAILED_POLLS_MIN: u32 = 3;
 const POLLS_PER_ADDRESS_CHECK: u32 = 5;

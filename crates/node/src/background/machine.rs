@@ -16,9 +16,9 @@ use crate::observe::system_resources::{Headroom, Level, SystemResource, SystemRe
 use crate::{NodeHandle, World};
 
 /// The interval between checks.
-const EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A check that runs this much too late counts as a stall.
-const STILL_MIN: Duration = Duration::from_secs(2);
+const STALL_MIN: Duration = Duration::from_secs(2);
 /// The wall clock may drift this much between two checks; NTP usually slews it slowly.
 const JUMP_MIN_MS: i64 = 2_000;
 
@@ -37,7 +37,7 @@ pub fn watch(node: &NodeHandle, directory: &Path) -> std::io::Result<()> {
             check(&system, &directory);
             last = check_time(&system, &*clock, last);
             drop(system);
-            thread::sleep(EVERY);
+            thread::sleep(CHECK_INTERVAL);
         }
     };
     thread::Builder::new()
@@ -94,8 +94,8 @@ fn check_time(
     let now = clock.now();
     let wall = clock.wall();
     let passed = now.since(last.0);
-    if passed > EVERY + STILL_MIN {
-        system.stood_still.fetch_add(1, Ordering::Relaxed);
+    if passed > CHECK_INTERVAL + STALL_MIN {
+        system.stalls.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
             seconds = passed.as_secs(),
             "this process stood still; check for CPU starvation, swapping or a paused VM"
@@ -215,20 +215,23 @@ fn group_memory() -> Vec<Headroom> {
         else {
             continue;
         };
-        let Some(tree) = TREES.iter().find(|tree| tree.controller == controllers) else {
+        let Some(hierarchy) = HIERARCHIES
+            .iter()
+            .find(|hierarchy| hierarchy.controller == controllers)
+        else {
             continue;
         };
         found.extend(
             Path::new(own)
                 .ancestors()
-                .filter_map(|group| tree.left(group)),
+                .filter_map(|group| hierarchy.left(group)),
         );
     }
     found
 }
 
 /// The files in which one cgroup version reports memory.
-struct Tree {
+struct CgroupHierarchy {
     controller: &'static str,
     root: &'static str,
     /// The files with a limit. The lowest applies.
@@ -238,8 +241,8 @@ struct Tree {
     cached: [&'static str; 2],
 }
 
-const TREES: [Tree; 2] = [
-    Tree {
+const HIERARCHIES: [CgroupHierarchy; 2] = [
+    CgroupHierarchy {
         controller: "",
         root: "/sys/fs/cgroup",
         // Above `memory.high` the kernel throttles the process, which interrupts audio.
@@ -247,7 +250,7 @@ const TREES: [Tree; 2] = [
         used: "memory.current",
         cached: ["inactive_file", "active_file"],
     },
-    Tree {
+    CgroupHierarchy {
         controller: "memory",
         root: "/sys/fs/cgroup/memory",
         limits: &["memory.limit_in_bytes"],
@@ -256,7 +259,7 @@ const TREES: [Tree; 2] = [
     },
 ];
 
-impl Tree {
+impl CgroupHierarchy {
     fn left(&self, group: &Path) -> Option<Headroom> {
         self.headroom(|file| fs::read_to_string(Path::new(self.root).join(group).join(file)).ok())
     }
@@ -294,14 +297,14 @@ mod tests {
     use super::*;
 
     /// The free bytes and the size of a cgroup with these files.
-    fn headroom(tree: &Tree, files: &[(&str, &str)]) -> Option<(u64, u64)> {
+    fn headroom(hierarchy: &CgroupHierarchy, files: &[(&str, &str)]) -> Option<(u64, u64)> {
         let read = |wanted: &str| {
             files
                 .iter()
                 .find(|(name, _)| *name == wanted)
                 .map(|(_, text)| format!("{text}\n"))
         };
-        tree.headroom(read).map(|left| (left.free, left.size))
+        hierarchy.headroom(read).map(|left| (left.free, left.size))
     }
 
     #[test]
@@ -312,7 +315,7 @@ mod tests {
             ("memory.current", "990"),
             ("memory.stat", stat),
         ];
-        assert_eq!(headroom(&TREES[0], &v2), Some((910, 1_000)));
+        assert_eq!(headroom(&HIERARCHIES[0], &v2), Some((910, 1_000)));
 
         let stat = "inactive_file 1\nactive_file 2\ntotal_inactive_file 100\ntotal_active_file 800";
         let v1 = [
@@ -320,7 +323,7 @@ mod tests {
             ("memory.usage_in_bytes", "990"),
             ("memory.stat", stat),
         ];
-        assert_eq!(headroom(&TREES[1], &v1), Some((910, 1_000)));
+        assert_eq!(headroom(&HIERARCHIES[1], &v1), Some((910, 1_000)));
     }
 
     #[test]
@@ -337,7 +340,7 @@ mod tests {
                 ("memory.current", "500"),
                 ("memory.stat", ""),
             ];
-            assert_eq!(headroom(&TREES[0], &files), expected, "{max} {high}");
+            assert_eq!(headroom(&HIERARCHIES[0], &files), expected, "{max} {high}");
         }
     }
 

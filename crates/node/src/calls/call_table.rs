@@ -63,9 +63,11 @@ impl CallTable {
 
     /// Marks a call as ended. Returns a call to evict if too many linger.
     pub(crate) fn linger(&mut self, id: CallId) -> Option<CallId> {
-        if std::mem::replace(&mut self.by_id.get_mut(&id)?.is_over, true) {
+        let live = self.by_id.get_mut(&id)?;
+        if live.is_over {
             return None;
         }
+        live.is_over = true;
         self.lingering.push_back(id);
         if self.lingering.len() <= LINGERING_MAX {
             return None;

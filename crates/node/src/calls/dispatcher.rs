@@ -198,7 +198,7 @@ impl Dispatcher {
                 self.recall(id);
             }
             Settled::Lost => self.main.abandon(id),
-            Settled::Waits | Settled::Over => {}
+            Settled::Pending | Settled::Over => {}
         }
     }
 

@@ -78,7 +78,7 @@ pub(crate) enum Settled {
     /// An ordinary call; the outcome goes to its actor.
     Other,
     /// More outcomes are outstanding.
-    Waits,
+    Pending,
     /// All its commands are recorded, and the call continues.
     Recorded,
     /// All its commands are recorded, including its end.
@@ -146,7 +146,7 @@ impl Unrecorded {
         journal.admitted |= !is_stale && journal.proposed == journal.awaited;
         journal.awaited = journal.awaited.saturating_sub(1);
         if journal.awaited > 0 {
-            return Settled::Waits;
+            return Settled::Pending;
         }
         if std::mem::take(&mut journal.stale) {
             if journal.admitted {
@@ -155,10 +155,10 @@ impl Unrecorded {
             }
             // Proposes everything again in the home's next epoch.
             journal.proposed = 0;
-            return Settled::Waits;
+            return Settled::Pending;
         }
         if journal.proposed < journal.history.len() {
-            return Settled::Waits;
+            return Settled::Pending;
         }
         let is_over = matches!(
             journal.history.last(),
@@ -318,9 +318,9 @@ mod tests {
         assert!(solo.unproposed(HOME).is_empty());
         // Commands made meanwhile are proposed once the earlier ones are applied.
         solo.store(id(1), &attempt(2));
-        assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Pending);
         assert!(solo.unproposed(HOME).is_empty());
-        assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Pending);
         assert_eq!(solo.unproposed(HOME), [(id(1), vec![attempt(2)])]);
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Recorded);
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Other);
@@ -332,13 +332,13 @@ mod tests {
         solo.store(id(1), &attempt(1));
         solo.store(id(1), &cancel());
         assert_eq!(solo.unproposed(HOME).len(), 1);
-        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Pending);
         assert!(solo.unproposed(HOME).is_empty());
-        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Pending);
         assert_eq!(solo.unproposed(HOME), [(id(1), vec![attempt(1), cancel()])]);
         assert_eq!(
             solo.settle(id(1), &Outcome::Duplicate(id(1))),
-            Settled::Waits
+            Settled::Pending
         );
         assert_eq!(solo.settle(id(1), &Outcome::Done), Settled::Recorded);
     }
@@ -349,7 +349,7 @@ mod tests {
         solo.store(id(1), &attempt(1));
         solo.store(id(1), &cancel());
         assert_eq!(solo.unproposed(HOME).len(), 1);
-        assert_eq!(solo.settle(id(1), &Outcome::Target(1)), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Target(1)), Settled::Pending);
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Lost);
         assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Other);
     }
@@ -360,7 +360,7 @@ mod tests {
         solo.store(id(1), &attempt(1));
         assert_eq!(solo.unproposed(HOME).len(), 1);
         solo.rehome(|home| home == HOME, HomeId(9));
-        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Waits);
+        assert_eq!(solo.settle(id(1), &Outcome::Stale), Settled::Pending);
         assert!(
             solo.unproposed(HomeId(9)).is_empty(),
             "its proposal might still have been applied"

@@ -47,12 +47,12 @@ impl LookupPermits {
     /// Takes a permit for a look-up.
     pub(crate) fn take(
         &self,
-        question: &LookupRequest,
+        lookup: &LookupRequest,
         has_shares: bool,
     ) -> Result<LookupPermit, LookupLimit> {
         let mut by_host = lock(&self.by_host);
         by_host.retain(|_, pool| pool.strong_count() > 0);
-        let name = question
+        let name = lookup
             .url
             .host()
             .map(|host| host.to_string())
@@ -68,13 +68,13 @@ impl LookupPermits {
             return Err(LookupLimit::Host);
         }
         if has_shares
-            && let Some(tenant) = &question.tenant
+            && let Some(tenant) = &lookup.tenant
             && !(host.allows(tenant, 1, free_at_host)
                 && self.all.allows(tenant, 1, self.all.free(THREADS)))
         {
             return Err(LookupLimit::Tenant(tenant.clone()));
         }
-        let permits = [&*host, &self.all].map(|pool| pool.hold(question.tenant.clone(), 1));
+        let permits = [&*host, &self.all].map(|pool| pool.hold(lookup.tenant.clone(), 1));
         Ok(LookupPermit {
             _host: host,
             _permits: permits,
@@ -101,7 +101,7 @@ mod tests {
         host: &str,
         has_shares: bool,
     ) -> Vec<LookupPermit> {
-        let question = LookupRequest {
+        let lookup = LookupRequest {
             attempt: 0,
             tenant: Name::new(tenant).ok(),
             url: ServiceUrl::of_lookup(&format!("https://{host}/route")).expect("a URL"),
@@ -109,7 +109,7 @@ mod tests {
             signature: String::new(),
             timeout: Duration::ZERO,
         };
-        std::iter::from_fn(|| permits.take(&question, has_shares).ok()).collect()
+        std::iter::from_fn(|| permits.take(&lookup, has_shares).ok()).collect()
     }
 
     #[test]

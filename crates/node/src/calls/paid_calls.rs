@@ -33,10 +33,10 @@ pub(crate) fn enforce(site: &Site, calls: &Dispatcher) {
     if !renewed.is_empty() {
         site.cluster.cluster().renew_reservations(renewed);
     }
-    for (id, ..) in ending
-        .iter()
-        .filter(|(_, has_more, left_ms)| !has_more && *left_ms <= END_MS)
-    {
+    for (id, has_more, left_ms) in &ending {
+        if *has_more || *left_ms > END_MS {
+            continue;
+        }
         let reason = match site.cluster.read(|state| state.money_limit(*id)) {
             LimitedBy::CapPerHour => "tenant.cap_per_hour: the cap is reached",
             LimitedBy::CapPerDay => "tenant.cap_per_day: the cap is reached",
@@ -57,17 +57,14 @@ pub(crate) fn limit_rules(site: &Site, calls: &Dispatcher) {
     let mut all = site.cluster.read(|state| state.reservation_ends(&own));
     // The earliest of a call's reservations comes last, and stays in the map.
     all.sort_by_key(|(_, end)| std::cmp::Reverse(*end));
-    let left = all.into_iter().map(|(id, end)| {
-        (
-            id.original(),
-            Duration::from_millis(end.0.saturating_sub(time.0)),
-        )
-    });
-    let near = left.filter(|(_, left)| *left < env::RULE_LIFE + AHEAD);
-    site.world.relay.set_paid_until(
-        near.map(|(id, left)| (id.0, now + left))
-            .collect::<BTreeMap<_, _>>(),
-    );
+    let mut paid_until = BTreeMap::new();
+    for (id, end) in all {
+        let left = Duration::from_millis(end.0.saturating_sub(time.0));
+        if left < env::RULE_LIFE + AHEAD {
+            paid_until.insert(id.original().0, now + left);
+        }
+    }
+    site.world.relay.set_paid_until(paid_until);
 }
 
 /// The calls of this node, unless no call of the cluster has a reservation.

@@ -12,7 +12,7 @@ use env::{RelayEntry, RelayKind, SideConfig, Tap};
 use machine::Instant;
 use trunk::Name;
 
-use crate::calls::actor::media::{MediaHandle, Session};
+use crate::calls::actor::media::{MediaHandle, STREAMS_MAX, Session};
 use crate::calls::{Calls, tenant_shares};
 use crate::lock;
 use crate::observe::metrics::add;
@@ -74,7 +74,9 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
         receives: false,
         keys: None,
     };
-    for (index, (ingress, egress)) in (first..16).zip(ports.ingress.iter().zip(&ports.egress)) {
+    for (index, (ingress, egress)) in
+        (first..STREAMS_MAX).zip(ports.ingress.iter().zip(&ports.egress))
+    {
         let entry = RelayEntry {
             kind: RelayKind::Rtp { clock_rate: 8_000 },
             ingress: side(*ingress),
@@ -126,13 +128,15 @@ fn draw(
 /// The ports of a home that each side may use. A range outside the home's ports is ignored; `check` warns about it.
 fn within(home: &Home, ranges: Ranges) -> [RangeInclusive<u16>; 2] {
     let all = &home.media_ports;
-    let own = ranges
-        .sides
-        .map(|own| own.filter(|own| all.contains(&own.first) && all.contains(&own.last)));
-    own.map(|own| own.map_or_else(|| all.clone(), |own| own.first..=own.last))
+    ranges.sides.map(|range| match range {
+        Some(range) if all.contains(&range.first) && all.contains(&range.last) => {
+            range.first..=range.last
+        }
+        _ => all.clone(),
+    })
 }
 
-/// Ports of the node's own home for streams of one side of a call whose home's address is on its way.
+/// Takes ports of the node's own home for one side of a call, while a hook is still moving the address of the call's home.
 pub(crate) fn borrow(
     calls: &Calls,
     home: &Home,
@@ -160,7 +164,7 @@ pub(crate) fn borrow(
     Some(ports)
 }
 
-/// Ports for streams that are added to a call.
+/// Takes and binds ports for streams that are added to a call.
 pub(crate) fn more(
     calls: &Arc<Calls>,
     home: &Home,

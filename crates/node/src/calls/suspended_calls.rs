@@ -26,17 +26,16 @@ impl SuspendedCalls {
         if !resources.suspensions().ends_any_calls() {
             return;
         }
-        let now = (
-            resources.version,
-            site.metrics
-                .restored
-                .load(std::sync::atomic::Ordering::Relaxed),
-        );
-        self.ticks = if std::mem::replace(&mut self.seen, now) == now {
-            self.ticks + 1
-        } else {
-            1
-        };
+        let restored = site
+            .metrics
+            .restored
+            .load(std::sync::atomic::Ordering::Relaxed);
+        let current = (resources.version, restored);
+        if self.seen != current {
+            self.seen = current;
+            self.ticks = 0;
+        }
+        self.ticks += 1;
         // Later rounds find calls that were screened before the suspension and committed after it.
         if !self.ticks.is_power_of_two() && !self.ticks.is_multiple_of(TICKS_MAX) {
             return;
@@ -50,16 +49,15 @@ impl SuspendedCalls {
         let transferred: BTreeSet<CallId> = emergencies
             .filter_map(|record| Some(record.admit.facts.link?.call))
             .collect();
-        for record in records
-            .iter()
-            .filter(|record| must_end(record, &resources) && !transferred.contains(&record.id))
-        {
-            calls.send(record.id, Msg::input(Input::Hangup("suspended")));
+        for record in &records {
+            if must_end(record, &resources) && !transferred.contains(&record.id) {
+                calls.send(record.id, Msg::input(Input::Hangup("suspended")));
+            }
         }
     }
 }
 
-/// Whether a call has a leg to such a trunk or is forwarded by it, and is no emergency call.
+/// Whether a call involves a trunk or tenant that is suspended with `hang_up`. Emergency calls are exempt.
 fn must_end(record: &CallRecord, resources: &Resources) -> bool {
     let last = record.attempts.last();
     let forwarded = last.and_then(|attempt| attempt.forwarded.as_deref());
@@ -86,10 +84,10 @@ fn must_end(record: &CallRecord, resources: &Resources) -> bool {
             .into_iter()
             .flatten()
             .any(|tenant| suspensions.ends_calls_of_tenant(tenant));
-    is_suspended
-        && !record.admit.emergency
-        && !forwarded
-            .is_some_and(|leg| trunk::DialPlan::is_emergency(resources, &leg.trunk, &leg.called))
+    if !is_suspended || record.admit.emergency {
+        return false;
+    }
+    !forwarded.is_some_and(|leg| trunk::DialPlan::is_emergency(resources, &leg.trunk, &leg.called))
 }
 
 /// The most ticks between two rounds.

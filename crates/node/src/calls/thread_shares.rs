@@ -22,11 +22,11 @@ pub(crate) struct ThreadShares {
 
 /// Calls in a round, where shares follow the load.
 const ROUND: u32 = 64;
-/// In per cent of its time: above this a thread gives shares away,
+/// The load in per cent above which a thread gives shares away.
 const BUSY: u32 = 75;
-/// below this it has room for more,
+/// The load below which a thread accepts more shares.
 const HAS_ROOM: u32 = 55;
-/// and below this it takes those of later threads back.
+/// The load below which a thread takes back the shares of later threads.
 const IDLE: u32 = 40;
 /// One share moves for each such percentage of difference.
 const STEP: u32 = 12;
@@ -54,19 +54,21 @@ impl ThreadShares {
     pub(crate) fn next(&mut self) -> usize {
         self.position_in_round =
             (self.position_in_round + 1) % self.shares.iter().sum::<u32>().max(1);
-        let mut passed = 0;
-        let is_next = |share: &u32| {
-            passed += share;
-            self.position_in_round < passed
-        };
-        self.shares.iter().position(is_next).unwrap_or(0)
+        let mut cumulative = 0;
+        for (thread, share) in self.shares.iter().enumerate() {
+            cumulative += share;
+            if self.position_in_round < cumulative {
+                return thread;
+            }
+        }
+        0
     }
 
     /// Takes a sample of each thread's total CPU time.
     pub(crate) fn sample(&mut self, now: Instant, cpu_times: Vec<Duration>) {
-        let passed = now.since(self.last_sample.0).as_micros().max(1);
+        let elapsed_us = now.since(self.last_sample.0).as_micros().max(1);
         let percent = |(until_now, before): (&Duration, &Duration)| {
-            (until_now.saturating_sub(*before).as_micros() * 100 / passed).min(100) as u32
+            (until_now.saturating_sub(*before).as_micros() * 100 / elapsed_us).min(100) as u32
         };
         let loads: Vec<u32> = cpu_times
             .iter()
@@ -133,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_are_taken_as_the_load_grows_and_left_when_it_has_passed() {
+    fn worker_threads_get_calls_only_while_the_load_is_high() {
         let mut shares = ThreadShares::new(8, false);
         for (percent, threads) in [(100, 2..=2), (300, 5..=7), (20, 1..=1)] {
             let loads = settled(&mut shares, percent);

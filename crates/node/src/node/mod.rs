@@ -201,7 +201,7 @@ impl NodeHandle {
     /// The reason why new calls are not accepted.
     pub fn why_not_ready(&self) -> &'static str {
         let parts = &self.parts;
-        if let Some(why) = parts.site.readiness.leaves() {
+        if let Some(why) = parts.site.readiness.removal_reason() {
             return why;
         }
         if parts.site.readiness.is_draining() {

@@ -43,7 +43,7 @@ async fn enforce_lease(parts: Arc<Parts>) {
         if parts.lease.propagate() {
             parts.emergencies.propose_stored();
         }
-        let due = parts.site.now().next_tick(parts.lease.every());
+        let due = parts.site.now().next_tick(parts.lease.check_interval());
         parts.site.world.spawn.sleep_until(due).await;
     }
 }

@@ -73,12 +73,11 @@ impl Archive {
 
     /// Queues a message that was sent or received.
     pub(crate) fn pass(&self, head: &Head, message: &[u8]) {
-        if self.is_on()
-            && self
-                .writer
-                .try_send(Entry::Message(*head, message.to_vec()))
-                .is_err()
-        {
+        if !self.is_on() {
+            return;
+        }
+        let entry = Entry::Message(*head, message.to_vec());
+        if self.writer.try_send(entry).is_err() {
             self.stats.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -88,11 +87,11 @@ impl Archive {
         let is_chosen = cdr
             .trunk
             .as_ref()
-            .is_some_and(|name| keeps_trunk(resources, name))
+            .is_some_and(|name| is_trunk_traced(resources, name))
             || cdr
                 .gateway
                 .as_ref()
-                .is_some_and(|name| keeps_gateway(resources, name));
+                .is_some_and(|name| is_gateway_traced(resources, name));
         let known = Known {
             is_chosen,
             call_id: cdr.call_id_a.clone(),
@@ -132,8 +131,8 @@ pub(crate) fn known(record: &CallRecord, resources: &Resources) -> Known {
     let tried = record.attempts.iter().map(|tried| &tried.party);
     let mut parties = planned.chain(tried).chain([&record.admit.party]);
     let is_chosen = parties.any(|party| match party {
-        Party::Trunk { name, .. } => keeps_trunk(resources, name),
-        Party::Gateway { name } => keeps_gateway(resources, name),
+        Party::Trunk { name, .. } => is_trunk_traced(resources, name),
+        Party::Gateway { name } => is_gateway_traced(resources, name),
     });
     Known {
         is_chosen,
@@ -141,14 +140,14 @@ pub(crate) fn known(record: &CallRecord, resources: &Resources) -> Known {
     }
 }
 
-fn keeps_trunk(resources: &Resources, name: &Name) -> bool {
+fn is_trunk_traced(resources: &Resources, name: &Name) -> bool {
     resources
         .trunks
         .get(name)
         .is_some_and(|trunk| is_disk(&trunk.settings))
 }
 
-fn keeps_gateway(resources: &Resources, name: &Name) -> bool {
+fn is_gateway_traced(resources: &Resources, name: &Name) -> bool {
     resources
         .gateways
         .get(name)

@@ -8,7 +8,7 @@ use cluster::State;
 use trunk::{Name, Resources};
 
 use crate::observe::metrics::header;
-use crate::observe::traffic::{DELAYS_MS, DURATIONS_MS, Times};
+use crate::observe::traffic::{DELAYS_MS, DURATIONS_MS, Histogram};
 
 /// The attempts of the calls that ended on this node.
 #[derive(Debug, Default)]
@@ -18,8 +18,8 @@ pub(crate) struct Attempts(BTreeMap<Name, OfGateway>);
 struct OfGateway {
     /// By result and status.
     counts: BTreeMap<(AttemptResult, u16), u64>,
-    delay: Times<{ DELAYS_MS.len() }>,
-    duration: Times<{ DURATIONS_MS.len() }>,
+    delay: Histogram<{ DELAYS_MS.len() }>,
+    duration: Histogram<{ DURATIONS_MS.len() }>,
 }
 
 impl Attempts {
@@ -88,13 +88,11 @@ pub(crate) fn write_demotions(state: &State, out: &mut String) {
         "whether a gateway with limits in `quality` is tried last",
         "gauge",
     );
-    for name in state
-        .resources()
-        .gateways
-        .values()
-        .filter(|gateway| gateway.quality.is_on())
-        .map(|gateway| &gateway.name)
-    {
+    for gateway in state.resources().gateways.values() {
+        if !gateway.quality.is_on() {
+            continue;
+        }
+        let name = &gateway.name;
         let is_demoted = u8::from(state.demotion(name).is_some());
         let _ = writeln!(
             out,

@@ -7,7 +7,7 @@ use call::{Cdr, QueueId, QueueOutcome, WAIT_BOUNDS_MS};
 use trunk::Resources;
 
 use crate::observe::metrics::header;
-use crate::observe::traffic::Times;
+use crate::observe::traffic::Histogram;
 
 /// The visits to all queues.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct QueueMetrics {
 #[derive(Debug, Default)]
 struct Visits {
     outcomes: [u64; QueueOutcome::ALL.len()],
-    answered_after: Times<{ WAIT_BOUNDS_MS.len() }>,
+    answered_after: Histogram<{ WAIT_BOUNDS_MS.len() }>,
 }
 
 impl QueueMetrics {

@@ -77,15 +77,15 @@ impl Rule {
 
 /// A summary of a source's request, escaped for logs and terminals.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct RequestSummary {
     method: String,
     number: String,
     from: String,
 }
 
-impl Wanted {
+impl RequestSummary {
     /// Summarises a request.
-    pub(crate) fn of(message: &Message<'_>) -> Wanted {
+    pub(crate) fn of(message: &Message<'_>) -> RequestSummary {
         let method = message.method();
         let to = message.to().ok().and_then(|to| to.parse_uri().ok());
         // The Request-URI of a REGISTER names the registrar (RFC 3261 §10.2).
@@ -100,7 +100,7 @@ impl Wanted {
             Some(user) => user.to_vec(),
             None => uri.host.to_vec(),
         };
-        Wanted {
+        RequestSummary {
             method: escape(method.as_ref().map_or(&b""[..], Method::as_bytes)),
             number: escape(called.and_then(|uri| uri.user).unwrap_or_default()),
             from: escape(&from.map(address).unwrap_or_default()),
@@ -161,10 +161,10 @@ struct Row {
     count: u64,
     first: Instant,
     last: Instant,
-    wanted: Wanted,
+    summary: RequestSummary,
     why: String,
     /// The time at which the summary was taken.
-    written: Option<Instant>,
+    summarised_at: Option<Instant>,
     /// The rejections that have not been logged, and the time of the last log line.
     unlogged: u64,
     logged_at: Option<Instant>,
@@ -178,7 +178,7 @@ impl RefusedSources {
         now: Instant,
         source: IpAddr,
         rule: Rule,
-        wanted: impl FnOnce() -> Wanted,
+        summary: impl FnOnce() -> RequestSummary,
         why: &str,
     ) {
         if rule == Rule::WrongCredentials {
@@ -192,7 +192,7 @@ impl RefusedSources {
         self.last_sequence += 1;
         let sequence = self.last_sequence;
         let second = self.second.filter(|(began, _)| now.since(*began) < SECOND);
-        let (began, left) = second.unwrap_or((now, TEXTS_MAX));
+        let (began, left) = second.unwrap_or((now, SUMMARIES_MAX));
         let row = self
             .rows
             .entry(key)
@@ -203,13 +203,13 @@ impl RefusedSources {
         row.count += 1;
         row.unlogged += 1;
         row.last = now;
-        let is_read = left > 0 && row.written.is_none_or(|at| now.since(at) >= SECOND);
-        if is_read {
-            row.wanted = wanted();
+        let is_summarised = left > 0 && row.summarised_at.is_none_or(|at| now.since(at) >= SECOND);
+        if is_summarised {
+            row.summary = summary();
             row.why = escape(why.as_bytes());
-            row.written = Some(now);
+            row.summarised_at = Some(now);
         }
-        self.second = Some((began, left - usize::from(is_read)));
+        self.second = Some((began, left - usize::from(is_summarised)));
     }
 
     /// A source has responded to its challenge, which therefore does not count as a rejection.
@@ -230,19 +230,13 @@ impl RefusedSources {
             .rev()
             .filter_map(|key| Some((key, self.rows.get(key)?)));
         rows.filter(|(key, row)| row.is_refusal(key.1, now))
-            .map(|(key, row)| row.show(*key, now, wall))
+            .map(|(key, row)| row.to_refusal(*key, now, wall))
             .collect()
     }
 
     /// The entries to log: one line a minute per source and rule, and a bounded number in total.
     pub(crate) fn due_lines(&mut self, now: Instant, wall: WallTime) -> LogBatch {
-        while self
-            .order
-            .values()
-            .next()
-            .and_then(|key| self.rows.get(key))
-            .is_some_and(|row| row.is_old(now))
-        {
+        while self.oldest().is_some_and(|row| row.is_old(now)) {
             self.forget_oldest();
         }
         let (is_new, mut left) = match self.minute {
@@ -280,13 +274,17 @@ impl RefusedSources {
             row.logged_at = Some(now);
             Some(Refusal {
                 count,
-                ..row.show(key, now, wall)
+                ..row.to_refusal(key, now, wall)
             })
         };
         LogBatch {
             lines: due.into_iter().filter_map(line).collect(),
             more,
         }
+    }
+
+    fn oldest(&self) -> Option<&Row> {
+        self.rows.get(self.order.values().next()?)
     }
 
     fn forget_oldest(&mut self) {
@@ -303,9 +301,9 @@ impl Row {
             count: 0,
             first: now,
             last: now,
-            wanted: Wanted::default(),
+            summary: RequestSummary::default(),
             why: String::new(),
-            written: None,
+            summarised_at: None,
             unlogged: 0,
             logged_at: None,
         }
@@ -325,16 +323,16 @@ impl Row {
     }
 
     fn is_old(&self, now: Instant) -> bool {
-        now.since(self.last) >= KEPT
+        now.since(self.last) >= RETENTION
     }
 
-    fn show(&self, (source, rule): Key, now: Instant, wall: WallTime) -> Refusal {
+    fn to_refusal(&self, (source, rule): Key, now: Instant, wall: WallTime) -> Refusal {
         let at = |then: Instant| WallTime(wall.0 - now.since(then).as_millis() as i64);
-        let Wanted {
+        let RequestSummary {
             method,
             number,
             from,
-        } = self.wanted.clone();
+        } = self.summary.clone();
         Refusal {
             source,
             rule: rule.word().to_owned(),
@@ -367,13 +365,13 @@ const SOURCES_MAX: usize = 4_096;
 /// The maximum length of each text taken from a request.
 const BYTES_MAX: usize = 80;
 /// The time for which a source is kept after its last request.
-const KEPT: Duration = Duration::from_secs(24 * 3600);
+const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// The time allowed for responding to a challenge. A person may have to type a password, a phone need not.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const MINUTE: Duration = Duration::from_secs(60);
 const SECOND: Duration = Duration::from_secs(1);
 /// The maximum number of requests summarised per second.
-const TEXTS_MAX: usize = 500;
+const SUMMARIES_MAX: usize = 500;
 /// The maximum number of log lines per minute.
 const LINES_MAX: usize = 20;
 
@@ -397,11 +395,11 @@ mod tests {
     }
 
     fn note(sources: &mut RefusedSources, s: u64, source: IpAddr, rule: Rule) {
-        sources.note(at(s), source, rule, Wanted::default, "");
+        sources.note(at(s), source, rule, RequestSummary::default, "");
     }
 
-    fn wanted(request: &str) -> Wanted {
-        Wanted::of(&Message::parse(request.as_bytes(), sip::Framing::Datagram).unwrap())
+    fn summarise(request: &str) -> RequestSummary {
+        RequestSummary::of(&Message::parse(request.as_bytes(), sip::Framing::Datagram).unwrap())
     }
 
     #[test]
@@ -512,16 +510,16 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_has_its_texts_read_once_a_second_and_five_hundred_times_at_most() {
+    fn requests_are_summarised_once_a_second_per_source_and_500_times_in_all() {
         let mut sources = RefusedSources::default();
         let mut read = 0;
         let mut knock = |s, source| {
             let before = read;
-            let wanted = || {
+            let summary = || {
                 read += 1;
-                Wanted::default()
+                RequestSummary::default()
             };
-            sources.note(at(s), source, Rule::UnknownSource, wanted, "");
+            sources.note(at(s), source, Rule::UnknownSource, summary, "");
             read > before
         };
         let source = ip("192.0.2.7");
@@ -588,7 +586,7 @@ mod tests {
                  To: <sip:desk-1@example.org>\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\nContent-Length: 0\r\n\r\n"
             )
         };
-        let summary = wanted(&request(
+        let summary = summarise(&request(
             "INVITE sip:+31201234567@example.org",
             "\"Ann\" <sip:ann@192.0.2.7>",
         ));
@@ -596,7 +594,7 @@ mod tests {
             (&*summary.method, &*summary.number, &*summary.from),
             ("INVITE", "+31201234567", "ann@192.0.2.7")
         );
-        let summary = wanted(&request(
+        let summary = summarise(&request(
             "REGISTER sip:example.org",
             "<sip:desk-1@example.org>",
         ));

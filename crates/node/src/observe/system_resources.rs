@@ -91,7 +91,7 @@ impl SystemResource {
 pub(crate) struct SystemResources {
     rows: [Row; SystemResource::ALL.len()],
     /// The number of process stalls of several seconds.
-    pub(crate) stood_still: AtomicU64,
+    pub(crate) stalls: AtomicU64,
     /// The number of wall-clock jumps.
     pub(crate) clock_jumps: AtomicU64,
     /// Bytes of the disk that call detail records take.
@@ -160,13 +160,13 @@ impl SystemResources {
         );
         let level = "0: enough is left; 1: little is left; 2: no new calls are taken";
         each("supply_level", level, |row| row.level() as u64);
-        let still = self.stood_still.load(Ordering::Relaxed);
+        let stalls = self.stalls.load(Ordering::Relaxed);
         let jumps = self.clock_jumps.load(Ordering::Relaxed);
         counter(
             out,
             "stood_still_total",
             "times this process did not run for seconds",
-            still,
+            stalls,
         );
         counter(
             out,

@@ -22,14 +22,14 @@ use crate::observe::archive::Archive;
 pub(crate) struct TraceBuffer {
     clock: Arc<dyn Clock>,
     calls: Mutex<Ring<Memory>>,
-    strangers: Mutex<Ring<Memory>>,
+    unknown_sources: Mutex<Ring<Memory>>,
     reserve: Mutex<Reserve>,
     /// The HEP exporter, which also gets each message.
     collector: OnceLock<SyncSender<(Head, Vec<u8>)>>,
     /// The trace files, which also get the messages of selected trunks.
     pub(crate) archive: OnceLock<Archive>,
     /// Whether the buffer has any capacity.
-    keeps: bool,
+    has_capacity: bool,
     /// Allows one search at a time, which leaves the remaining CPU time to calls.
     searches: Semaphore,
 }
@@ -87,11 +87,11 @@ impl TraceBuffer {
         Arc::new(TraceBuffer {
             clock,
             calls: ring(calls),
-            strangers: ring(Memory::Own(vec![0; aside / 2])),
+            unknown_sources: ring(Memory::Own(vec![0; aside / 2])),
             reserve: Mutex::new(Reserve::new(aside / 2)),
             collector: OnceLock::new(),
             archive: OnceLock::new(),
-            keeps: bytes > 0,
+            has_capacity: bytes > 0,
             searches: Semaphore::new(1),
         })
     }
@@ -124,14 +124,14 @@ impl TraceBuffer {
         let ring = if by == Standing::Known {
             &self.calls
         } else {
-            &self.strangers
+            &self.unknown_sources
         };
-        self.keep(ring, head(at_us, MessageDirection::In, ends), message);
+        self.store(ring, head(at_us, MessageDirection::In, ends), message);
     }
 
     /// Stores a message that was sent.
     pub(crate) fn record_sent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.keep(
+        self.store(
             &self.calls,
             head(self.now(), MessageDirection::Out, ends),
             message,
@@ -140,16 +140,16 @@ impl TraceBuffer {
 
     /// Stores a message that could not be sent.
     pub(crate) fn record_unsent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.keep(
+        self.store(
             &self.calls,
             head(self.now(), MessageDirection::Unsent, ends),
             message,
         );
     }
 
-    fn keep(&self, ring: &Mutex<Ring<Memory>>, head: Head, message: &[u8]) {
+    fn store(&self, ring: &Mutex<Ring<Memory>>, head: Head, message: &[u8]) {
         let archive = self.archive.get().filter(|archive| archive.is_on());
-        let is_wanted = self.keeps || archive.is_some() || self.collector.get().is_some();
+        let is_wanted = self.has_capacity || archive.is_some() || self.collector.get().is_some();
         if !is_wanted || !is_of_a_call(message) {
             return;
         }
@@ -192,7 +192,7 @@ impl TraceBuffer {
         let displaced = self.displaced();
         loop {
             search.look(0, &displaced);
-            for (ring, first) in [(&self.calls, 1 << 62), (&self.strangers, 1 << 63)] {
+            for (ring, first) in [(&self.calls, 1 << 62), (&self.unknown_sources, 1 << 63)] {
                 let mut from = 0;
                 loop {
                     // The lock is released on this line, so a new message waits for one copy at most.
@@ -241,7 +241,7 @@ impl Witness for TraceBuffer {
 
     fn saw(&self, at_us: u64, local: SocketAddr, datagrams: &[Outgoing]) {
         for datagram in datagrams {
-            self.keep(
+            self.store(
                 &self.calls,
                 head(
                     at_us,

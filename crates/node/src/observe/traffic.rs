@@ -49,15 +49,15 @@ impl Outcome {
 
 /// A histogram of durations, with upper bounds in milliseconds.
 #[derive(Debug)]
-pub(super) struct Times<const N: usize> {
+pub(super) struct Histogram<const N: usize> {
     counts: [u64; N],
     count: u64,
     sum_ms: u64,
 }
 
-impl<const N: usize> Default for Times<N> {
-    fn default() -> Times<N> {
-        Times {
+impl<const N: usize> Default for Histogram<N> {
+    fn default() -> Histogram<N> {
+        Histogram {
             counts: [0; N],
             count: 0,
             sum_ms: 0,
@@ -65,7 +65,7 @@ impl<const N: usize> Default for Times<N> {
     }
 }
 
-impl<const N: usize> Times<N> {
+impl<const N: usize> Histogram<N> {
     pub(super) fn add(&mut self, bounds: &[u64; N], ms: u64) {
         let slot = bounds
             .iter()
@@ -107,8 +107,8 @@ impl<const N: usize> Times<N> {
 #[derive(Debug, Default)]
 struct Calls {
     outcomes: [u64; OUTCOMES.len()],
-    delay: Times<{ DELAYS_MS.len() }>,
-    duration: Times<{ DURATIONS_MS.len() }>,
+    delay: Histogram<{ DELAYS_MS.len() }>,
+    duration: Histogram<{ DURATIONS_MS.len() }>,
     rtp: RtpStats,
 }
 

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minute_has_twenty_lines_and_the_next_has_as_many() {
+    fn twenty_lines_a_minute_are_logged() {
         let unmatched = Unmatched::default();
         let lines = |from: u64| {
             let at =

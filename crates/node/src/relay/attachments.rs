@@ -58,7 +58,9 @@ impl Consumers {
             .get()
             .and_then(|services| services.open(attachment, feedback.clone()))
         {
-            Some(consumer) => drop(lock(&consumers.open).insert((id, number), attached(consumer))),
+            Some(consumer) => {
+                lock(&consumers.open).insert((id, number), attached(consumer));
+            }
             None => feedback.report(AttachmentEvent::Failed("unavailable")),
         }
     }
@@ -103,7 +105,7 @@ impl Consumers {
     }
 }
 
-/// The way from one file or stream back to its session.
+/// Passes the commands and events of one file or stream to its session.
 struct SessionFeedback {
     shared: Weak<Shared>,
     session: Weak<Mutex<Option<Relayed>>>,

@@ -21,7 +21,7 @@ pub(super) const BATCH_MAX: usize = 32;
 
 type Buffer = [u8; PACKET_MAX + GROWTH_MAX];
 
-/// A thread's means to send and receive.
+/// A thread's I/O ring and packet buffers.
 pub(super) struct Batch {
     ring: Ring,
     buffers: Vec<Buffer>,
@@ -108,7 +108,7 @@ impl Batch {
                 pending.send(ring, generated);
                 pending.sessions.push((stream, lock(stream.session())));
             }
-            pending.judge(*which, received, buffer);
+            pending.process(*which, received, buffer);
         }
         pending.send(ring, generated);
         received.iter().any(Option::is_some)
@@ -141,15 +141,15 @@ impl<'a> Pending<'a> {
             *last = stream;
             return true;
         }
-        stream
-            .session()
-            .try_lock()
-            .map(|guard| self.sessions.push((stream, guard)))
-            .is_ok()
+        let Ok(guard) = stream.session().try_lock() else {
+            return false;
+        };
+        self.sessions.push((stream, guard));
+        true
     }
 
     /// Gives a packet to the session that was locked last, and keeps it if it is to be forwarded.
-    fn judge(
+    fn process(
         &mut self,
         which: SocketId,
         (from, length): (SocketAddr, usize),

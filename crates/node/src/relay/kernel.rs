@@ -1,6 +1,6 @@
 //! Moves the directions of plain streams between a relay thread and the kernel.
 //!
-//! A packet takes exactly one way: the kernel forwards it, or passes it to its socket. So a move loses and doubles nothing. A rule is
+//! The kernel either forwards a packet or passes it to its socket, so a move neither loses nor duplicates one. A rule is
 //! removed before its session changes, and inserted again once the peer sends steadily.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +79,7 @@ fn lease(shared: &Shared, now: Instant, local: IpAddr, is_own: bool) -> Lease {
         (true, _) => Instant::ZERO,
         (false, true) => now + RULE_LIFE,
         (false, false) if now < leased => leased.min(now + RULE_LIFE),
-        (false, false) => now + KEPT,
+        (false, false) => now + KEPT_ADDRESS_LEASE,
     };
     Lease {
         until,
@@ -152,8 +152,8 @@ impl Relayed {
         for (side, rule) in SIDES.into_iter().zip(&mut self.rules) {
             let Some(rule) = rule else { continue };
             let counters = lock(&kernel.forwarder).read(rule.offload.receiver);
-            if let Some((counters, forwarded)) =
-                counters.and_then(|counters| Some((counters, counters.since(&rule.counters)?)))
+            if let Some(counters) = counters
+                && let Some(forwarded) = counters.since(&rule.counters)
             {
                 self.session.forwarded(side, &forwarded);
                 rule.counters = counters;
@@ -200,12 +200,8 @@ impl Relayed {
     /// Removes the rules that the session would not give any more, as after a peer has moved.
     pub(super) fn withdraw_outdated(&mut self, shared: &Shared) {
         for side in SIDES {
-            if self
-                .rule(side)
-                .as_ref()
-                .map(|rule| rule.offload)
-                .is_some_and(|offload| self.session.offload(side) != Some(offload))
-            {
+            let installed = self.rule(side).as_ref().map(|rule| rule.offload);
+            if installed.is_some_and(|offload| self.session.offload(side) != Some(offload)) {
                 self.withdraw(shared, side);
             }
         }
@@ -242,7 +238,7 @@ impl Relayed {
             .rules
             .iter()
             .flatten()
-            .any(|rule| now.since(rule.read_at) >= READ_EVERY);
+            .any(|rule| now.since(rule.read_at) >= READ_INTERVAL);
         if is_due || self.session.poll_timeout().is_some_and(|at| at <= now) {
             self.read(shared);
             for rule in self.rules.iter_mut().flatten() {
@@ -300,15 +296,9 @@ impl Relayed {
             return;
         };
         let has_lease = forwarder.has_sender(offload.sender.ip());
-        if forwarder
-            .insert(
-                &*kernel.clock,
-                (&offload, interface),
-                self.session.position(side),
-                until,
-            )
-            .is_ok()
-        {
+        let position = self.session.position(side);
+        let inserted = forwarder.insert(&*kernel.clock, (&offload, interface), position, until);
+        if inserted.is_ok() {
             kernel.rules.fetch_add(1, Ordering::Relaxed);
             *self.rule(side) = Some(Box::new(Rule {
                 offload,
@@ -349,9 +339,9 @@ impl DerefMut for Relayed {
 
 const SIDES: [RelaySide; 2] = [RelaySide::Ingress, RelaySide::Egress];
 /// The interval at which a rule's counters and route are read.
-const READ_EVERY: Duration = Duration::from_secs(2);
+const READ_INTERVAL: Duration = Duration::from_secs(2);
 /// The lease of a kept floating address, which the node renews at least every 40 ms.
-const KEPT: Duration = Duration::from_millis(150);
+const KEPT_ADDRESS_LEASE: Duration = Duration::from_millis(150);
 const PAID_MARGIN: Duration = Duration::from_millis(250);
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use super::lock;
 /// The size limit of a prompt's file: an hour of 16-bit audio at 8 kHz.
 const BYTES_MAX: u64 = 64 << 20;
 /// The size of the cache. When it is full, it is cleared.
-const KEPT_MAX: usize = 1_000;
+const CACHE_MAX: usize = 1_000;
 
 /// Why a prompt's file can't be played.
 #[derive(Debug, Error)]
@@ -43,7 +43,7 @@ pub enum PromptError {
 #[derive(Default)]
 pub(super) struct Prompts {
     folder: PathBuf,
-    known: Mutex<BTreeMap<String, (SystemTime, Prompt)>>,
+    cache: Mutex<BTreeMap<String, (SystemTime, Prompt)>>,
     /// The uploaded prompts by digest. Those that no call plays are dropped when another is added.
     playing: Mutex<BTreeMap<u64, Prompt>>,
 }
@@ -100,15 +100,15 @@ impl Prompts {
         let path = self.folder.join(name);
         let file = fs::metadata(&path)?;
         let changed = file.modified()?;
-        if let Some((_, prompt)) = lock(&self.known).get(name).filter(|(at, _)| *at == changed) {
+        if let Some((_, prompt)) = lock(&self.cache).get(name).filter(|(at, _)| *at == changed) {
             return Ok(prompt.clone());
         }
         let prompt = read(&path)?;
-        let mut known = lock(&self.known);
-        if known.len() >= KEPT_MAX {
-            known.clear();
+        let mut cache = lock(&self.cache);
+        if cache.len() >= CACHE_MAX {
+            cache.clear();
         }
-        known.insert(name.to_owned(), (changed, prompt.clone()));
+        cache.insert(name.to_owned(), (changed, prompt.clone()));
         Ok(prompt)
     }
 }

@@ -12,7 +12,7 @@ use media::Component;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{Shared, Step};
-use crate::world::{bind_early, set_traffic_class};
+use crate::world::{set_freebind, set_traffic_class};
 
 /// One of a stream's sockets, by number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,15 +122,15 @@ impl Sockets {
 }
 
 impl Pair {
-    fn bind(local: SocketAddr, early: bool, traffic_class: u8) -> io::Result<Pair> {
-        let rtp = bind(local, early, traffic_class)?;
-        let rtcp = bind(next(local)?, early, traffic_class)?;
+    fn bind(local: SocketAddr, freebind: bool, traffic_class: u8) -> io::Result<Pair> {
+        let rtp = bind(local, freebind, traffic_class)?;
+        let rtcp = bind(rtcp_address(local)?, freebind, traffic_class)?;
         Ok(Pair { local, rtp, rtcp })
     }
 }
 
 /// The odd port after an RTP port.
-fn next(rtp: SocketAddr) -> io::Result<SocketAddr> {
+fn rtcp_address(rtp: SocketAddr) -> io::Result<SocketAddr> {
     let port = rtp
         .port()
         .checked_add(1)
@@ -138,7 +138,7 @@ fn next(rtp: SocketAddr) -> io::Result<SocketAddr> {
     Ok(SocketAddr::new(rtp.ip(), port))
 }
 
-fn bind(at: SocketAddr, early: bool, traffic_class: u8) -> io::Result<OwnedFd> {
+fn bind(at: SocketAddr, freebind: bool, traffic_class: u8) -> io::Result<OwnedFd> {
     let socket = Socket::new(
         Domain::for_address(at),
         Type::DGRAM.nonblocking().cloexec(),
@@ -148,8 +148,8 @@ fn bind(at: SocketAddr, early: bool, traffic_class: u8) -> io::Result<OwnedFd> {
         socket.set_only_v6(true)?;
     }
     set_traffic_class(&socket, at.ip(), traffic_class)?;
-    if early {
-        bind_early(&socket, at.ip())?;
+    if freebind {
+        set_freebind(&socket, at.ip())?;
     }
     socket.bind(&at.into())?;
     Ok(socket.into())

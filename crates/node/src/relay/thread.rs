@@ -193,7 +193,8 @@ impl Worker {
             Ring::default()
         }));
         let mut sweep_at = clock.now() + SWEEP;
-        let (mut play_at, mut is_busy) = (sweep_at, false);
+        let mut play_at = sweep_at;
+        let mut is_busy = false;
         loop {
             let next = if self.playing.is_empty() {
                 sweep_at
@@ -212,13 +213,8 @@ impl Worker {
                 tv_nsec: i64::from(left.subsec_nanos()),
             };
             events.clear();
-            if epoll::wait(
-                &self.mailbox.poll,
-                rustix::buffer::spare_capacity(&mut events),
-                Some(&timeout),
-            )
-            .is_err()
-            {
+            let buffer = rustix::buffer::spare_capacity(&mut events);
+            if epoll::wait(&self.mailbox.poll, buffer, Some(&timeout)).is_err() {
                 // Only a signal can end the wait; nothing was lost.
                 continue;
             }
@@ -338,14 +334,12 @@ impl Worker {
                 Some(session) => {
                     session.sweep(&self.shared, now);
                     let steady = [RelaySide::Ingress, RelaySide::Egress].map(|side| {
-                        (
-                            side,
-                            if is_new {
-                                None
-                            } else {
-                                session.peer_to_connect(now, side)
-                            },
-                        )
+                        let peer = if is_new {
+                            None
+                        } else {
+                            session.peer_to_connect(now, side)
+                        };
+                        (side, peer)
                     });
                     if steady.iter().any(|(_, peer)| peer.is_some()) {
                         session.note_connected();

@@ -165,5 +165,9 @@ fn sender_of_invite(request: &[u8]) -> Option<CallId> {
     let request = Message::parse(request, Framing::Stream).ok()?;
     let is_initial =
         request.method() == Some(Method::Invite) && request.to_tag().is_ok_and(|tag| tag.is_none());
-    is_initial.then(|| sender_of(&request))?
+    if is_initial {
+        sender_of(&request)
+    } else {
+        None
+    }
 }

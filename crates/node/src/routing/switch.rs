@@ -21,7 +21,7 @@ use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
 use crate::observe::metrics::{Drop, add};
-use crate::observe::refused_sources::{Rule, Wanted};
+use crate::observe::refused_sources::{RequestSummary, Rule};
 use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
 use crate::sip::client_request::{ClientRequests, RequestEvent};
@@ -191,7 +191,7 @@ impl Switch {
             self.site.now(),
             flow.remote.ip(),
             rule,
-            Wanted::default,
+            RequestSummary::default,
             &why,
         );
         if !is_named {
@@ -317,24 +317,28 @@ impl Switch {
             }
             route::is_from_a_callee(&incoming.context.secret, message)
         };
-        let known = (is_known(incoming.context, &incoming.flow)
-            && (!is_options || self.is_known_source(incoming)))
-            || was_called()
-            || incoming.flow.is_internal();
-        // A call that is live is about to be restored, and gets the retransmission.
-        if is_ack || (known && call.is_some_and(|call| self.site.cluster.is_live(call))) {
+        let is_admitted = is_known(incoming.context, &incoming.flow)
+            && (!is_options || self.is_known_source(incoming));
+        let known = is_admitted || was_called() || incoming.flow.is_internal();
+        if is_ack {
             self.site.metrics.dropped(Drop::Unmatched);
-        } else if known {
-            // RFC 3261 §12.2.2: no such dialog.
-            self.responder.refuse_with_status(incoming, 481);
-        } else {
+            return if known {
+                Standing::Known
+            } else {
+                Standing::Unknown
+            };
+        }
+        if !known {
             return self.unknown_source(incoming);
         }
-        if known {
-            Standing::Known
+        if call.is_some_and(|call| self.site.cluster.is_live(call)) {
+            // A call that is live is about to be restored, and gets the retransmission.
+            self.site.metrics.dropped(Drop::Unmatched);
         } else {
-            Standing::Unknown
+            // RFC 3261 §12.2.2: no such dialog.
+            self.responder.refuse_with_status(incoming, 481);
         }
+        Standing::Known
     }
 
     /// Whether the source is known: a trunk or gateway names it, an account is registered there, or it has

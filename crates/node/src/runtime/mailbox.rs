@@ -51,13 +51,13 @@ impl<T: Send + 'static> Mailbox<T> {
         take: impl Fn(T) + Send + 'static,
     ) {
         let this = self.clone();
-        let ring = async move {
+        let wake = async move {
             loop {
                 this.posted.notified().await;
                 this.wake_reader.notify_one();
             }
         };
-        from.spawn("bell", Box::pin(ring));
+        from.spawn("bell", Box::pin(wake));
         to.spawn("mailbox", Box::pin(self.clone().read(take)));
     }
 

@@ -11,13 +11,12 @@ use trunk::{Resources, TlsIdentities};
 /// The certificate for a message of ours.
 pub(crate) fn of(resources: &Resources, bytes: &[u8]) -> ClientCertificate {
     let identities = resources.tls_identities();
-    let message = (!identities.is_empty())
-        .then(|| Message::parse(bytes, Framing::Stream).ok())
-        .flatten();
-    match message
-        .and_then(|message| settings(identities, &message))
-        .map(|tls| tls.client_certificate.as_str())
-    {
+    if identities.is_empty() {
+        return ClientCertificate::Auto;
+    }
+    let message = Message::parse(bytes, Framing::Stream).ok();
+    let tls = message.and_then(|message| settings(identities, &message));
+    match tls.map(|tls| tls.client_certificate.as_str()) {
         None | Some("auto") => ClientCertificate::Auto,
         Some("node") => ClientCertificate::Node,
         Some("none") => ClientCertificate::None,

@@ -47,11 +47,14 @@ impl ConnectionCalls {
     }
 
     /// The calls on the connections of these addresses of ours.
-    pub(crate) fn at(&self, is_ours: impl Fn(SocketAddr) -> bool) -> impl Iterator<Item = CallId> {
+    pub(crate) fn at(
+        &self,
+        is_selected: impl Fn(SocketAddr) -> bool,
+    ) -> impl Iterator<Item = CallId> {
         let connections = self
             .by_connection
             .values()
-            .filter(move |users| is_ours(users.local));
+            .filter(move |users| is_selected(users.local));
         connections.flat_map(|users| users.calls.iter().copied())
     }
 }

@@ -99,7 +99,7 @@ impl FailedHosts {
                 if registration
                     .way
                     .as_ref()
-                    .is_some_and(|(way, _)| way.address == host)
+                    .is_some_and(|(route, _)| route.address == host)
                 {
                     nodes.insert(registration.node);
                 }

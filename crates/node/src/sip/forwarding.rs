@@ -50,7 +50,7 @@ pub(crate) enum Forwarded {
 }
 
 impl Forwarding {
-    /// The links of this node.
+    /// Creates it with no known addresses.
     pub(crate) fn new(site: Arc<Site>) -> Forwarding {
         Forwarding {
             site,
@@ -64,14 +64,14 @@ impl Forwarding {
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return self.site.cluster.is_in_transit(call);
         };
-        let passed = self.site.cluster.forward(
+        let is_forwarded = self.site.cluster.forward(
             holder,
             frame(RECEIVED, &incoming.flow, incoming.message.bytes()),
         );
-        if passed {
+        if is_forwarded {
             add(&self.site.metrics.forwarded);
         }
-        passed
+        is_forwarded
     }
 
     /// The same for a response. A registered device may respond before this node has applied the call's admission, or
@@ -80,10 +80,10 @@ impl Forwarding {
         if self.forward(call, incoming) {
             return true;
         }
-        let (Some(_), Some(node)) = (
-            self.registered_connection(&incoming.flow),
-            self.origin_of(call),
-        ) else {
+        if self.registered_connection(&incoming.flow).is_none() {
+            return false;
+        }
+        let Some(node) = self.origin_of(call) else {
             return false;
         };
         self.site.cluster.forward(
@@ -114,9 +114,14 @@ impl Forwarding {
     pub(crate) fn send_via_holder(&self, flow: &Flow, bytes: &Bytes) -> bool {
         // A floating home's address belongs to its holder; any other belongs to the node that forwarded a message from
         // it.
-        let way = || lock(&self.nodes_by_address).get(&flow.local).copied();
+        let last_sender = || lock(&self.nodes_by_address).get(&flow.local).copied();
         let named = self.site.config.home_with(flow.local.ip());
-        let Some(holder) = self.site.cluster.holder_at(flow.local, named).or_else(way) else {
+        let Some(holder) = self
+            .site
+            .cluster
+            .holder_at(flow.local, named)
+            .or_else(last_sender)
+        else {
             return false;
         };
         self.send_via(holder, flow, bytes)
@@ -148,19 +153,12 @@ impl Forwarding {
 
     /// Returns a message that could not be sent to the node that holds its call, if that is another.
     pub(crate) fn return_unsent(&self, call: CallId, flow: &Flow, message: &[u8]) {
-        if let Some(holder) = self
-            .site
-            .cluster
-            .holder_of(call)
-            .or_else(|| self.origin_of(call))
-            && self
-                .site
-                .cluster
-                .read(|state| state.version().shares_connections())
+        let cluster = &self.site.cluster;
+        let holder = cluster.holder_of(call).or_else(|| self.origin_of(call));
+        if let Some(holder) = holder
+            && cluster.read(|state| state.version().shares_connections())
         {
-            self.site
-                .cluster
-                .forward(holder, frame(UNSENT, flow, message));
+            cluster.forward(holder, frame(UNSENT, flow, message));
         }
     }
 

@@ -36,7 +36,7 @@ impl Locator {
     ) -> Vec<Hop> {
         let home = context.home;
         let registrar = self.site.cluster.read(|state| {
-            let (_, way) = state.registration_route_to(home, |target| {
+            let (_, registrar_route) = state.registration_route_to(home, |target| {
                 context
                     .resources
                     .proxy_to(target)
@@ -46,8 +46,8 @@ impl Locator {
                     == Some(&wanted)
             })?;
             Some(Hop {
-                transport: way.transport,
-                address: way.address,
+                transport: registrar_route.transport,
+                address: registrar_route.address,
             })
         });
         let mut hops = self.hosts(&context, wanted, draw).await;

@@ -17,11 +17,10 @@ impl Reconnections {
         let mut flows = lock(&self.0);
         // The peer's registration may name a connection before `from`.
         let same_host = SocketAddr::new(from.ip(), 0)..=SocketAddr::new(from.ip(), u16::MAX);
-        for (_, flow) in flows
-            .range_mut(same_host)
-            .filter(|(_, flow)| flow.remote == from)
-        {
-            *flow = to;
+        for (_, flow) in flows.range_mut(same_host) {
+            if flow.remote == from {
+                *flow = to;
+            }
         }
         if flows.len() >= ENTRIES_MAX {
             flows.pop_first();

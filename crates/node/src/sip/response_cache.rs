@@ -38,10 +38,10 @@ impl ResponseCache {
     }
 
     /// Caches the final responses of a call. When the cache is full, the oldest are evicted.
-    pub(crate) fn insert(&self, now: Instant, remains: Vec<CachedResponse>) {
+    pub(crate) fn insert(&self, now: Instant, cached: Vec<CachedResponse>) {
         let mut table = lock(&self.table);
         table.expire(now);
-        for CachedResponse { key, flow, bytes } in remains {
+        for CachedResponse { key, flow, bytes } in cached {
             if table.queue.len() >= self.responses_max {
                 table.pop();
             }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use trunk::Transport;
 
-    fn remains(key: u64) -> Vec<CachedResponse> {
+    fn cached(key: u64) -> Vec<CachedResponse> {
         let at = "192.0.2.1:5060".parse().expect("literal");
         let flow = Flow {
             transport: Transport::Udp,
@@ -112,8 +112,8 @@ mod tests {
     #[test]
     fn a_response_is_kept_for_its_time_and_no_longer() {
         let cache = ResponseCache::new(Duration::from_secs(32));
-        cache.insert(at(0), remains(1));
-        cache.insert(at(31), remains(2));
+        cache.insert(at(0), cached(1));
+        cache.insert(at(31), cached(2));
         assert!(cache.get(1).is_some());
         cache.expire(at(32));
         assert!(cache.get(1).is_none());
@@ -121,13 +121,13 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_response_makes_room() {
+    fn a_full_cache_evicts_the_oldest_response() {
         let cache = ResponseCache {
             responses_max: 2,
             ..ResponseCache::new(Duration::from_secs(32))
         };
         for key in 1..=3 {
-            cache.insert(at(0), remains(key));
+            cache.insert(at(0), cached(key));
         }
         assert!(cache.get(1).is_none());
         assert!(cache.get(2).is_some() && cache.get(3).is_some());

@@ -90,12 +90,12 @@ impl SourceNames {
             }
             return;
         }
-        let names_of = self.clone();
+        let this = self.clone();
         self.site
-            .spawn("hosts", async move { names_of.follow(names).await });
+            .spawn("hosts", async move { this.resolve(names).await });
     }
 
-    async fn follow(self: Arc<SourceNames>, names: BTreeSet<String>) {
+    async fn resolve(self: Arc<SourceNames>, names: BTreeSet<String>) {
         let found = names.into_iter().map(|name| async {
             let addresses = self.addresses_of(&name).await;
             (name, addresses)
@@ -112,17 +112,17 @@ impl SourceNames {
     fn add_registrars(&self, hosts: &mut Hosts) {
         let mut registrars = lock(&self.registrars);
         self.site.cluster.read(|state| {
-            for (way, expires) in state
-                .outbound_registrations()
-                .filter_map(|(_, _, registration)| registration.way.as_ref())
-            {
+            for (_, _, registration) in state.outbound_registrations() {
+                let Some((route, expires)) = &registration.way else {
+                    continue;
+                };
                 let next_hop = state
                     .resources()
-                    .proxy_to(&way.target)
-                    .unwrap_or(&way.target);
+                    .proxy_to(&route.target)
+                    .unwrap_or(&route.target);
                 if let Host::Name(name) = &next_hop.host {
                     let until = registrars
-                        .entry((name.clone(), way.address.ip()))
+                        .entry((name.clone(), route.address.ip()))
                         .or_default();
                     *until = (*until).max(*expires);
                 }
@@ -175,7 +175,7 @@ impl SourceNames {
         loop {
             let resources = self.site.cluster.resources();
             let hosts = lock(&self.resolved).hosts.clone();
-            self.homes.set_resources(&seen(&resources, &hosts));
+            self.homes.set_resources(&with_hosts(&resources, &hosts));
             let is_latest = Arc::ptr_eq(&hosts, &lock(&self.resolved).hosts);
             if is_latest && Arc::ptr_eq(&resources, &self.site.cluster.resources()) {
                 return;
@@ -186,11 +186,11 @@ impl SourceNames {
     /// The resources as this node sees them.
     pub(crate) fn resources(&self) -> Arc<Resources> {
         let hosts = lock(&self.resolved).hosts.clone();
-        seen(&self.site.cluster.resources(), &hosts)
+        with_hosts(&self.site.cluster.resources(), &hosts)
     }
 }
 
-fn seen(resources: &Arc<Resources>, hosts: &Hosts) -> Arc<Resources> {
+fn with_hosts(resources: &Arc<Resources>, hosts: &Hosts) -> Arc<Resources> {
     if hosts.is_empty() {
         resources.clone()
     } else {

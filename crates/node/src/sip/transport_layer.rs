@@ -41,7 +41,7 @@ pub(crate) struct TransportLayer {
     held: Mutex<HeldSends>,
     unanswered: Mutex<Unanswered>,
     /// Whether a home's address comes to this machine only after its calls.
-    brings_addresses: bool,
+    moves_addresses: bool,
     /// Receives the messages between calls of the cluster.
     loopback: OnceLock<Loopback>,
 }
@@ -86,7 +86,7 @@ impl TransportLayer {
             held: Mutex::default(),
             unanswered: Mutex::default(),
             loopback: OnceLock::new(),
-            brings_addresses: site.world.addresses.is_some(),
+            moves_addresses: site.world.addresses.is_some(),
         }
     }
 
@@ -95,7 +95,7 @@ impl TransportLayer {
         self.send_for(None, flow, bytes);
     }
 
-    /// The same; `owner` is the home of its call, if it has one.
+    /// Sends a message from the main thread; `owner` is the home of its call, if it has one.
     pub(crate) fn send_for(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
         match flow.transport {
             // Without a lease it is lost, and retransmitted like a datagram.
@@ -262,7 +262,7 @@ impl TransportLayer {
             }
         }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
-            // A `INBOUND` flow is an inbound connection, and its peer has no listener to dial.
+            // An `INBOUND` flow is an inbound connection, and its peer has no listener to dial.
             Ok(message) if flow.connection != Flow::INBOUND => self.address_to_dial(flow, &message),
             _ => flow.remote,
         };
@@ -341,7 +341,7 @@ impl TransportLayer {
                 outbox.add(socket.clone());
             }
         }
-        if self.brings_addresses {
+        if self.moves_addresses {
             for (_, at) in &sockets.addresses {
                 lock(&self.held).expect(*at);
             }

@@ -69,6 +69,11 @@ impl Unanswered {
             return;
         };
         let losses = self.take(&key).map_or(0, |earlier| earlier.losses);
+        let lifetime = if is_initial_invite {
+            INVITE_RESEND_MAX
+        } else {
+            timeout
+        };
         self.written += 1;
         self.by_connection
             .insert((flow.connection, self.written), key.clone());
@@ -77,12 +82,7 @@ impl Unanswered {
             bytes: Bytes::copy_from_slice(request.bytes()),
             call_id: request.call_id().unwrap_or_default().to_vec(),
             number: self.written,
-            expires: now
-                + if is_initial_invite {
-                    INVITE_RESEND_MAX
-                } else {
-                    timeout
-                },
+            expires: now + lifetime,
             losses,
         };
         self.requests.insert(key, request);

@@ -128,11 +128,10 @@ impl Health {
         found.insert(aspect, problems);
         let is_disconnected = found.values().flatten().any(Problem::stops_calls);
         lock(&self.hold_down).update(now, is_disconnected);
-        if !self
+        let was_disconnected = self
             .is_disconnected
-            .swap(is_disconnected, Ordering::Relaxed)
-            && is_disconnected
-        {
+            .swap(is_disconnected, Ordering::Relaxed);
+        if is_disconnected && !was_disconnected {
             self.disconnected.notify_one();
         }
     }

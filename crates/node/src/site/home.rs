@@ -284,16 +284,16 @@ impl Homes {
                 .all(|party| context.outside_region(party, true).is_none())
         };
         // The address that the caller has seen stays valid only in a home that advertises the same one.
-        let shown = |home: &Arc<Home>| {
+        let advertised = |home: &Arc<Home>| {
             home.context()
                 .interfaces
                 .first()
                 .and_then(|interface| interface.advertise.clone())
         };
         let others = || {
-            self.all()
-                .into_iter()
-                .find(|home| shown(home) == shown(first) && serves(home) && !home.awaits_address())
+            self.all().into_iter().find(|home| {
+                advertised(home) == advertised(first) && serves(home) && !home.awaits_address()
+            })
         };
         if serves(first) {
             first.clone()
@@ -311,7 +311,13 @@ impl Homes {
 
     /// The numbers of free and of all port pairs.
     pub(crate) fn free_ports(&self, now: Instant) -> (usize, usize) {
-        let each = self.all().into_iter().map(|home| home.ports.free(now));
-        each.fold((0, 0), |(free, size), (f, s)| (free + f, size + s))
+        let mut free = 0;
+        let mut size = 0;
+        for home in self.all() {
+            let (home_free, home_size) = home.ports.free(now);
+            free += home_free;
+            size += home_size;
+        }
+        (free, size)
     }
 }

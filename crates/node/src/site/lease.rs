@@ -22,7 +22,7 @@ const CUT_OFF_FACTOR: u32 = 4;
 
 /// The number of lease checks per failure detection time; a lease lasts half that time.
 pub(crate) const CHECKS: u32 = 25;
-const EVERY_MAX: Duration = Duration::from_millis(40);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(40);
 
 /// The right to send from this node's homes.
 pub(crate) struct Lease {
@@ -134,12 +134,12 @@ impl Lease {
         kept.addresses().clone()
     }
 
-    /// The interval for that: twelve times per lease, so that everything that knows its end learns of the renewal in
-    /// time.
-    pub(crate) fn every(&self) -> Duration {
+    /// The interval between calls of [`Lease::propagate`]: twelve per lease, so that the relay and the guard learn of
+    /// each renewal in time.
+    pub(crate) fn check_interval(&self) -> Duration {
         let cluster = self.site.config.cluster.as_ref();
-        cluster.map_or(EVERY_MAX, |cluster| {
-            (cluster.detect / CHECKS).min(EVERY_MAX)
+        cluster.map_or(CHECK_INTERVAL_MAX, |cluster| {
+            (cluster.detect / CHECKS).min(CHECK_INTERVAL_MAX)
         })
     }
 

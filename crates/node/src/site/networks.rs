@@ -120,28 +120,26 @@ impl HomeConfig {
         let mut all = Vec::new();
         for interface in &self.interfaces {
             let has_local = !interface.local_networks.is_empty();
-            let bound = (has_local || interface.advertise.is_none())
-                .then(|| trunk::Host::Ip(interface.bound).to_string());
-            for host in interface
-                .advertise
-                .iter()
-                .map(ToString::to_string)
-                .chain(bound)
-            {
-                let sockets = self
-                    .listen
-                    .iter()
-                    .filter(|(_, at)| at.ip() == interface.bound);
-                all.extend(
-                    sockets
-                        .map(|(transport, at)| Published::Sip(*transport, host.clone(), at.port())),
-                );
+            let mut hosts = Vec::new();
+            if let Some(advertised) = &interface.advertise {
+                hosts.push(advertised.to_string());
             }
-            let media = std::iter::once(interface.public_media())
-                .chain(has_local.then_some(interface.media));
-            all.extend(media.map(|address| {
-                Published::Media(address, *self.media_ports.start(), *self.media_ports.end())
-            }));
+            if has_local || interface.advertise.is_none() {
+                hosts.push(trunk::Host::Ip(interface.bound).to_string());
+            }
+            for host in hosts {
+                for (transport, at) in &self.listen {
+                    if at.ip() == interface.bound {
+                        all.push(Published::Sip(*transport, host.clone(), at.port()));
+                    }
+                }
+            }
+            let first = *self.media_ports.start();
+            let last = *self.media_ports.end();
+            all.push(Published::Media(interface.public_media(), first, last));
+            if has_local {
+                all.push(Published::Media(interface.media, first, last));
+            }
         }
         all
     }

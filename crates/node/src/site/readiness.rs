@@ -24,35 +24,35 @@ impl Readiness {
         }
     }
 
-    /// It listens at its addresses.
+    /// Marks the node as listening at its addresses.
     pub(crate) fn start(&self) {
         self.started.store(true, Ordering::Relaxed);
     }
 
-    /// It stops, or can't go on.
+    /// Marks the node as stopped or fenced.
     pub(crate) fn stop(&self) {
         self.started.store(false, Ordering::Relaxed);
     }
 
-    /// It takes no new calls any more, and ends when those that it has are over.
+    /// Stops admitting calls; the node exits when its live calls have ended.
     pub(crate) fn drain(&self) {
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    /// An operator removes it from the cluster: it takes no new calls any more.
+    /// Marks the node as being removed from the cluster, and drains it.
     pub(crate) fn leave(&self) {
         self.leaving.store(true, Ordering::Relaxed);
         self.drain();
     }
 
     /// The reason for not being ready, if the node is being removed.
-    pub(crate) fn leaves(&self) -> Option<&'static str> {
+    pub(crate) fn removal_reason(&self) -> Option<&'static str> {
         self.leaving
             .load(Ordering::Relaxed)
             .then_some("this node is being removed from the cluster")
     }
 
-    /// Whether an operator has drained it, and its homes have moved.
+    /// Sets whether an operator has drained the node and its homes have moved.
     pub(crate) fn set_drained(&self, drained: bool) {
         self.drained.store(drained, Ordering::Relaxed);
     }
@@ -62,12 +62,12 @@ impl Readiness {
         self.writable.swap(writable, Ordering::Relaxed) != writable
     }
 
-    /// Whether it has started and goes on.
+    /// Whether the node has started and not stopped.
     pub(crate) fn has_started(&self) -> bool {
         self.started.load(Ordering::Relaxed)
     }
 
-    /// Whether it is about to end.
+    /// Whether the node is draining before it exits.
     pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::Relaxed)
     }
@@ -110,10 +110,14 @@ mod tests {
         assert!(!readiness.takes_calls() && readiness.is_active());
         readiness.set_drained(false);
         readiness.drain();
-        assert!(!readiness.takes_calls() && !readiness.is_active() && readiness.leaves().is_none());
+        assert!(
+            !readiness.takes_calls()
+                && !readiness.is_active()
+                && readiness.removal_reason().is_none()
+        );
         readiness.leave();
         assert_eq!(
-            readiness.leaves(),
+            readiness.removal_reason(),
             Some("this node is being removed from the cluster")
         );
     }

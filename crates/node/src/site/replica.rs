@@ -115,7 +115,7 @@ impl Replica {
         self.cluster.read(reader)
     }
 
-    /// Proposes a command and waits for its outcome. Nothing if this process was fenced off.
+    /// Proposes a command and waits for its outcome. `None` if this process was fenced off.
     pub(crate) async fn commit(&self, command: Command) -> Option<Outcome> {
         self.cluster.proposer().ask(command).await
     }

@@ -14,13 +14,13 @@ use crate::site::Site;
 /// Holds the signing key, if there is one.
 pub(crate) struct SigningKey {
     site: Arc<Site>,
-    known: Mutex<Known>,
+    loaded: Mutex<Loaded>,
 }
 
 #[derive(Default)]
-struct Known {
+struct Loaded {
     /// The `[stir]` settings at the time the file was read.
-    by: Option<Arc<Stir>>,
+    settings: Option<Arc<Stir>>,
     signer: Option<Arc<Signer>>,
     /// When the file is read again: keys are renewed.
     due: Instant,
@@ -31,7 +31,7 @@ impl SigningKey {
     pub(crate) fn new(site: Arc<Site>) -> SigningKey {
         SigningKey {
             site,
-            known: Mutex::default(),
+            loaded: Mutex::default(),
         }
     }
 
@@ -42,16 +42,16 @@ impl SigningKey {
         };
         let now = self.site.now();
         let stir = self.site.cluster.resources().stir.clone();
-        let mut known = lock(&self.known);
-        let is_new = known.by != stir;
-        if !is_new && (stir.is_none() || now < known.due) {
+        let mut loaded = lock(&self.loaded);
+        let is_new = loaded.settings != stir;
+        if !is_new && (stir.is_none() || now < loaded.due) {
             return;
         }
-        let had_one = known.signer.is_some() && !is_new;
-        known.by = stir.clone();
-        known.due = now + REFRESH_INTERVAL;
+        let had_signer = loaded.signer.is_some() && !is_new;
+        loaded.settings = stir.clone();
+        loaded.due = now + REFRESH_INTERVAL;
         let Some(stir) = stir else {
-            known.signer = None;
+            loaded.signer = None;
             return;
         };
         let read = documents.read(&stir.key).map_err(|error| error.to_string());
@@ -60,21 +60,21 @@ impl SigningKey {
         });
         match signer {
             Ok(signer) => {
-                if !had_one {
+                if !had_signer {
                     tracing::info!(
                         certificate = stir.certificate_url,
                         "calls to carriers are signed"
                     );
                 }
-                known.signer = Some(Arc::new(signer));
+                loaded.signer = Some(Arc::new(signer));
             }
             // A file that is being replaced: the last key is still good.
-            Err(error) if had_one => {
+            Err(error) if had_signer => {
                 tracing::warn!(file = stir.key, error, "[stir] key can't be read again")
             }
             Err(error) => {
                 tracing::warn!(file = stir.key, error, "[stir] key: calls are not signed");
-                known.signer = None;
+                loaded.signer = None;
             }
         }
     }
@@ -84,11 +84,11 @@ impl Signing for SigningKey {
     fn signer(&self) -> Option<Arc<Signer>> {
         // A call may follow a change of `[stir]` before the next periodic check.
         let stir = self.site.cluster.resources().stir.clone();
-        let is_outdated = lock(&self.known).by != stir;
+        let is_outdated = lock(&self.loaded).settings != stir;
         if is_outdated {
             self.refresh();
         }
-        lock(&self.known).signer.clone()
+        lock(&self.loaded).signer.clone()
     }
 }
 

@@ -12,13 +12,11 @@ pub(crate) fn write(addresses: &[Published]) -> Vec<u8> {
         Published::Sip(transport, host, port) => format!("{transport} {host} {port}\n"),
         Published::Media(address, first, last) => format!("rtp {address} {first} {last}\n"),
     };
-    std::iter::once(ADDRESSES)
-        .chain(
-            addresses
-                .iter()
-                .flat_map(|address| line(address).into_bytes()),
-        )
-        .collect()
+    let mut frame = vec![ADDRESSES];
+    for address in addresses {
+        frame.extend(line(address).into_bytes());
+    }
+    frame
 }
 
 /// Reads a frame without its kind. Lines of a newer release are skipped.

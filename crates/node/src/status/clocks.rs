@@ -38,7 +38,7 @@ impl Clocks {
         for node in members.iter().map(|member| member.node) {
             match reported.get(&node) {
                 _ if node == site.cluster.node() => known.push((site.world.clock.wall(), node)),
-                Some(clocks) if clocks.age < FRESH => {
+                Some(clocks) if clocks.age < REPORT_TTL => {
                     known.push((later(clocks.wall, clocks.age), node));
                     counts.extend(clocks.counted.map(|time| time + clocks.age));
                 }
@@ -108,4 +108,4 @@ impl Clocks {
 }
 
 /// A node reports every second.
-const FRESH: Duration = Duration::from_secs(10);
+const REPORT_TTL: Duration = Duration::from_secs(10);

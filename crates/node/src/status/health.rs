@@ -15,7 +15,7 @@ use crate::lock;
 use crate::observe::metrics::header;
 use crate::site::Site;
 use crate::site::health::{Aspect, Problem, Severity};
-use crate::status::reachability::{Endpoint, PROBE_EVERY, Reachability, Reported};
+use crate::status::reachability::{Endpoint, PROBE_INTERVAL, Reachability, Reported};
 
 /// Exchanges health reports with the other nodes.
 pub(crate) struct HealthReports {
@@ -48,11 +48,8 @@ impl HealthReports {
             return;
         }
         loop {
-            self.site
-                .world
-                .spawn
-                .sleep_until(self.site.now().next_tick(PROBE_EVERY))
-                .await;
+            let due = self.site.now().next_tick(PROBE_INTERVAL);
+            self.site.world.spawn.sleep_until(due).await;
             let mut others: Vec<Reported> = Vec::new();
             for (node, report, age) in self.fresh() {
                 others.extend(
@@ -72,7 +69,7 @@ impl HealthReports {
         let all = received
             .iter()
             .map(|(node, (report, at))| (*node, report, now.since(*at)));
-        all.filter(|(.., age)| *age < FRESH)
+        all.filter(|(.., age)| *age < REPORT_TTL)
             .map(|(node, report, age)| (node, report.clone(), age))
             .collect()
     }
@@ -84,7 +81,7 @@ impl HealthReports {
         let alive = self.others_alive();
         for (node, (report, at)) in lock(&self.received).iter() {
             let mut problems = report.problems.clone();
-            if now.since(*at) >= FRESH {
+            if now.since(*at) >= REPORT_TTL {
                 problems.retain(|problem| problem.aspect == Aspect::Keys && !alive.contains(node));
             }
             all.insert(*node, problems);
@@ -102,7 +99,7 @@ impl HealthReports {
             for (id, node) in state.nodes() {
                 if id != own
                     && node.alive
-                    && now.since(node.since) >= FRESH
+                    && now.since(node.since) >= REPORT_TTL
                     && state.version().avoids_impaired_nodes()
                 {
                     faults.insert(id, BTreeSet::new());
@@ -245,7 +242,7 @@ fn read(bytes: &[u8]) -> HealthReport {
 /// The frame kind.
 pub(crate) const HEALTH: u8 = 28;
 /// A node reports every second.
-const FRESH: Duration = Duration::from_secs(3);
+const REPORT_TTL: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {

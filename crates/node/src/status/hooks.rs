@@ -73,7 +73,7 @@ impl Hooks {
         let own = (self.site.cluster.node(), self.own());
         let now = self.site.now();
         let mut received = lock(&self.received);
-        received.retain(|_, (_, at)| now.since(*at) < FRESH);
+        received.retain(|_, (_, at)| now.since(*at) < REPORT_TTL);
         received
             .iter()
             .map(|(node, (reports, _))| (*node, reports.clone()))
@@ -211,7 +211,7 @@ fn text(bytes: &mut &[u8]) -> Option<String> {
 /// The kind of the query frame. Older releases ignore it.
 pub(crate) const HOOKS: u8 = 24;
 /// A node's reports count for this long; it sends them every second.
-const FRESH: Duration = Duration::from_secs(3);
+const REPORT_TTL: Duration = Duration::from_secs(3);
 const TEXT_BYTES_MAX: usize = 1_024;
 
 #[cfg(test)]

@@ -149,7 +149,7 @@ impl Prober {
             for (from, bytes) in batch.iter() {
                 if bytes == REPLY {
                     lock(&self.paths).answered(from);
-                } else if bytes == REQUEST && lock(&self.paths).leads_to(from) {
+                } else if bytes == REQUEST && lock(&self.paths).contains(from) {
                     self.socket.send(&[Outgoing {
                         to: from,
                         bytes: Bytes::from_static(REPLY),
@@ -204,7 +204,7 @@ enum Verdict {
 }
 
 impl Paths {
-    fn leads_to(&self, address: SocketAddr) -> bool {
+    fn contains(&self, address: SocketAddr) -> bool {
         self.by_address.contains_key(&address)
     }
 
@@ -298,7 +298,7 @@ impl Verdict {
 }
 
 /// The interval between probes.
-pub(crate) const PROBE_EVERY: Duration = Duration::from_millis(500);
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// A path has failed after this many probes in a row have had no reply.
 const UNANSWERED_MAX: u32 = 6;
 /// A report of at most this age shows a reply that came after those probes began to fail.

@@ -124,13 +124,11 @@ impl Reporter {
                 let is_due = informed
                     .get(&node)
                     .is_none_or(|at| now.since(*at) >= ADDRESSES_INTERVAL);
-                if (is_new || is_due)
-                    && self
-                        .site
-                        .cluster
-                        .send_query(node, addresses::write(&published))
-                {
-                    informed.insert(node, now);
+                if is_new || is_due {
+                    let frame = addresses::write(&published);
+                    if self.site.cluster.send_query(node, frame) {
+                        informed.insert(node, now);
+                    }
                 }
             }
             let due = now.next_tick(REPORT_INTERVAL);
@@ -167,8 +165,8 @@ impl Reporter {
             .iter()
             .filter_map(|mark| Some((mark.index, cluster.digest_at(mark.index)? == mark.digest)));
         let same: Vec<(u64, bool)> = same.collect();
-        let condemned = lock(&self.reports).comparison.note(with, &same, nodes);
-        if let Some(agreed) = condemned {
+        let diverged_after = lock(&self.reports).comparison.note(with, &same, nodes);
+        if let Some(agreed) = diverged_after {
             tracing::error!(
                 agreed,
                 "this node's state differs from the majority's, so it exits; its files are kept"
@@ -303,8 +301,8 @@ impl Reporter {
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
             Some((&KEYS, rest)) => self.keys.receive(from, rest),
-            Some((&what @ (TRACE | SOUND), rest)) => {
-                let Some(answer) = self.traces.question(what, rest) else {
+            Some((&kind @ (TRACE | SOUND), rest)) => {
+                let Some(answer) = self.traces.receive_query(kind, rest) else {
                     return;
                 };
                 let site = self.site.clone();
@@ -314,7 +312,7 @@ impl Reporter {
                 };
                 self.site.spawn("trace", task);
             }
-            Some((&TRACED, rest)) => self.traces.answer(from, rest),
+            Some((&TRACED, rest)) => self.traces.receive_reply(from, rest),
             // An unknown query from a newer release.
             _ => {}
         }
@@ -354,7 +352,7 @@ struct StateComparison {
     /// The last index at which some other node had the same.
     agreed: u64,
     differing: BTreeSet<NodeId>,
-    is_condemned: bool,
+    has_diverged: bool,
 }
 
 impl StateComparison {
@@ -374,8 +372,8 @@ impl StateComparison {
         } else if !same.is_empty() {
             self.differing.remove(&with);
         }
-        let is_outvoted = self.differing.len() * 2 > nodes && !self.is_condemned;
-        self.is_condemned |= is_outvoted;
+        let is_outvoted = self.differing.len() * 2 > nodes && !self.has_diverged;
+        self.has_diverged |= is_outvoted;
         is_outvoted.then_some(self.agreed)
     }
 }
@@ -402,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_differs_from_a_majority_is_condemned() {
+    fn a_node_that_differs_from_a_majority_has_diverged() {
         let two = NodeId(2);
         let three = NodeId(3);
         let mut good = StateComparison::default();

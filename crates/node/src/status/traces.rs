@@ -33,19 +33,19 @@ pub enum TraceReply {
 /// Finds the messages of a call on all nodes.
 pub(crate) struct Traces {
     site: Arc<Site>,
-    asked: Mutex<Asked>,
+    queries: Mutex<Queries>,
 }
 
 /// Queries that wait for replies.
 #[derive(Default)]
-struct Asked {
+struct Queries {
     last: u64,
-    open: BTreeMap<u64, Question>,
+    open: BTreeMap<u64, Query>,
 }
 
-struct Question {
+struct Query {
     missing: BTreeSet<NodeId>,
-    answers: BTreeMap<NodeId, TraceReply>,
+    replies: BTreeMap<NodeId, TraceReply>,
     done: Arc<Notify>,
 }
 
@@ -61,7 +61,7 @@ impl Traces {
     pub(crate) fn new(site: Arc<Site>) -> Traces {
         Traces {
             site,
-            asked: Mutex::default(),
+            queries: Mutex::default(),
         }
     }
 
@@ -89,9 +89,9 @@ impl Traces {
                     None
                 }
             };
-            let (found, mine) = futures::join!(self.ask(TRACE, others, &sought), here);
+            let (found, own_reply) = futures::join!(self.query_nodes(TRACE, others, &sought), here);
             all.extend(found);
-            all.extend(mine.map(|mine| (own, mine)));
+            all.extend(own_reply.map(|own_reply| (own, own_reply)));
             let known: BTreeMap<NodeId, BTreeSet<Vec<u8>>> = all
                 .iter()
                 .map(|(node, reply)| (*node, known_by(reply)))
@@ -105,11 +105,11 @@ impl Traces {
             names.extend(callers);
             let lacks = |node: &NodeId| {
                 let knows = known.get(node);
-                let answers = !matches!(
+                let has_replied = !matches!(
                     all.get(node),
                     Some(TraceReply::Silent | TraceReply::Off) | None
                 );
-                answers
+                has_replied
                     && names.iter().any(|name| {
                         !sought.contains(name) && !knows.is_some_and(|knows| knows.contains(name))
                     })
@@ -134,11 +134,11 @@ impl Traces {
             .iter()
             .map(|call| call.to_string().into_bytes())
             .collect();
-        let (mut all, mine) = futures::join!(
-            self.ask(SOUND, others, &names),
+        let (mut all, own_reply) = futures::join!(
+            self.query_nodes(SOUND, others, &names),
             self.find_audio(names.iter().cloned().collect())
         );
-        all.insert(own, mine);
+        all.insert(own, own_reply);
         all
     }
 
@@ -165,9 +165,9 @@ impl Traces {
         TraceReply::Kept(found, trace_buffer.since_us())
     }
 
-    async fn ask(
+    async fn query_nodes(
         &self,
-        what: u8,
+        kind: u8,
         nodes: BTreeSet<NodeId>,
         names: &BTreeSet<Vec<u8>>,
     ) -> BTreeMap<NodeId, TraceReply> {
@@ -175,85 +175,79 @@ impl Traces {
             return BTreeMap::new();
         }
         let done = Arc::new(Notify::new());
-        let question = Question {
+        let query = Query {
             missing: nodes.clone(),
-            answers: BTreeMap::new(),
+            replies: BTreeMap::new(),
             done: done.clone(),
         };
         let number = {
-            let mut asked = lock(&self.asked);
-            asked.last += 1;
-            let number = asked.last;
-            asked.open.insert(number, question);
+            let mut queries = lock(&self.queries);
+            queries.last += 1;
+            let number = queries.last;
+            queries.open.insert(number, query);
             number
         };
-        let frame = write_question(what, number, names);
+        let frame = write_query(kind, number, names);
         for node in &nodes {
             if !self.site.cluster.send_query(*node, frame.clone()) {
-                self.answered(number, *node, TraceReply::Silent);
+                self.store_reply(number, *node, TraceReply::Silent);
             }
         }
         select(pin!(done.notified()), self.site.sleep(REPLY_TIMEOUT)).await;
-        let question = lock(&self.asked).open.remove(&number);
-        let mut answers = question
-            .map(|question| question.answers)
-            .unwrap_or_default();
+        let query = lock(&self.queries).open.remove(&number);
+        let mut replies = query.map(|query| query.replies).unwrap_or_default();
         for node in nodes {
-            answers.entry(node).or_insert(TraceReply::Silent);
+            replies.entry(node).or_insert(TraceReply::Silent);
         }
-        answers
+        replies
     }
 
-    fn answered(&self, number: u64, by: NodeId, trace_reply: TraceReply) {
-        let mut asked = lock(&self.asked);
-        let Some(question) = asked.open.get_mut(&number) else {
+    fn store_reply(&self, number: u64, by: NodeId, trace_reply: TraceReply) {
+        let mut queries = lock(&self.queries);
+        let Some(query) = queries.open.get_mut(&number) else {
             return;
         };
-        if question.missing.remove(&by) {
-            question.answers.insert(by, trace_reply);
+        if query.missing.remove(&by) {
+            query.replies.insert(by, trace_reply);
         }
-        if question.missing.is_empty() {
-            question.done.notify_one();
+        if query.missing.is_empty() {
+            query.done.notify_one();
         }
     }
 
     /// Handles a query from another node.
-    pub(crate) fn question(
+    pub(crate) fn receive_query(
         self: &Arc<Traces>,
-        what: u8,
+        kind: u8,
         bytes: &[u8],
     ) -> Option<impl Future<Output = Vec<u8>> + use<>> {
-        let (number, names) = read_question(bytes)?;
+        let (number, names) = read_query(bytes)?;
         let traces = self.clone();
         Some(async move {
-            let found = if what == SOUND {
+            let found = if kind == SOUND {
                 traces.find_audio(names).await
             } else {
                 traces.find_messages(names).await
             };
-            write_answer(number, &found)
+            write_reply(number, &found)
         })
     }
 
     /// Handles a reply from another node.
-    pub(crate) fn answer(&self, from: NodeId, bytes: &[u8]) {
-        if let Some((number, trace_reply)) = read_answer(bytes) {
-            self.answered(number, from, trace_reply);
+    pub(crate) fn receive_reply(&self, from: NodeId, bytes: &[u8]) {
+        if let Some((number, trace_reply)) = read_reply(bytes) {
+            self.store_reply(number, from, trace_reply);
         }
     }
 }
 
 /// During set-up no message contains both the call's id and its caller's Call-ID, but its record does.
 fn other_name(live: &LiveCalls, name: &str) -> Option<Vec<u8>> {
-    caller_of(live, name.as_bytes()).or_else(|| {
-        Some(
-            live.iter()
-                .find(|call| call.call_id() == name)?
-                .id()
-                .to_string()
-                .into_bytes(),
-        )
-    })
+    if let Some(call_id) = caller_of(live, name.as_bytes()) {
+        return Some(call_id);
+    }
+    let call = live.iter().find(|call| call.call_id() == name)?;
+    Some(call.id().to_string().into_bytes())
 }
 
 /// The caller's Call-ID of a live call.
@@ -272,8 +266,8 @@ fn known_by(trace_reply: &TraceReply) -> BTreeSet<Vec<u8>> {
     }
 }
 
-fn write_question(what: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> Vec<u8> {
-    let mut out = vec![what];
+fn write_query(kind: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> Vec<u8> {
+    let mut out = vec![kind];
     out.extend(number.to_be_bytes());
     for name in names {
         // No parsed message has a longer field.
@@ -286,7 +280,7 @@ fn write_question(what: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> Vec<u8> {
     out
 }
 
-fn read_question(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
+fn read_query(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
     let (number, mut rest) = bytes.split_first_chunk::<8>()?;
     let mut names = Vec::new();
     while let Some((length, after)) = rest.split_first_chunk::<2>() {
@@ -297,7 +291,7 @@ fn read_question(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
     Some((u64::from_be_bytes(*number), names))
 }
 
-fn write_answer(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
+fn write_reply(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
     let (flags, since, records) = match trace_reply {
         TraceReply::Kept(found, since) => (
             KEPT | if found.is_cut { CUT } else { 0 },
@@ -314,7 +308,7 @@ fn write_answer(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
     out
 }
 
-fn read_answer(bytes: &[u8]) -> Option<(u64, TraceReply)> {
+fn read_reply(bytes: &[u8]) -> Option<(u64, TraceReply)> {
     let (number, rest) = bytes.split_first_chunk::<8>()?;
     let (flags, rest) = rest.split_first()?;
     let (since, records) = rest.split_first_chunk::<8>()?;
@@ -345,13 +339,13 @@ mod tests {
     #[test]
     fn queries_and_replies_round_trip() {
         let names = BTreeSet::from([b"0000010000000007".to_vec(), b"a b@c".to_vec()]);
-        let bytes = write_question(TRACE, 7, &names);
+        let bytes = write_query(TRACE, 7, &names);
         assert_eq!(bytes.first(), Some(&TRACE));
         assert_eq!(
-            read_question(&bytes[1..]),
+            read_query(&bytes[1..]),
             Some((7, names.into_iter().collect()))
         );
-        assert_eq!(read_question(&bytes[1..bytes.len() - 1]), None);
+        assert_eq!(read_query(&bytes[1..bytes.len() - 1]), None);
         let found = Found {
             records: b"records".to_vec(),
             is_cut: true,
@@ -361,10 +355,10 @@ mod tests {
             TraceReply::Kept(Found::default(), None),
             TraceReply::Off,
         ] {
-            let bytes = write_answer(9, &trace_reply);
+            let bytes = write_reply(9, &trace_reply);
             assert_eq!(bytes.first(), Some(&TRACED));
-            assert_eq!(read_answer(&bytes[1..]), Some((9, trace_reply)));
+            assert_eq!(read_reply(&bytes[1..]), Some((9, trace_reply)));
         }
-        assert_eq!(read_answer(&[0; 16]), None);
+        assert_eq!(read_reply(&[0; 16]), None);
     }
 }

@@ -90,11 +90,8 @@ impl HomeConnections {
     async fn record(&self) {
         let mut recorded_version = None;
         loop {
-            self.site
-                .world
-                .spawn
-                .sleep_until(self.site.now().next_tick(RECORD_INTERVAL))
-                .await;
+            let due = self.site.now().next_tick(RECORD_INTERVAL);
+            self.site.world.spawn.sleep_until(due).await;
             let are_reset = self.are_reset.load(Ordering::Relaxed);
             let version = Some((self.streams.known_version(), are_reset));
             if recorded_version == version
@@ -129,13 +126,8 @@ impl HomeConnections {
                 opened,
                 closed,
             };
-            if self
-                .site
-                .cluster
-                .commit(Command::Connections(Box::new(update)))
-                .await
-                == Some(Outcome::Refused(Refused::Stale))
-            {
+            let command = Command::Connections(Box::new(update));
+            if self.site.cluster.commit(command).await == Some(Outcome::Refused(Refused::Stale)) {
                 // The home has moved.
                 return;
             }

@@ -29,7 +29,8 @@ impl FormerHolders {
     /// Notes the floating homes that other nodes than `own` hold.
     pub(super) fn update(&mut self, state: &State, own: NodeId) {
         for (id, home) in state.homes() {
-            if let (Some(_), Some(holder)) = (home.floating(), home.holder)
+            if home.floating().is_some()
+                && let Some(holder) = home.holder
                 && holder != own
             {
                 self.holders.insert(id, holder);

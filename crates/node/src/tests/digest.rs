@@ -591,7 +591,7 @@ async fn only_the_source_that_guesses_passwords_is_banned() {
     }
 }
 
-/// The neighbour shares the guesser's address. Then nearly all files are open, too.
+/// The neighbour shares the guesser's address. Then the node is also near its open file limit.
 #[tokio::test]
 async fn i27_neither_a_neighbours_ban_nor_a_shortage_refuses_an_emergency_call() {
     let open = ACCOUNTS.replace("networks = [\"127.0.0.5/32\"]\n", "");

@@ -96,7 +96,9 @@ impl Origin {
             }
             // The carrier may only have come back between the two requests.
             Address::Own => {
-                (!std::mem::replace(&mut self.has_fallen_back, true)).then_some(RETRY_HOME)
+                let is_first = !self.has_fallen_back;
+                self.has_fallen_back = true;
+                is_first.then_some(RETRY_HOME)
             }
         }
     }

@@ -104,17 +104,14 @@ impl Owners {
                 DiffItem::Update { old, new } => (Some(old), Some(new)),
                 DiffItem::Remove(key, row) => (Some((key, row)), None),
             };
-            for reference in removed
-                .into_iter()
-                .flat_map(|(key, row)| references(key, row))
-            {
-                self.references.remove(&reference);
+            if let Some((key, row)) = removed {
+                for reference in references(key, row) {
+                    self.references.remove(&reference);
+                }
             }
-            self.references.extend(
-                added
-                    .into_iter()
-                    .flat_map(|(key, row)| references(key, row)),
-            );
+            if let Some((key, row)) = added {
+                self.references.extend(references(key, row));
+            }
             changes += 1;
         }
         changes

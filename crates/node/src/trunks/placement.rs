@@ -119,10 +119,8 @@ pub(super) fn all(
             let Some((home, held)) = home.and_then(|home| Some((home, state.home(home)?))) else {
                 continue;
             };
-            let claim = match state
-                .outbound_registration(&gateway.name, account)
-                .filter(|registration| state.is_claimed(registration))
-            {
+            let registration = state.outbound_registration(&gateway.name, account);
+            let claim = match registration.filter(|registration| state.is_claimed(registration)) {
                 Some(registration) if registration.node == node => {
                     Claim::Local(registration.home, registration.epoch)
                 }

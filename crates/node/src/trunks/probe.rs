@@ -89,13 +89,15 @@ impl Probe {
 
     /// Handles the result of the operation `id`.
     pub(super) fn handle(&mut self, ops: &mut Operations, id: u64, event: Event) {
-        if self
+        let is_current = self
             .operation
-            .take_if(|operation| operation.is(id))
-            .is_none()
-        {
+            .as_ref()
+            .is_some_and(|operation| operation.is(id));
+        if !is_current {
+            // The operation was cancelled after it had posted its result.
             return;
         }
+        self.operation = None;
         let site = ops.services().site();
         let is_silent = matches!(event, Event::Completed(Input::Silent))
             || matches!(event, Event::Overdue) && site.cluster.may_send();
@@ -103,9 +105,9 @@ impl Probe {
             add(&site.metrics.probe_failures);
             self.timeouts += 1;
         }
-        if is_silent
-            || matches!(event, Event::Completed(Input::Answered(status)) if !is_alive(status))
-        {
+        let is_rejected =
+            matches!(event, Event::Completed(Input::Answered(status)) if !is_alive(status));
+        if is_silent || is_rejected {
             ops.services().report_failed_probe(&self.watched);
         }
         match event {
@@ -134,15 +136,8 @@ impl Probe {
         let output = self.prober.poll_output();
         self.idle_until = output.is_none().then_some(due);
         let Some(output) = output else {
-            return self.run(
-                ops,
-                services
-                    .site()
-                    .world
-                    .spawn
-                    .sleep_until(due)
-                    .map(|()| Event::Due),
-            );
+            let timer = services.site().world.spawn.sleep_until(due);
+            return self.run(ops, timer.map(|()| Event::Due));
         };
         let watched = self.watched.clone();
         let timeouts = self.timeouts;
@@ -177,13 +172,8 @@ impl Probe {
             turn,
         };
         self.run(ops, async move {
-            if services
-                .site()
-                .cluster
-                .commit(Command::Health(Box::new(health)))
-                .await
-                == Some(Outcome::Done)
-            {
+            let command = Command::Health(Box::new(health));
+            if services.site().cluster.commit(command).await == Some(Outcome::Done) {
                 return Event::Committed;
             }
             services.site().sleep(RETRY).await;

@@ -136,13 +136,15 @@ impl Registration {
 
     /// Handles the result of the operation `id`.
     pub(super) fn handle(&mut self, ops: &mut Operations, id: u64, event: Event) {
-        if self
+        let is_current = self
             .operation
-            .take_if(|operation| operation.is(id))
-            .is_none()
-        {
+            .as_ref()
+            .is_some_and(|operation| operation.is(id));
+        if !is_current {
+            // The operation was cancelled after it had posted its result.
             return;
         }
+        self.operation = None;
         let services = ops.services().clone();
         match (event, &mut self.session) {
             (
@@ -181,12 +183,8 @@ impl Registration {
             }
             (Event::Responded(response), Some(session)) => {
                 session.responded(&services, response.as_deref());
-                if !session.is_repeating()
-                    && self
-                        .stop
-                        .take_if(|stop| *stop == Stop::Unregister)
-                        .is_some()
-                {
+                if !session.is_repeating() && self.stop == Some(Stop::Unregister) {
+                    self.stop = None;
                     session.leave();
                 }
             }

@@ -1,8 +1,7 @@
 //! A directory of the operating system behind [`env::Disk`]: two threads, one for the log and one for the rest.
 //!
-//! Blocks of the log lie in files of zeros made in advance, so that making one durable moves no metadata, and
-//! go past the page cache where the file system allows: measured on ext4, half the processor time of appending
-//! and `fdatasync`.
+//! The log is written to preallocated files, so that a sync changes no metadata, and with direct I/O where the file
+//! system allows. On ext4 that takes half the CPU time of appending and `fdatasync`.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -76,7 +75,9 @@ impl Disk for FileDisk {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 metadata => metadata?,
             };
-            if let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) {
+            if metadata.is_file()
+                && let Ok(name) = entry.file_name().into_string()
+            {
                 files.push(FileEntry {
                     name,
                     len: metadata.len(),
@@ -148,7 +149,7 @@ impl Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         *self.queue.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        // The last handle may go away in a completion, on the very thread.
+        // A completion callback may drop the last handle on this worker's thread, which can't join itself.
         if let Some(thread) = self
             .thread
             .take()

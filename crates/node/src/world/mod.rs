@@ -19,7 +19,7 @@ use crate::{Documents, SystemClock};
 
 pub use crate::background::{archive, collector, interfaces, machine, records};
 pub use network::SystemNetwork;
-pub(crate) use network::{bind_early, set_traffic_class};
+pub(crate) use network::{set_freebind, set_traffic_class};
 pub(crate) use priority::drop_in_background;
 pub use priority::lower_thread_priority;
 pub use resolve::SystemResolve;

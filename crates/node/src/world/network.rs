@@ -49,14 +49,14 @@ impl SystemNetwork {
         }
         set_traffic_class(&socket, local.ip(), self.traffic_class)?;
         if self.floating.contains(&local.ip()) {
-            bind_early(&socket, local.ip())?;
+            set_freebind(&socket, local.ip())?;
         }
         Ok(socket)
     }
 }
 
 /// Lets a socket be bound to an address that the machine does not have yet.
-pub(crate) fn bind_early(socket: &Socket, address: IpAddr) -> io::Result<()> {
+pub(crate) fn set_freebind(socket: &Socket, address: IpAddr) -> io::Result<()> {
     match address {
         IpAddr::V4(_) => socket.set_freebind_v4(true),
         IpAddr::V6(_) => socket.set_freebind_v6(true),
@@ -88,7 +88,7 @@ const CHUNK: usize = 16 << 10;
 /// The idle time before TCP keep-alive probes, and their interval. A vanished peer is detected when the first probe is
 /// older than `USER_TIMEOUT`: within a minute.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-const KEEPALIVE_AGAIN: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Unacknowledged data ends a connection after this long: half-open peers don't hold queues.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The classic BPF program `ret #0`, which drops every packet of a socket.
@@ -182,7 +182,7 @@ impl Udp {
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
             // ICMP errors of earlier sends: nothing to do with what waits to be received.
-            Err(error) if is_passing(&error) => Ok(true),
+            Err(error) if is_transient(&error) => Ok(true),
             Err(error) => Err(error),
         }
     }
@@ -227,7 +227,7 @@ impl Datagrams for Udp {
     }
 }
 
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable};
     matches!(
         error.kind(),
@@ -270,7 +270,7 @@ impl TcpConnection {
         socket.set_tcp_keepalive(
             &TcpKeepalive::new()
                 .with_time(KEEPALIVE)
-                .with_interval(KEEPALIVE_AGAIN),
+                .with_interval(KEEPALIVE_INTERVAL),
         )?;
         socket.set_tcp_user_timeout(Some(USER_TIMEOUT))?;
         Ok(TcpConnection {

@@ -39,9 +39,9 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 /// The TTL of addresses that the system's resolver has found, and the longest that a host counts as unknown.
 const SYSTEM_TTL: Duration = Duration::from_secs(5);
 /// The TTL of a negative answer whose SOA gives none.
-const NEGATIVE: Duration = Duration::from_secs(30);
+const NEGATIVE_TTL: Duration = Duration::from_secs(30);
 /// The maximum TTL of a negative answer (RFC 2308 §5).
-const NEGATIVE_MAX: Duration = Duration::from_secs(10_800);
+const NEGATIVE_TTL_MAX: Duration = Duration::from_secs(10_800);
 
 impl SystemResolve {
     /// Uses these servers, or the system's if the list is empty.
@@ -80,7 +80,7 @@ impl Servers {
             .get_or_init(|| self.configs().into_iter().filter_map(resolver).collect());
         let mut answers: FuturesUnordered<_> = resolvers
             .iter()
-            .map(|resolver| one(resolver, name, kind))
+            .map(|resolver| query(resolver, name, kind))
             .collect();
         while let Some(answer) = answers.next().await {
             if answer != Answer::Failed {
@@ -95,7 +95,7 @@ impl Servers {
             self.first_answer(name, RecordType::A),
             self.first_answer(name, RecordType::AAAA)
         );
-        both(v4, v6)
+        merge(v4, v6)
     }
 
     /// The addresses of a URL's host. The system's resolver, which has the search list, comes first for a short name, and else
@@ -107,7 +107,7 @@ impl Servers {
             .get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
         let is_short = name.matches('.').count() < ndots;
         let first = if is_short {
-            by_system(name).await
+            getaddrinfo(name).await
         } else {
             self.addresses(name).await
         };
@@ -117,7 +117,7 @@ impl Servers {
         let second = if is_short {
             self.addresses(name).await
         } else {
-            by_system(name).await
+            getaddrinfo(name).await
         };
         match (first, second) {
             (_, second) if has_address(&second) => second,
@@ -142,7 +142,7 @@ impl Servers {
 }
 
 /// The addresses that getaddrinfo(3) finds.
-async fn by_system(name: &str) -> Answer {
+async fn getaddrinfo(name: &str) -> Answer {
     match tokio::time::timeout(2 * ROUND_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
         Ok(Ok(found)) => {
             let addresses = found.map(|address| address.ip()).collect();
@@ -186,9 +186,9 @@ fn server(at: &SocketAddr) -> NameServerConfig {
 }
 
 /// The records of one type.
-async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
+async fn query(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
     let Ok(mut name) = Name::from_ascii(name) else {
-        return Answer::Resolved(Records::default(), NEGATIVE);
+        return Answer::Resolved(Records::default(), NEGATIVE_TTL);
     };
     // Names in resource files are fully qualified; a search list would misdirect `carrier.example`.
     name.set_fqdn(true);
@@ -202,7 +202,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
                 .unwrap_or(0);
             let mut records = Records::default();
             for record in found.answers() {
-                take(&mut records, &record.data);
+                add_record(&mut records, &record.data);
             }
             Answer::Resolved(records, Duration::from_secs(ttl.into()))
         }
@@ -215,7 +215,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
             let ttl_of_soa = none.negative_ttl.map(|ttl| Duration::from_secs(ttl.into()));
             Answer::Resolved(
                 Records::default(),
-                ttl_of_soa.unwrap_or(NEGATIVE).min(NEGATIVE_MAX),
+                ttl_of_soa.unwrap_or(NEGATIVE_TTL).min(NEGATIVE_TTL_MAX),
             )
         }
         Err(error) => {
@@ -225,7 +225,7 @@ async fn one(resolver: &TokioResolver, name: &str, kind: RecordType) -> Answer {
     }
 }
 
-fn take(records: &mut Records, data: &RData) {
+fn add_record(records: &mut Records, data: &RData) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match data {
         RData::A(ip) => records.addresses.push(IpAddr::V4(ip.0)),
@@ -234,7 +234,7 @@ fn take(records: &mut Records, data: &RData) {
             priority: srv.priority,
             weight: srv.weight,
             port: srv.port,
-            host: plain(&srv.target),
+            host: normalize(&srv.target),
         }),
         RData::NAPTR(naptr) => records.naptr.push(Naptr {
             order: naptr.order,
@@ -242,19 +242,19 @@ fn take(records: &mut Records, data: &RData) {
             flags: text(&naptr.flags),
             service: text(&naptr.services),
             regexp: text(&naptr.regexp),
-            replacement: plain(&naptr.replacement),
+            replacement: normalize(&naptr.replacement),
         }),
         _ => {}
     }
 }
 
 /// A name in the node's form: lower case, without a trailing dot. The root is empty.
-fn plain(name: &Name) -> String {
+fn normalize(name: &Name) -> String {
     name.to_ascii().trim_end_matches('.').to_ascii_lowercase()
 }
 
 /// Merges the A and AAAA answers. A failure of one is ignored if the other has addresses.
-fn both(v4: Answer, v6: Answer) -> Answer {
+fn merge(v4: Answer, v6: Answer) -> Answer {
     match (v4, v6) {
         (Answer::Resolved(mut four, ttl), Answer::Resolved(six, other)) => {
             // The TTL of an empty answer does not limit that of the other.
@@ -295,17 +295,17 @@ mod tests {
     }
 
     #[test]
-    fn both_families_make_one_answer() {
+    fn a_and_aaaa_answers_are_merged() {
         let v4 = answer(Some("192.0.2.1"), 60);
         let v6 = answer(Some("2001:db8::1"), 30);
-        let Answer::Resolved(records, ttl) = both(v4.clone(), v6.clone()) else {
+        let Answer::Resolved(records, ttl) = merge(v4.clone(), v6.clone()) else {
             panic!("both answered")
         };
         assert_eq!((records.addresses.len(), ttl), (2, Duration::from_secs(30)));
-        assert_eq!(both(v4.clone(), answer(None, 5)), v4);
-        assert_eq!(both(answer(None, 5), v6.clone()), v6);
-        assert_eq!(both(v4.clone(), Answer::Failed), v4);
-        assert_eq!(both(answer(None, 5), Answer::Failed), Answer::Failed);
-        assert_eq!(both(answer(None, 5), answer(None, 7)), answer(None, 5));
+        assert_eq!(merge(v4.clone(), answer(None, 5)), v4);
+        assert_eq!(merge(answer(None, 5), v6.clone()), v6);
+        assert_eq!(merge(v4.clone(), Answer::Failed), v4);
+        assert_eq!(merge(answer(None, 5), Answer::Failed), Answer::Failed);
+        assert_eq!(merge(answer(None, 5), answer(None, 7)), answer(None, 5));
     }
 }

@@ -38,7 +38,7 @@ fn raw_socket(local: IpAddr, traffic_class: u8) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::RAW, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     super::set_traffic_class(&socket, local, traffic_class)?;
-    super::bind_early(&socket, local)?;
+    super::set_freebind(&socket, local)?;
     socket.bind(&address.into())?;
     Ok(socket)
 }

@@ -40,13 +40,8 @@ impl Web {
         tenant_networks: Vec<IpNet>,
         names: &super::Resolver,
     ) -> Web {
-        let roots = parse_pem(authorities).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let roots = RootCerts::Specific(Arc::new(roots.collect()));
         let config = Agent::config_builder()
-            .tls_config(TlsConfig::builder().root_certs(roots).build())
+            .tls_config(tls_config(authorities))
             .http_status_as_error(false)
             // The target of a redirect has not been checked.
             .max_redirects(0)
@@ -96,14 +91,14 @@ impl Documents for Web {
         })
     }
 
-    fn post(&self, question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let agent = if question.url.is_restricted {
+    fn post(&self, lookup: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+        let agent = if lookup.url.is_restricted {
             self.tenants.clone()
         } else {
             self.unrestricted.clone()
         };
         Box::pin(async move {
-            let posted = tokio::task::spawn_blocking(move || post(&agent, &question)).await;
+            let posted = tokio::task::spawn_blocking(move || post(&agent, &lookup)).await;
             let posted = posted.map_err(|error| error.to_string())?;
             posted.map_err(|error| error.to_string())
         })
@@ -164,16 +159,16 @@ fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, HttpError> {
     Ok(Some(body))
 }
 
-fn post(agent: &Agent, question: &call::LookupRequest) -> Result<Vec<u8>, HttpError> {
+fn post(agent: &Agent, lookup: &call::LookupRequest) -> Result<Vec<u8>, HttpError> {
     let request = agent
-        .post(question.url.address())
+        .post(lookup.url.address())
         .config()
-        .timeout_global(Some(question.timeout))
+        .timeout_global(Some(lookup.timeout))
         .build();
     let request = request
         .content_type("application/json")
-        .header("Banyan-Signature", &question.signature);
-    let mut response = request.send(&question.body[..])?;
+        .header("Banyan-Signature", &lookup.signature);
+    let mut response = request.send(&lookup.body[..])?;
     if !response.status().is_success() {
         return Err(HttpError::Status(response.status()));
     }
@@ -181,22 +176,27 @@ fn post(agent: &Agent, question: &call::LookupRequest) -> Result<Vec<u8>, HttpEr
     Ok(body.read_to_vec()?)
 }
 
-/// A client that trusts these CAs, in PEM form, and has the timeout `patience`.
-pub fn agent(authorities: &[u8], patience: Duration) -> ureq::Agent {
-    let roots = parse_pem(authorities).filter_map(|item| match item {
-        Ok(PemItem::Certificate(certificate)) => Some(certificate),
-        _ => None,
-    });
-    let roots = RootCerts::Specific(Arc::new(roots.collect()));
+/// A client that trusts these CAs, in PEM form, and has this timeout for each request.
+pub fn agent(authorities: &[u8], timeout: Duration) -> ureq::Agent {
     let config = ureq::Agent::config_builder()
-        .tls_config(TlsConfig::builder().root_certs(roots).build())
-        .timeout_global(Some(patience))
+        .tls_config(tls_config(authorities))
+        .timeout_global(Some(timeout))
         .http_status_as_error(false)
         // A POST that is sent elsewhere may become a GET on the way (RFC 9110 §15.4.2).
         .max_redirects(0)
         .user_agent("banyan")
         .build();
     config.into()
+}
+
+/// The TLS settings of a client that trusts these CAs, in PEM form.
+fn tls_config(authorities: &[u8]) -> TlsConfig {
+    let roots = parse_pem(authorities).filter_map(|item| match item {
+        Ok(PemItem::Certificate(certificate)) => Some(certificate),
+        _ => None,
+    });
+    let roots = RootCerts::Specific(Arc::new(roots.collect()));
+    TlsConfig::builder().root_certs(roots).build()
 }
 
 /// Resolves hosts by the node's resolver, and rejects those that have an address out of reach.

@@ -38,7 +38,7 @@ pub(crate) enum Msg {
     Slow,
     /// No input, but a passivated call gets an actor, and withheld commands are proposed.
     Wake,
-    /// The actor may stop, if no message has followed this many.
+    /// Passivates the actor, unless it has been sent more than this number of messages.
     Passivate(u32),
     /// Fails the actor: the planted panic of the supervision test.
     #[cfg(test)]
@@ -103,7 +103,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// The state of a call whose machine is yet to be made.
+    /// The state of a call whose state machine does not exist yet.
     pub(crate) fn new(
         site: &Site,
         id: CallId,
@@ -111,17 +111,15 @@ impl State {
         committer: Committer,
         begin: (Arc<Context>, Begin),
     ) -> Box<State> {
-        let wall = match &begin.1 {
-            Begin::Record(record) => site.time_of_call(record),
-            Begin::Arrival(_) | Begin::Inquiry(..) => site.wall(),
-        };
-        let before_outage = match &begin.1 {
-            Begin::Record(record)
-                if matches!(record.phase, call::Phase::Answered { .. }) && site.awaits_outage() =>
-            {
-                Some(record.clone())
+        let (_, origin) = &begin;
+        let (wall, before_outage) = match origin {
+            Begin::Record(record) => {
+                let wall = site.time_of_call(record);
+                let is_answered = matches!(record.phase, call::Phase::Answered { .. });
+                let awaits_outage = is_answered && site.awaits_outage();
+                (wall, awaits_outage.then(|| record.clone()))
             }
-            Begin::Record(_) | Begin::Arrival(_) | Begin::Inquiry(..) => None,
+            Begin::Arrival(_) | Begin::Inquiry(..) => (site.wall(), None),
         };
         Box::new(State {
             before_outage,
@@ -289,10 +287,8 @@ impl CallActor {
             if self.lacks_lease(state) {
                 // Audio goes on at a kept address, so the limit on its duration must too.
                 if self.is_kept(state)
-                    && state
-                        .call
-                        .as_mut()
-                        .is_some_and(|call| call.end_if_too_long(now, wall))
+                    && let Some(call) = &mut state.call
+                    && call.end_if_too_long(now, wall)
                 {
                     self.pump(me, state);
                 }
@@ -345,7 +341,7 @@ impl CallActor {
         self.pump(me, state);
     }
 
-    /// The call has been idle: its own deadline counts again, and its actor stops.
+    /// Restores the deadline of an idle call, and starts its passivation.
     fn end_idling(&self, state: &mut State) {
         assert!(
             state.early.is_empty(),
@@ -423,14 +419,15 @@ impl CallActor {
     fn buffer_early(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         match msg {
             Msg::Found(_) | Msg::Slow => {
-                if let (Msg::Found(findings), Some((_, Begin::Arrival(arrival)))) =
-                    (msg, &mut state.begin)
+                if let Msg::Found(findings) = msg
+                    && let Some((_, Begin::Arrival(arrival))) = &mut state.begin
                 {
                     arrival.findings = *findings;
                 }
                 self.create_machine(me, state);
                 for input in std::mem::take(&mut state.early) {
                     let (now, wall) = self.time(state.since);
+                    // An earlier input may have ended the call.
                     let Some(call) = &mut state.call else { return };
                     call.handle(now, wall, input);
                     self.pump(me, state);
@@ -527,7 +524,7 @@ impl CallActor {
                 Output::Relay(RelayChange::LastPacket) => {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
-                Output::Lookup(question) => self.send_lookup(me, &state.tasks, *question),
+                Output::Lookup(lookup) => self.send_lookup(me, &state.tasks, *lookup),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.handle_event(state.id, event),
                 Output::Ended(cached) => {
@@ -628,15 +625,15 @@ impl CallActor {
         });
     }
 
-    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, question: call::LookupRequest) {
+    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, lookup: call::LookupRequest) {
         let me = me.clone();
-        let attempt = question.attempt;
+        let attempt = lookup.attempt;
         let site = &self.calls.site;
-        let url = question.url.shown();
+        let url = lookup.url.shown();
         let has_shares = site.cluster.resources().has_shares();
-        let permit = self.calls.common.lookups.take(&question, has_shares);
+        let permit = self.calls.common.lookups.take(&lookup, has_shares);
         let web = site.world.documents.as_ref();
-        let request = web.map(|web| permit.map(|permit| (permit, web.post(question))));
+        let request = web.map(|web| permit.map(|permit| (permit, web.post(lookup))));
         self.spawn_task("lookup", tasks, async move {
             let answer = match request {
                 Some(Ok((_permit, answer))) => answer.await.map(Some),

@@ -8,7 +8,7 @@ use machine::WallTime;
 use machine::museum::planted;
 use sip::Method;
 
-/// The state of one call for that.
+/// Tracks whether a call may send from a kept address.
 #[derive(Debug, Default)]
 pub(super) struct KeptAddressState {
     /// Whether a BYE has arrived at the kept address.

@@ -103,7 +103,10 @@ impl MediaHandle {
     }
 }
 
-/// Identifies the streams of one call in the relay: 16 at most.
+/// The maximum number of streams of one call.
+pub(crate) const STREAMS_MAX: u8 = 16;
+
+/// Identifies the streams of one call in the relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Session {
     /// The call.
@@ -281,7 +284,9 @@ pub(crate) fn set(site: &Site, session: Session, index: u8, entry: RelayEntry) {
 pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
     let mut ingress = None;
     let mut egress = None;
-    for figures in (0..16u8).map_while(|index| site.world.relay.figures(session?.stream(index))) {
+    for figures in
+        (0..STREAMS_MAX).map_while(|index| site.world.relay.figures(session?.stream(index)))
+    {
         ingress = ingress.max(figures.ingress.last_at);
         egress = egress.max(figures.egress.last_at);
     }
@@ -290,7 +295,8 @@ pub(crate) fn counted(site: &Site, session: Option<Session>) -> Input {
 
 /// When the last packet of a session arrived, on any stream and from either peer.
 pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
-    let streams = (0..16u8).filter_map(|index| site.world.relay.figures(session?.stream(index)));
+    let streams =
+        (0..STREAMS_MAX).filter_map(|index| site.world.relay.figures(session?.stream(index)));
     let arrivals =
         streams.filter_map(|figures| figures.ingress.last_at.max(figures.egress.last_at));
     Input::LastPacket(arrivals.max())
@@ -350,8 +356,8 @@ impl MediaActor {
         let mut ingress = None;
         let mut egress = None;
         // Streams are numbered without a gap.
-        let removed =
-            (0..16u8).map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));
+        let removed = (0..STREAMS_MAX)
+            .map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));
         for figures in removed {
             // The first stream is the audio: its quality is the call's.
             ingress = ingress.or_else(|| quality(&figures.ingress));

@@ -10,13 +10,13 @@ use crate::calls::Calls;
 use crate::calls::actor::call::{CallActor, Msg, State};
 use crate::lock;
 
-/// What has the state of a call.
+/// The owner of a call's state.
 pub(crate) enum Runner {
     /// An actor, and the number of messages that [`Calls::send`] has sent to it.
     Actor(ActorRef<Msg>, u32),
-    /// No actor.
+    /// The table holds the state until the next message.
     Passivated(Box<State>),
-    /// Nothing: the node stops.
+    /// No actor could be started, because the node is stopping.
     Stopped,
 }
 

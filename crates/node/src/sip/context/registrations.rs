@@ -70,9 +70,10 @@ impl Registrations for HomeRegistrations {
 
     fn at_gateway(&self, gateway: &Name, target: &SipTarget) -> Option<Registration> {
         self.cluster.read(|state| {
-            let (registration, way) = state.registration_route(gateway, target, self.home)?;
+            let (registration, registrar_route) =
+                state.registration_route(gateway, target, self.home)?;
             Some(Registration {
-                route: way.route.clone(),
+                route: registrar_route.route.clone(),
                 user: registration.username.clone(),
             })
         })
