@@ -1,7 +1,7 @@
 //! Bytes of log entries and snapshots: the only place that names bincode.
 //!
 //! The envelope is positional, and has golden bytes. Resources, calls and CDRs in it have numbered fields, or the forms of
-//! `v2`. Each encoded value stands behind a version byte; lengths are checked before memory is taken;
+//! `v2`. Each encoded value follows a version byte; lengths are checked before memory is allocated;
 //! bytes left over are an error.
 //!
 //! Every stored type is compiled once for each bincode writer and configuration, so there is only one of each.
@@ -32,7 +32,7 @@ pub enum DecodeError {
     Trailing(usize),
 }
 
-/// Appends a value behind its version byte.
+/// Appends a version byte and a value.
 pub(crate) fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) {
     out.push(VERSION);
     append(value, out);
@@ -56,12 +56,12 @@ pub(crate) fn append<T: Serialize>(value: &T, out: &mut Vec<u8>) {
     Output::Bytes(out).encode(value);
 }
 
-/// Reads a value off the front of `bytes`; gives how many it took.
+/// Reads a value off the front of `bytes`; returns it with the number of bytes used.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
     decode_within(bytes, VALUE_BYTES_MAX)
 }
 
-/// The same of a section of a snapshot, whose CRC has been checked. Up to 80f8b23 one section held all resources.
+/// Like [`decode_prefix`], for a section of a snapshot, whose CRC has been checked. Up to 80f8b23 one section held all resources.
 pub(crate) fn decode_section<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DecodeError> {
     // bincode allocates a text by its stated length, and counts up to 16 bytes for an integer that is stored in one.
     decode_within(bytes, bytes.len().saturating_mul(16).min(SECTION_BYTES_MAX))

@@ -16,7 +16,7 @@ pub struct Seams {
     pub spawn: Arc<dyn Spawn>,
     /// Its data directory.
     pub disk: Arc<dyn Disk>,
-    /// Its links to the other nodes; none: it stays alone.
+    /// Its links to the other nodes; `None` for a node that runs alone.
     pub frames: Option<Arc<dyn Frames>>,
 }
 

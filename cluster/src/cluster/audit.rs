@@ -25,13 +25,10 @@ impl Shared {
         let files = self.replica.audit_files().clone();
         // After an upgrade the files may not have reached the entries that the state has kept.
         let dropped = self.replica.read(State::audit_dropped);
-        let after = after.map(|after| {
-            if after >= files.durable() {
-                after.max(dropped)
-            } else {
-                after
-            }
-        });
+        let after = match after {
+            Some(after) if after >= files.durable() => Some(after.max(dropped)),
+            other => other,
+        };
         let filter = CdrFilter {
             tenant: owner.cloned(),
             after,

@@ -18,20 +18,20 @@ impl Cluster {
         self.shared.projection.search(filter, self.unwritten())
     }
 
-    /// Gives the CDRs that the state still holds.
+    /// A reader of the CDRs that the state still holds.
     pub(super) fn unwritten(&self) -> Unwritten {
         let replica = self.shared.replica.clone();
         let waiting = move |from: u64| -> Vec<(u64, Arc<record::Cdr>)> {
-            let some = |state: &crate::State| {
+            let copy_batch = |state: &crate::State| {
                 let cdrs = state.cdrs_from(from).take(WAITING_MAX);
                 cdrs.map(|(number, cdr)| (number, cdr.clone())).collect()
             };
-            replica.read(some)
+            replica.read(copy_batch)
         };
         Arc::new(waiting)
     }
 
-    /// CDRs in their JSON form, oldest first, all at once: for a few. Blocks while it reads: for a thread that may.
+    /// CDRs in their JSON form, oldest first, all in memory: for small results only. Does blocking reads.
     ///
     /// # Errors
     /// A file can't be read.
@@ -47,8 +47,8 @@ impl Cluster {
         Ok(found)
     }
 
-    /// CDRs that follow a number, from this node's files, as whole lines of JSON whose numbers rise. Blocks while it
-    /// reads: for a thread that may.
+    /// CDRs that follow a number, from this node's files, as whole lines of JSON whose numbers rise. Does blocking
+    /// reads.
     ///
     /// # Errors
     /// A file can't be read.
@@ -58,7 +58,7 @@ impl Cluster {
 
     /// At most `limit` entries of the audit log, oldest first: the first after a number, else the newest. With `owner`, only
     /// that tenant's. Entries after a number end at a gap that another node may still fill, so that a client that resumes
-    /// misses none. Blocks while it reads: for a thread that may.
+    /// misses none. Does blocking reads.
     ///
     /// # Errors
     /// A file can't be read.
@@ -96,8 +96,7 @@ impl Cluster {
         projection.index_next() || is_summing || is_removing || has_audit_work
     }
 
-    /// The usage of the first `made` CDRs, where `made` comes from the state. Blocks while it reads: for a thread
-    /// that may.
+    /// The usage of the first `made` CDRs, where `made` comes from the state. Does blocking reads.
     ///
     /// # Errors
     /// The node can't give an exact answer.
@@ -141,7 +140,7 @@ impl Cluster {
             .copied()
             .filter(|peer| self.is_linked(NodeId(*peer)))
             .collect();
-        rollups.give_up_missing(!peers.is_empty(), &linked);
+        rollups.mark_missing_as_lost(!peers.is_empty(), &linked);
         let (made, may_ask) = self.read(|state| (state.cdrs_made(), state.version().has_billing()));
         let Some(wanted) = rollups.rollups_wanted(made) else {
             return is_busy;
@@ -152,7 +151,7 @@ impl Cluster {
         for peer in &linked {
             raft.ask_rollups(NodeId(*peer), wanted.clone());
         }
-        is_busy || !wanted.is_given_up(&rollups)
+        is_busy || !wanted.is_all_lost(&rollups)
     }
 }
 

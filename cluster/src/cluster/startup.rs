@@ -28,7 +28,7 @@ pub(super) struct Recovered {
     pub(super) replica: Arc<Replica>,
 }
 
-/// Opens what the disk holds.
+/// Opens the log, the newest snapshot and the record files.
 pub(super) async fn recover(
     config: &Config,
     seams: &Seams,

@@ -27,16 +27,16 @@ pub struct ClusterKeys {
 }
 
 impl ClusterKey {
-    /// The key that a file's bytes are; space around them is no part of it.
+    /// Parses a secret file. Leading and trailing whitespace is ignored.
     ///
     /// # Errors
-    /// Nothing is left, or the file of a successor is damaged.
+    /// The file is blank, or the file of a successor is damaged.
     pub fn parse(file: &[u8]) -> Result<ClusterKey, IdentityError> {
         let secret = file.trim_ascii();
         if secret.is_empty() {
             return Err(IdentityError::EmptySecret);
         }
-        let inherited_call_key = match secret.strip_prefix(SUCCESSOR.as_bytes()) {
+        let inherited_call_key = match secret.strip_prefix(SUCCESSOR_PREFIX.as_bytes()) {
             Some(rest) => Some(read_call_key(rest).ok_or(IdentityError::DamagedSecret)?),
             None => None,
         };
@@ -48,12 +48,16 @@ impl ClusterKey {
 
     /// The file of a new secret that has the same call key.
     pub fn successor(&self, random: &[u8; 32]) -> String {
-        format!("{SUCCESSOR}{} {}\n", hex(random), hex(&self.call_key()))
+        format!(
+            "{SUCCESSOR_PREFIX}{} {}\n",
+            hex(random),
+            hex(&self.call_key())
+        )
     }
 
     /// Whether the secret is short enough to be guessed: any client that dials a node can test guesses offline.
     pub fn is_short(&self) -> bool {
-        self.secret.len() < SHORT
+        self.secret.len() < SECRET_BYTES_MIN
     }
 
     /// The key from which all nodes derive tags, branches, digest nonces, SRTP keys and look-up keys.
@@ -146,15 +150,15 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-const SUCCESSOR: &str = "banyan-secret-1 ";
-const SHORT: usize = 32;
+const SUCCESSOR_PREFIX: &str = "banyan-secret-1 ";
+const SECRET_BYTES_MIN: usize = 32;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_its_file_without_the_space_around_it() {
+    fn whitespace_around_a_secret_is_ignored() {
         let key = ClusterKey::parse(b" secret of ours \n").unwrap();
         assert_eq!(&*key.secret, b"secret of ours");
         assert!(key.is_short());
@@ -166,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn each_use_and_each_secret_derives_something_else() {
+    fn derived_keys_differ_by_usage_and_by_secret() {
         let a = ClusterKey::parse(b"a").unwrap();
         let b = ClusterKey::parse(b"b").unwrap();
         assert_eq!(a.derive(b"x"), a.clone().derive(b"x"));
@@ -199,7 +203,7 @@ mod tests {
     #[test]
     fn a_truncated_successor_is_refused() {
         let file = ClusterKey::parse(b"a").unwrap().successor(&[1; 32]);
-        for length in SUCCESSOR.len() + 1..file.trim_end().len() {
+        for length in SUCCESSOR_PREFIX.len() + 1..file.trim_end().len() {
             let parsed = ClusterKey::parse(&file.as_bytes()[..length]);
             assert!(
                 matches!(parsed, Err(IdentityError::DamagedSecret)),

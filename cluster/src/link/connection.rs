@@ -109,13 +109,13 @@ pub(super) async fn serve(
         connection.close(refusal.code(), b"");
         return refusal;
     };
-    let who = (node, link.serial);
+    let link_id = (node, link.serial);
     let mut tasks = JoinSet::new();
     for purpose in Purpose::ALL {
         tasks.spawn(write(connection.clone(), purpose, link.lanes.clone()));
     }
     if let Some(first) = first {
-        tasks.spawn(read(table.clone(), who, first));
+        tasks.spawn(read(table.clone(), link_id, first));
     }
     let refusal = loop {
         tokio::select! {
@@ -123,7 +123,7 @@ pub(super) async fn serve(
             error = connection.closed() => break Refusal::from(&error),
             stream = connection.accept_uni() => {
                 if let Ok(stream) = stream {
-                    tasks.spawn(read(table.clone(), who, stream));
+                    tasks.spawn(read(table.clone(), link_id, stream));
                 }
             }
             Some(ended) = tasks.join_next() => {
@@ -160,7 +160,7 @@ async fn write(connection: Connection, purpose: Purpose, lanes: Arc<Lanes>) -> O
 }
 
 /// Reads a stream: its purpose, then its frames. Returns a refusal if the peer violates the protocol.
-async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Option<Refusal> {
+async fn read(table: Arc<Table>, link_id: (u64, u64), mut stream: RecvStream) -> Option<Refusal> {
     let first = stream.read_chunk(1, true).await.ok()?;
     let Some(purpose) = first
         .and_then(|chunk| chunk.bytes.first().copied())
@@ -171,11 +171,11 @@ async fn read(table: Arc<Table>, who: (u64, u64), mut stream: RecvStream) -> Opt
     let mut splitter = Splitter::default();
     // A stream lasts as long as its connection, so its end is a protocol violation.
     while let Some(chunk) = stream.read_chunk(READ_BYTES_MAX, true).await.ok()? {
-        match table.deliver(who, purpose, &mut splitter, &chunk.bytes) {
+        match table.deliver(link_id, purpose, &mut splitter, &chunk.bytes) {
             Ok(true) => {}
             Ok(false) => return None,
             Err(error) => {
-                warn!(node = who.0, %error, "a peer violated the link protocol; closing the link");
+                warn!(node = link_id.0, %error, "a peer violated the link protocol; closing the link");
                 return Some(Refusal::Protocol);
             }
         }

@@ -39,7 +39,7 @@ impl Joined {
     }
 }
 
-/// Frames out of the pieces that a stream gives.
+/// Reassembles frames from the chunks of a stream.
 #[derive(Default)]
 pub(super) struct Splitter {
     head: [u8; HEAD],
@@ -50,7 +50,7 @@ pub(super) struct Splitter {
 }
 
 impl Splitter {
-    /// Takes a piece; gives each frame that it completes.
+    /// Consumes a chunk, and calls `each` with every frame that it completes.
     pub(super) fn take(
         &mut self,
         mut piece: &[u8],
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_frame_are_its_length_and_itself() {
+    fn a_frame_is_prefixed_with_its_length() {
         assert_eq!(
             wire(&[b"ab".to_vec(), Vec::new()]),
             [2, 0, 0, 0, b'a', b'b', 0, 0, 0, 0]
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_whole_however_they_are_cut() {
+    fn frames_are_reassembled_from_any_chunks() {
         let frames = [
             b"one".to_vec(),
             Vec::new(),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_beyond_the_longest_is_refused_by_its_head_alone() {
+    fn an_oversized_frame_is_refused_by_its_header() {
         let head = |len: usize| u32::try_from(len).unwrap().to_le_bytes();
         let nothing = |_| panic!("no frame is whole");
         assert_eq!(Splitter::default().take(&head(FRAME_MAX), nothing), Ok(()));

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_frame_finds_room_and_a_longer_one_never() {
+    fn the_longest_frame_is_queued_and_a_longer_one_is_refused() {
         let lane = Lane::default();
         assert!(!lane.push(vec![0; FRAME_MAX + 1]));
         assert!(lane.push(vec![0; FRAME_MAX]));

@@ -133,7 +133,7 @@ impl Table {
         let open = state.open;
         let is_same =
             |node: u64, at: SocketAddr| peers.iter().any(|peer| peer.node == node && peer.at == at);
-        let has_moved = |node: u64| peers.iter().any(|peer| peer.node == node);
+        let is_listed = |node: u64| peers.iter().any(|peer| peer.node == node);
         let stale: Vec<u64> = state
             .peers
             .iter()
@@ -144,7 +144,7 @@ impl Table {
             if let Some(unlisted) = state.peers.get_mut(&node)
                 && open
                 && unlisted.link.is_some()
-                && !has_moved(node)
+                && !is_listed(node)
             {
                 // Keep the link: this node may be the leader, with a newer membership.
                 if let Some(dialer) = unlisted.dialer.take() {

@@ -155,7 +155,7 @@ async fn two_nodes_link_and_each_purpose_keeps_its_order() {
 }
 
 #[tokio::test]
-async fn frames_go_from_the_accepting_side_too_and_empty_ones_are_frames() {
+async fn the_accepting_side_can_send_and_empty_frames_arrive() {
     let (mut one, two) = pair().await;
     two.sends(1, Purpose::Raft, b"");
     two.sends(1, Purpose::Raft, b"back");
@@ -667,7 +667,7 @@ async fn queued_frames_are_bounded_and_not_lost() {
 
 /// A member that breaks the protocol loses its link. The twin: the same bytes with a length that holds.
 #[tokio::test]
-async fn a_frame_that_is_too_long_or_a_stream_for_nothing_ends_the_link() {
+async fn an_oversized_frame_or_an_unknown_stream_purpose_ends_the_link() {
     for (bytes, holds) in [
         (&b"r\xff\xff\xff\xff"[..], false),
         (b"x\x01\0\0\0a", false),
@@ -700,7 +700,7 @@ async fn a_frame_that_is_too_long_or_a_stream_for_nothing_ends_the_link() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_is_named() {
+async fn a_bind_error_names_the_address() {
     let one = Node::start(1, OURS);
     let at = one.peer().at;
     let error = Quic::start(

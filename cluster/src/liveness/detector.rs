@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn silence_makes_a_node_suspect_then_dead() {
         let mut detector = detector();
-        let lights =
+        let liveness_at =
             |detector: &Detector, times: [u64; 4]| times.map(|ms| detector.liveness(A, at(ms)));
         let expected = [
             Liveness::Alive,
@@ -138,9 +138,9 @@ mod tests {
             Liveness::Suspect,
             Liveness::Dead,
         ];
-        assert_eq!(lights(&detector, [249, 250, 499, 500]), expected);
+        assert_eq!(liveness_at(&detector, [249, 250, 499, 500]), expected);
         detector.frame_received(A, at(400));
-        assert_eq!(lights(&detector, [649, 650, 899, 900]), expected);
+        assert_eq!(liveness_at(&detector, [649, 650, 899, 900]), expected);
         assert_eq!(detector.dead_nodes(at(900)).collect::<Vec<_>>(), [A]);
         assert_eq!(detector.liveness(NodeId(9), at(0)), Liveness::Dead);
     }

@@ -37,7 +37,7 @@ impl Times {
         let lease = (detect / 2).min(LEASE_MAX);
         Times {
             lease,
-            // Clocks run wrong by at most 1 % each: L/0.99 on the holder's is L·1.0202 on the leader's. For
+            // Clocks drift by at most 1 % each: L/0.99 on the holder's is L·1.0202 on the leader's. For
             // leases of up to LEASE_MAX the ten milliseconds are more than what 1.02 falls short of that.
             wait: lease + lease / 50 + Duration::from_millis(10),
             ask: detect * 2 / 25,
@@ -142,11 +142,11 @@ impl Holder {
         let Some((_, sent)) = self.waiting.iter().find(|(asked, _)| *asked == ask.number) else {
             return false;
         };
-        // Cap the lease at L, even if a faulty leader grants more.
         let mut from = *sent;
         if planted("lease-counts-from-the-answer") {
             from = self.ticked_at;
         }
+        // Cap the lease at L, even if a faulty leader grants more.
         let until = from + Duration::from_micros(for_us).min(self.times.lease);
         let longer = self.until.is_none_or(|before| before < until);
         if longer {
@@ -211,8 +211,16 @@ struct Leadership {
     dead: BTreeMap<NodeId, Incarnation>,
 }
 
+impl Leadership {
+    fn is_dead(&self, node: NodeId, incarnation: Incarnation) -> bool {
+        self.dead
+            .get(&node)
+            .is_some_and(|ended| *ended >= incarnation)
+    }
+}
+
 impl Grantor {
-    /// One that does not lead.
+    /// The grantor of a node that does not lead.
     pub fn new(times: Times) -> Grantor {
         Grantor {
             times,
@@ -233,7 +241,7 @@ impl Grantor {
         });
     }
 
-    /// This node leads no more.
+    /// This node no longer leads.
     pub fn deposed(&mut self) {
         self.leadership = None;
     }
@@ -265,15 +273,12 @@ impl Grantor {
             .evicting
             .get(&node)
             .is_some_and(|ended| *ended >= ask.incarnation);
-        let dead = leadership
-            .dead
-            .get(&node)
-            .is_some_and(|ended| *ended >= ask.incarnation);
-        let mut is_out = !alive || evicting || dead;
+        let dead = leadership.is_dead(node, ask.incarnation);
+        let mut is_evicted = !alive || evicting || dead;
         if planted("lease-for-the-evicted") {
-            is_out = evicting || dead;
+            is_evicted = evicting || dead;
         }
-        if is_out {
+        if is_evicted {
             return Answer::Evicted { ask };
         }
         // Another leader can only have been elected by a voter that acknowledged before it voted, so none acts
@@ -311,10 +316,7 @@ impl Grantor {
         else {
             return false;
         };
-        let dead = leadership
-            .dead
-            .get(&node)
-            .is_some_and(|ended| *ended >= incarnation);
+        let dead = leadership.is_dead(node, incarnation);
         if planted("eviction-without-waiting") {
             return true;
         }
@@ -332,15 +334,11 @@ impl Grantor {
     }
 
     fn lease_ends(&self, leadership: &Leadership, node: NodeId) -> Instant {
-        leadership
-            .granted_at
-            .get(&node)
-            .copied()
-            .unwrap_or(leadership.since)
-            + self.times.wait
+        let granted_at = leadership.granted_at.get(&node).copied();
+        granted_at.unwrap_or(leadership.since) + self.times.wait
     }
 
-    /// Decides to evict a node: the command to propose, once, if it may be. The node is granted nothing
+    /// Decides to evict a node: returns the command to propose, once, if its leases have ended. The node is granted nothing
     /// until [`Grantor::decided`].
     pub fn evict(
         &mut self,

@@ -59,10 +59,10 @@ impl RoundTrips {
         if now.since(began) < WINDOW {
             return;
         }
-        let was_enough = self.detect_needed().is_none();
+        let was_detect_enough = self.detect_needed().is_none();
         self.current = shortest;
         self.window = None;
-        if was_enough && let Some(needed) = self.detect_needed() {
+        if was_detect_enough && let Some(needed) = self.detect_needed() {
             let round_trip = shortest.as_millis();
             let needed = needed.as_millis();
             tracing::warn!(

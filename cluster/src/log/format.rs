@@ -1,5 +1,5 @@
 //! The bytes of a log segment: a header block, then groups. A group is what one write made durable: it
-//! begins on a block boundary and holds records under one CRC32C, so it is there whole or not at all.
+//! begins on a block boundary and holds records under one CRC32C, so it is atomic.
 
 use std::ops::Range;
 
@@ -21,6 +21,15 @@ pub struct Position {
     pub node: u64,
     /// The entry's index.
     pub index: u64,
+}
+
+impl Position {
+    /// Fills the field of an absent position in a segment's header.
+    const ZERO: Position = Position {
+        term: 0,
+        node: 0,
+        index: 0,
+    };
 }
 
 /// Raft's vote.
@@ -53,7 +62,7 @@ pub enum Record<'a> {
 /// before the first group is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// Drawn when the log was made; mixed into every CRC, so that payloads can't pose as groups.
+    /// Chosen at random when the log is created. It is part of every CRC, so that a payload can't be mistaken for a group.
     pub salt: u64,
     /// The segment's number.
     pub segment: u64,
@@ -70,18 +79,18 @@ pub struct Header {
 /// Why a segment can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ScanError {
-    /// The header block is damaged, yet there is something behind it.
+    /// The header block is damaged, but groups follow it.
     #[error("the segment's header is damaged")]
     Header,
     /// A version of the format that this program does not know.
     #[error("format version {0} is not known")]
     Version(u32),
-    /// A damaged group with a sound one behind it: no torn write looks like this.
+    /// A damaged group is followed by a valid one, which a torn write can't cause.
     #[error("damaged at byte {0}, with valid data after it")]
     Middle(u64),
-    /// A group whose CRC holds but whose records make no sense.
+    /// A group has a correct CRC, but malformed records.
     #[error("invalid records at byte {0}")]
-    Nonsense(u64),
+    Malformed(u64),
 }
 
 /// The result of scanning a segment.
@@ -93,7 +102,7 @@ pub struct Scan {
     pub end: u64,
     /// The number of the next group.
     pub next_group: u64,
-    /// Whether bytes of a torn write lie behind the end.
+    /// Whether bytes of a torn write follow the end.
     pub torn: bool,
 }
 
@@ -103,7 +112,7 @@ pub fn begin_group(buffer: &mut Vec<u8>) {
     buffer.resize(GROUP_HEADER, 0);
 }
 
-/// Adds an entry whose payload `fill` writes; gives the payload's place in the buffer.
+/// Adds an entry whose payload `fill` writes; returns the payload's range in the buffer.
 pub fn push_entry(
     buffer: &mut Vec<u8>,
     at: Position,
@@ -139,7 +148,7 @@ pub fn push_record(buffer: &mut Vec<u8>, record: &Record<'_>) {
             buffer.push(u8::from(vote.committed));
         }
         Record::Committed(at) => {
-            header(KIND_COMMITTED, 24);
+            header(KIND_COMMITTED, POSITION_LEN as u32);
             push_position(buffer, at);
         }
         Record::Truncated(from) => {
@@ -147,13 +156,13 @@ pub fn push_record(buffer: &mut Vec<u8>, record: &Record<'_>) {
             buffer.extend_from_slice(&from.to_le_bytes());
         }
         Record::Purged(at) => {
-            header(KIND_PURGED, 24);
+            header(KIND_PURGED, POSITION_LEN as u32);
             push_position(buffer, at);
         }
     }
 }
 
-/// Completes a group: header and CRC in front, zeros up to the block boundary behind.
+/// Completes a group: writes its header and CRC, and pads it with zeros to the block boundary.
 pub fn seal_group(buffer: &mut Vec<u8>, salt: u64, segment: u64, number: u64) {
     let len = (buffer.len() - GROUP_HEADER) as u32;
     let crc = group_crc(
@@ -191,14 +200,7 @@ pub fn header_block(header: &Header) -> Vec<u8> {
     block.extend_from_slice(&vote.node.to_le_bytes());
     for at in [header.committed, header.purged] {
         block.push(u8::from(at.is_some()));
-        push_position(
-            &mut block,
-            at.unwrap_or(Position {
-                term: 0,
-                node: 0,
-                index: 0,
-            }),
-        );
+        push_position(&mut block, at.unwrap_or(Position::ZERO));
     }
     let crc = crc32c::crc32c(&block);
     block.extend_from_slice(&crc.to_le_bytes());
@@ -206,25 +208,22 @@ pub fn header_block(header: &Header) -> Vec<u8> {
     block
 }
 
-/// Reads a segment and shows each record with the offset of its payload. The records of a torn group at the
-/// end are not shown.
+/// Reads a segment and calls `visit` with each record and the offset of its payload. The records of a torn group at
+/// the end are skipped.
 ///
 /// # Errors
 /// Anything that a torn write does not explain.
 pub fn scan(bytes: &[u8], mut visit: impl FnMut(Record<'_>, u64)) -> Result<Scan, ScanError> {
     let Some(header) = read_header(bytes)? else {
-        return match first_group_at_or_after(bytes, BLOCK, None) {
-            Some(_) => Err(ScanError::Header),
-            None => {
-                let torn = !is_blank(bytes);
-                Ok(Scan {
-                    header: None,
-                    end: 0,
-                    next_group: 0,
-                    torn,
-                })
-            }
-        };
+        if first_group_at_or_after(bytes, BLOCK, None).is_some() {
+            return Err(ScanError::Header);
+        }
+        return Ok(Scan {
+            header: None,
+            end: 0,
+            next_group: 0,
+            torn: !is_blank(bytes),
+        });
     };
     let mut end = BLOCK;
     let mut next_group = header.first_group;
@@ -232,12 +231,12 @@ pub fn scan(bytes: &[u8], mut visit: impl FnMut(Record<'_>, u64)) -> Result<Scan
         if number != next_group {
             break;
         }
-        let invalid = ScanError::Nonsense(end as u64);
+        let invalid = ScanError::Malformed(end as u64);
         visit_records(bytes, body.clone(), &mut visit).ok_or(invalid)?;
         end = body.end.next_multiple_of(BLOCK);
         next_group = next_group.checked_add(1).ok_or(invalid)?;
     }
-    // Only one write is ever in progress, so behind a torn group there can be no sound one.
+    // Only one write is ever in progress, so no valid group can follow a torn one.
     if first_group_at_or_after(bytes, end, Some((&header, next_group))).is_some() {
         return Err(ScanError::Middle(end as u64));
     }
@@ -250,7 +249,7 @@ pub fn scan(bytes: &[u8], mut visit: impl FnMut(Record<'_>, u64)) -> Result<Scan
     })
 }
 
-/// Whether nothing was written there. Mostly these are megabytes, so that blocks are compared and not bytes.
+/// Whether all bytes are zero. The input is usually megabytes long, so it is compared block by block.
 fn is_blank(bytes: &[u8]) -> bool {
     bytes
         .chunks(BLOCK)
@@ -296,7 +295,7 @@ fn read_group(bytes: &[u8], at: usize, header: &Header) -> Option<(u64, Range<us
     (crc == group_crc(header.salt, header.segment, number, body)).then_some(group)
 }
 
-/// Looks for a sound group: with a header, one that this segment may still hold; without, anything that
+/// Looks for a valid group: with a header, one that this segment may still hold; without, anything that
 /// looks like one.
 fn first_group_at_or_after(
     bytes: &[u8],
@@ -341,9 +340,12 @@ fn visit_records(
             KIND_PURGED => Record::Purged(inner.position()?),
             _ => return None,
         };
-        let payload = at + 5 + if kind == KIND_ENTRY { 24 } else { 0 };
+        let mut payload = at + RECORD_HEADER;
+        if kind == KIND_ENTRY {
+            payload += POSITION_LEN;
+        }
         visit(record, payload as u64);
-        at += 5 + len;
+        at += RECORD_HEADER + len;
     }
     Some(())
 }
@@ -404,13 +406,13 @@ impl<'a> Fields<'a> {
             committed: flags & 2 != 0,
         };
         let vote = (flags & 1 != 0).then_some(vote);
-        let mut maybe = || {
-            let there = self.u8()? != 0;
+        let mut optional_position = || {
+            let is_present = self.u8()? != 0;
             let position = self.position()?;
-            Some(there.then_some(position))
+            Some(is_present.then_some(position))
         };
-        let committed = maybe()?;
-        let purged = maybe()?;
+        let committed = optional_position()?;
+        let purged = optional_position()?;
         Some(Header {
             salt,
             segment,
@@ -426,6 +428,9 @@ const SEGMENT_MAGIC: &[u8; 8] = b"BANYANLG";
 const GROUP_MAGIC: u32 = u32::from_le_bytes(*b"BGRP");
 const VERSION: u32 = 1;
 const HEADER_LEN: usize = 8 + 4 + 3 * 8 + 17 + 2 * 25 + 4;
+/// A record's kind and length.
+const RECORD_HEADER: usize = 1 + 4;
+const POSITION_LEN: usize = 3 * 8;
 const KIND_ENTRY: u8 = 1;
 const KIND_VOTE: u8 = 2;
 const KIND_COMMITTED: u8 = 3;

@@ -32,8 +32,10 @@ pub fn fuzz(bytes: &[u8]) {
     let two = [two.concat(), group(&header, number.wrapping_add(1), second)].concat();
     let _ = check(&two);
     let torn = [&whole, bytes].concat();
-    // Sound groups behind the first are ours to refuse or to show; a torn tail never hides what was durable.
-    if let (true, Ok((scan, _))) = (accepted, check(&torn)) {
+    // The tail may contain valid groups, which the scan may accept or refuse. It must never hide a durable group.
+    if let Ok((scan, _)) = check(&torn)
+        && accepted
+    {
         assert!(
             scan.end as usize >= whole.len(),
             "a tail hides a durable group"
@@ -106,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn records_behind_a_group_number_are_read_and_written() {
+    fn records_after_a_group_number_round_trip() {
         fuzz(&[]);
         fuzz(&numbered(7, &Record::Truncated(9)));
         fuzz(&numbered(

@@ -15,8 +15,8 @@ pub struct SyncMetrics {
     buckets: [AtomicU64; SYNC_BOUNDS_US.len() + 1],
     sum_ns: AtomicU64,
     bytes: AtomicU64,
-    /// Those of all logs of the node.
-    whole: OnceLock<Arc<SyncMetrics>>,
+    /// The totals over all logs of the node.
+    total: OnceLock<Arc<SyncMetrics>>,
 }
 
 /// The counters at one moment.
@@ -41,14 +41,14 @@ impl SyncMetrics {
         }
         self.sum_ns.fetch_add(took.as_nanos() as u64, Relaxed);
         self.bytes.fetch_add(bytes as u64, Relaxed);
-        if let Some(whole) = self.whole.get() {
-            whole.record(took, bytes);
+        if let Some(total) = self.total.get() {
+            total.record(took, bytes);
         }
     }
 
-    /// From now on each write counts there, too.
-    pub(crate) fn count_in(&self, whole: &Arc<SyncMetrics>) {
-        self.whole.get_or_init(|| whole.clone());
+    /// Adds each later write to `total` as well.
+    pub(crate) fn count_in(&self, total: &Arc<SyncMetrics>) {
+        self.total.get_or_init(|| total.clone());
     }
 
     /// Reads the counters.

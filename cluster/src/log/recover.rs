@@ -161,7 +161,7 @@ pub(crate) async fn perform(disk: &dyn Disk, lane: Lane, op: DiskOp) -> io::Resu
         .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
 }
 
-/// The whole of a file.
+/// Reads a whole file.
 pub(crate) fn read_file(disk: &dyn Disk, file: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
@@ -237,18 +237,18 @@ fn replay(
         } = found
         else {
             if found.torn {
-                torn = Some((file, 0, used(&bytes, 0)));
+                torn = Some((file, 0, used_len(&bytes, 0)));
             }
             continue;
         };
         // The first group of the first segment may have any number; all others follow without a hole, and
         // no segment follows a torn one.
         let follows = n == 0
-            || header.salt == inner.salt
+            || (header.salt == inner.salt
                 && header.first_group == inner.next_group
                 && numbers
                     .get(n - 1)
-                    .is_some_and(|last| last + 1 == *number && inner.segment == *last);
+                    .is_some_and(|last| last + 1 == *number && inner.segment == *last));
         if header.segment != *number || !follows || torn.is_some() {
             return Err(LogError::Order { file });
         }
@@ -262,14 +262,14 @@ fn replay(
             last,
         });
         if found.torn {
-            torn = Some((file, end, used(&bytes, end as usize)));
+            torn = Some((file, end, used_len(&bytes, end as usize)));
         }
     }
     Ok(torn)
 }
 
 /// The number of bytes in use from `from` on, rounded up to whole blocks.
-fn used(bytes: &[u8], from: usize) -> usize {
+fn used_len(bytes: &[u8], from: usize) -> usize {
     let tail = bytes.get(from..).unwrap_or_default();
     tail.iter()
         .rposition(|b| *b != 0)

@@ -33,8 +33,8 @@ impl Balance {
         self.payments.first().map(|payment| payment.at)
     }
 
-    /// Whether amounts of this currency can be added and taken.
-    pub(crate) fn takes(&self, currency: &str) -> bool {
+    /// Whether amounts of this currency can be added and subtracted. An empty balance accepts any currency.
+    pub(crate) fn accepts_currency(&self, currency: &str) -> bool {
         self.currency == currency || (self.money.0, self.reserved.0) == (0, 0)
     }
 }

@@ -69,12 +69,10 @@ impl Holding {
                 .filter(has_fees)
         };
         for trunk in resources.trunks.values() {
-            let Some((tenant, tariff)) = trunk
-                .tenant
-                .as_ref()
-                .filter(|tenant| wanted(tenant))
-                .zip(tariff_of(trunk))
-            else {
+            let Some(tenant) = trunk.tenant.as_ref().filter(|tenant| wanted(tenant)) else {
+                continue;
+            };
+            let Some(tariff) = tariff_of(trunk) else {
                 continue;
             };
             let held = all.entry(tenant.clone()).or_default();
@@ -145,7 +143,7 @@ pub struct Excess {
 }
 
 impl TenantAlert {
-    /// One sentence for people, without the tenant's name.
+    /// A human-readable sentence, without the tenant's name.
     pub fn message(&self) -> String {
         let Some(Excess {
             amount,
@@ -166,7 +164,7 @@ impl TenantAlert {
         }
     }
 
-    /// Its line for a sink, with its end.
+    /// Its line for a sink, including the newline.
     pub(crate) fn line(&self, seq: u64) -> String {
         let excess = self.excess.as_ref();
         let line = serde_json::json!({

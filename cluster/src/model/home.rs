@@ -47,8 +47,8 @@ impl Home {
         }
     }
 
-    /// Whether it is the same home as one of another cluster.
-    pub(crate) fn is_like(&self, other: &Home) -> bool {
+    /// Whether it corresponds to a home of another cluster: both have the same name and, if fixed, the same node.
+    pub(crate) fn corresponds_to(&self, other: &Home) -> bool {
         let owner = |home: &Home| match home.kind {
             HomeKind::Fixed { of } => Some(of),
             HomeKind::Floating(_) => None,

@@ -34,9 +34,9 @@ pub enum RegistrationStep {
     },
     /// The registrar accepted the registration.
     Bound {
-        /// The gateway's target that took it.
+        /// The gateway's target that accepted it.
         target: String,
-        /// For how long, in seconds.
+        /// The granted expiry, in seconds.
         expires_s: u32,
         /// The wall-clock time, for display.
         at: WallTime,
@@ -56,7 +56,7 @@ pub enum RegistrationStep {
     Led {
         /// The route that the REGISTER took.
         way: Box<RegistrationRoute>,
-        /// For how long, in seconds.
+        /// The granted expiry, in seconds.
         expires_s: u32,
         /// The wall-clock time, for display.
         at: WallTime,
@@ -66,11 +66,11 @@ pub enum RegistrationStep {
 /// The route of an outbound registration. Other requests to that carrier use it too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegistrationRoute {
-    /// The gateway's target that took it.
+    /// The gateway's target that accepted it.
     pub target: SipTarget,
-    /// By which transport.
+    /// The transport.
     pub transport: Transport,
-    /// Which of that target's hosts.
+    /// The address to which the target was resolved.
     pub address: SocketAddr,
     /// The registrar's Service-Route, next hop first (RFC 3608 §5).
     pub route: Vec<String>,
@@ -87,17 +87,17 @@ pub struct OutboundRegistration {
     pub epoch: Epoch,
     /// The node that claimed it.
     pub node: NodeId,
-    /// Whether that node has let go of it.
+    /// Whether that node has released its claim.
     pub released: bool,
     /// The Contact that the registrar has, or is about to get.
     pub contact: String,
-    /// Contacts of homes before, which it may still have: the next REGISTER takes them away.
+    /// The Contacts of earlier homes, which the registrar may still have. The next REGISTER removes them.
     pub former: Vec<String>,
     /// The gateway's target that was asked last.
     pub target: Option<String>,
     /// The last response status; `None` before the first.
     pub status: Option<u16>,
-    /// Until when the registrar has it.
+    /// The expiry of the binding at the registrar.
     pub expires: ClusterTime,
     /// The wall-clock time of the last result, for display.
     pub at: Option<WallTime>,
@@ -108,7 +108,7 @@ pub struct OutboundRegistration {
 }
 
 impl OutboundRegistration {
-    /// Whether the registrar has it.
+    /// Whether the registrar has an unexpired binding.
     pub fn is_bound(&self, now: ClusterTime) -> bool {
         self.expires > now
     }

@@ -60,7 +60,7 @@ impl GatewayQuality {
         }
     }
 
-    /// Takes the evidence of an attempt that began at `began`, and demotes the gateway if it misses its limits.
+    /// Records the evidence of an attempt that began at `began`, and demotes the gateway if it misses its limits.
     pub(crate) fn judge(
         &mut self,
         limits: &Quality,

@@ -8,7 +8,7 @@ use record::{Flow, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Host, Name, SipTarget, Transport};
 
-/// A REGISTER of an account, whose digest was right.
+/// An authenticated REGISTER of an account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Register {
     /// The trunk.
@@ -21,7 +21,7 @@ pub struct Register {
     pub call_id: String,
     /// Its CSeq: with the same Call-ID it must rise.
     pub cseq: u32,
-    /// The use of a nonce that it was.
+    /// The nonce and nonce count of its digest.
     pub proof: auth::Use,
     /// The requested change.
     pub change: Rebind,
@@ -86,17 +86,17 @@ pub struct Place {
     pub path: Vec<String>,
     /// The host that requests are sent to: the Contact's, the Path's, or the flow's remote address behind NAT.
     pub host: Host,
-    /// To which port.
+    /// The port that requests are sent to.
     pub port: Option<u16>,
-    /// By which transport.
+    /// The transport that requests are sent over.
     pub transport: Transport,
     /// The flow on which the REGISTER arrived.
     pub flow: Flow,
-    /// At which home.
+    /// The home that received the REGISTER.
     pub home: HomeId,
     /// Whether it is reached at the flow's far end rather than at its Contact.
     pub behind_nat: bool,
-    /// For how long, in seconds.
+    /// The granted expiry, in seconds.
     pub expires_s: u32,
     /// The User-Agent of the REGISTER.
     pub user_agent: Option<String>,
@@ -130,7 +130,7 @@ pub struct Binding {
     pub place: Place,
     /// The node that received the REGISTER.
     pub node: NodeId,
-    /// Until when.
+    /// When it expires.
     pub expires: ClusterTime,
     /// Stored beside the binding, whose positional form is released.
     #[serde(skip)]
@@ -157,12 +157,12 @@ impl Binding {
 /// The outcome of a `Register`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Registered {
-    /// It was done; these are the account's bindings now, the preferred one first.
+    /// The change was applied; these are the account's bindings now, the preferred one first.
     Bound(Vec<Arc<Binding>>),
     /// Its digest was used before.
     Replayed,
-    /// A later REGISTER of the same Call-ID was taken before; nothing was changed.
+    /// A later REGISTER of the same Call-ID was already applied; nothing was changed.
     OutOfOrder,
-    /// The account is not there any more.
+    /// The account no longer exists.
     Unknown,
 }

@@ -21,7 +21,7 @@ pub struct SinkReport {
 pub enum SinkStep {
     /// It has every record up to this number.
     Delivered(u64),
-    /// It did not take the next ones.
+    /// It did not accept the next records.
     Failed {
         /// Why, and what to do.
         why: String,
@@ -41,8 +41,8 @@ pub struct SinkProgress {
     pub node: Option<NodeId>,
     /// The number of failed deliveries.
     pub errors: u64,
-    /// Whether the last one did.
+    /// Whether the last delivery failed.
     pub fails: bool,
-    /// Why the last one that failed did, and when.
+    /// The cause and time of the last failure.
     pub error: Option<(String, WallTime)>,
 }

@@ -18,7 +18,7 @@ pub enum StageOrder {
 /// The condition for activating a stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Activation {
-    /// Nothing.
+    /// No condition.
     Always,
     /// The resources are at this version.
     At(u64),

@@ -40,7 +40,7 @@ pub struct Statements {
     bytes: usize,
 }
 
-/// What outlasts the deletion of old statements.
+/// The counters that remain when old statements are deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatementsHead {
     last_number: u64,
@@ -112,7 +112,7 @@ impl Statements {
         }
     }
 
-    /// Takes a statement that has its number. One that is there already stays.
+    /// Inserts a numbered statement, unless its number or its month is taken.
     pub(crate) fn put(&mut self, statement: Arc<ClosedStatement>) {
         let key = (statement.tenant.clone(), statement.month.clone());
         if self.numbers.contains_key(&key) || self.by_number.contains_key(&statement.number) {
@@ -124,7 +124,7 @@ impl Statements {
         self.by_number.insert(statement.number, statement);
     }
 
-    /// Takes the head of a snapshot or a backup.
+    /// Merges the head of a snapshot or a backup.
     pub(crate) fn put_head(&mut self, head: &StatementsHead) {
         self.head.last_number = self.head.last_number.max(head.last_number);
         self.delete_before(&head.first_month);
@@ -147,11 +147,11 @@ impl Statements {
     /// Whether one of these has the number or the month of a different statement of `other`.
     pub fn conflicts_with(&self, other: &Statements) -> bool {
         self.iter().any(|own| {
-            let rivals = [
+            let same_key = [
                 other.by_number.get(&own.number),
                 other.get(&own.tenant, &own.month),
             ];
-            rivals.into_iter().flatten().any(|rival| rival != own)
+            same_key.into_iter().flatten().any(|theirs| theirs != own)
         })
     }
 }

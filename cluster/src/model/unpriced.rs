@@ -45,15 +45,15 @@ impl UnpricedCall {
         let Some(tariff) = resources.tariff_of(&Scope::Trunk(self.trunk.clone())) else {
             return true;
         };
-        resources
-            .trunks
-            .get(&self.trunk)
-            .is_some_and(|trunk| trunk.refuse_unrated)
-            || tariff.rate(Rated::outgoing(&self.number, "", now)) != Charged::Unknown
-            || now.0.saturating_sub(self.ended_at.0) >= DAY_MS
+        let trunk = resources.trunks.get(&self.trunk);
+        if trunk.is_some_and(|trunk| trunk.refuse_unrated) {
+            return true;
+        }
+        let is_priced = tariff.rate(Rated::outgoing(&self.number, "", now)) != Charged::Unknown;
+        is_priced || now.0.saturating_sub(self.ended_at.0) >= DAY_MS
     }
 
-    /// One sentence for people, without the trunk's name.
+    /// A human-readable sentence, without the trunk's name.
     pub fn message(&self) -> String {
         let UnpricedCall { number, tariff, .. } = self;
         format!(
@@ -61,7 +61,7 @@ impl UnpricedCall {
         )
     }
 
-    /// The alert's line for a sink, with the keys of a tenant's alert and with its end.
+    /// The alert's line for a sink, with the keys of a tenant's alert, including the newline.
     pub(crate) fn line(&self, seq: u64, cleared_at: Option<WallTime>) -> String {
         let (state, message) = match cleared_at {
             None => ("raised", self.message()),

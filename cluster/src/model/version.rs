@@ -195,7 +195,10 @@ impl Version {
     /// # Errors
     /// One of them has a key, or is of a kind, that is newer than the cluster's version.
     pub fn can_read(self, set: &[Resource]) -> Result<(), ApplyError> {
-        for resource in set.iter().take_while(|_| self.0 < APPLY_VERSION) {
+        if self.0 >= APPLY_VERSION {
+            return Ok(());
+        }
+        for resource in set {
             let kind = resource.kind();
             let name = resource.name().to_owned();
             if !self.knows(kind) {

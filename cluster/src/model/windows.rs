@@ -35,7 +35,7 @@ pub(crate) struct Exceeded {
 }
 
 impl Windows {
-    /// For how many more calls all of them have room.
+    /// The number of further calls that all windows allow.
     pub(crate) fn room(&self, now: ClusterTime, limits: &Limits) -> u32 {
         let limits = [
             limits.per_second,
@@ -77,6 +77,7 @@ impl Windows {
                 .checked_sub(limit.saturating_sub(lent) as usize)
                 .and_then(|at| self.minute.get(at));
             let frees_at = match oldest {
+                // Shards hold the whole limit, and may use it at any moment.
                 _ if limit <= lent => Some(now.0 + window_ms),
                 Some(oldest) => Some(oldest.0 + window_ms).filter(|frees_at| *frees_at > now.0),
                 None => None,
@@ -95,16 +96,17 @@ impl Windows {
             (limits.per_day, &self.day, DAY, LimitedBy::Day),
             (limits.per_week, &self.week, WEEK, LimitedBy::Week),
         ];
-        longer
-            .into_iter()
-            .find_map(|(limit, buckets, shape, kind)| {
-                let limit = limit?;
-                (buckets.count(now, shape) >= limit.saturating_sub(lent)).then_some(Exceeded {
+        for (limit, buckets, shape, kind) in longer {
+            let Some(limit) = limit else { continue };
+            if buckets.count(now, shape) >= limit.saturating_sub(lent) {
+                return Some(Exceeded {
                     kind,
                     limit,
                     retry_after_s: 0,
-                })
-            })
+                });
+            }
+        }
+        None
     }
 
     /// Counts an admitted call.
@@ -141,7 +143,7 @@ impl Windows {
         self
     }
 
-    /// Calls in the second and the minute (as far as their limits make us look), hour, day and week.
+    /// Calls in the second and the minute (capped by their limits), hour, day and week.
     pub(crate) fn counts(&self, now: ClusterTime) -> [u32; 5] {
         let within = |ms: u64| {
             (self.minute.len() - self.minute.partition_point(|at| at.0 + ms <= now.0)) as u32

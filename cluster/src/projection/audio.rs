@@ -1,4 +1,4 @@
-//! Judges the audio that the relay received from each side of a call.
+//! Rates the quality of the audio that the relay received from each side of a call.
 
 use record::{Cdr, CdrEvent, LegQuality};
 

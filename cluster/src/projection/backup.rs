@@ -17,7 +17,7 @@ impl RecordFiles {
         Series::Cdrs.first_number(name).filter(|first| *first > 0)
     }
 
-    /// The number of a whole line, with its end.
+    /// The number of a complete line, including its newline.
     pub fn number(line: &[u8]) -> Option<u64> {
         whole_number(line)
     }

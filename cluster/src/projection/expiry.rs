@@ -29,7 +29,7 @@ impl<'a> Expiry<'a> {
     }
 
     /// Whether the last line of a part has expired, or it has none.
-    pub(super) fn covers(&self, part: &Part) -> bool {
+    pub(super) fn has_expired(&self, part: &Part) -> bool {
         let line = last_line(&*self.files.disk, part).ok().flatten();
         let facts = line
             .as_deref()
@@ -54,25 +54,25 @@ impl<'a> Expiry<'a> {
             return Ok(false);
         };
         if part.last == u64::MAX {
-            return Ok(self.end_newest());
+            return Ok(self.start_new_file());
         }
         if last_expired == part.last {
             return Ok(false);
         }
-        let mut rest = Vec::new();
+        let mut unexpired = Vec::new();
         reader::each_line(
             &*self.files.disk,
             &part.file.name,
             (end, part.file.len),
             |line| {
                 if whole_number(line).is_some_and(|number| number <= part.last) {
-                    rest.extend_from_slice(line);
+                    unexpired.extend_from_slice(line);
                 }
                 ControlFlow::Continue(())
             },
         )?;
         self.files.lock().retention.split_at = Some(self.now);
-        add_file(self.files, last_expired + 1, rest, false);
+        add_file(self.files, last_expired + 1, unexpired, false);
         Ok(true)
     }
 
@@ -125,7 +125,7 @@ impl<'a> Expiry<'a> {
     }
 
     /// Starts a new, empty file. Its name keeps the next number, also when all lines are gone.
-    fn end_newest(&self) -> bool {
+    fn start_new_file(&self) -> bool {
         let mut inner = self.files.lock();
         if inner.writing {
             return true;

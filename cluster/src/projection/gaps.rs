@@ -1,7 +1,7 @@
 //! CDRs that this node never applied, since it got a snapshot instead, are fetched from the files of others.
 //!
-//! A gap is a span of numbers between two files. It is asked for piece by piece, of one node after the other; what
-//! comes is a file of its own, whose name puts it in its place.
+//! A gap is a span of numbers between two files. It is requested piece by piece, from one node after the other. Each
+//! response is stored as a file of its own, whose name gives its position.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl Gap {
 }
 
 impl Gaps {
-    /// These numbers are missing.
+    /// Records that these numbers are missing.
     pub(super) fn open(&mut self, from: u64, to: u64) {
         if from <= to {
             self.open.push_back(Gap::new(
@@ -77,7 +77,7 @@ impl Gaps {
         self.optional = up_to;
     }
 
-    /// Up to which number nothing after this one is missing that another node may still have.
+    /// The last number before the first gap after `number` that another node may still fill.
     pub(super) fn complete_after(&self, number: u64) -> u64 {
         let open = self
             .open
@@ -114,11 +114,13 @@ impl Gaps {
         for gap in &mut self.open {
             gap.is_lost = peers.iter().all(|peer| gap.denied.contains(peer));
         }
-        let is_in_flight = self.asked.is_some_and(|(_, _, late)| now < late);
+        let is_in_flight = self.asked.is_some_and(|(_, _, deadline)| now < deadline);
         if self.open.is_empty() || peers.is_empty() || is_in_flight || now < self.backoff_until {
             return None;
         }
-        if let (Some((silent, span, _)), Some(gap)) = (self.asked.take(), self.open.front_mut())
+        // A request that is still outstanding has timed out.
+        if let Some((silent, span, _)) = self.asked.take()
+            && let Some(gap) = self.open.front_mut()
             && gap.span == span
         {
             gap.lacking.insert(silent);
@@ -144,7 +146,7 @@ impl Gaps {
             .is_some_and(|(peer, asked, _)| (peer, asked) == (from, span))
     }
 
-    /// The gap that was asked for is filled with these numbers, which rise.
+    /// Records that the response to the outstanding request had these numbers, in ascending order.
     pub(super) fn filled(&mut self, numbers: &[u64]) {
         let Some((peer, span, _)) = self.asked.take() else {
             return;
@@ -152,15 +154,15 @@ impl Gaps {
         let Some(gap) = self.open.pop_front_if(|gap| gap.span == span) else {
             return;
         };
-        let with = |nodes: &BTreeSet<u64>| {
+        let with_peer = |nodes: &BTreeSet<u64>| {
             nodes
                 .iter()
                 .copied()
                 .chain([peer])
                 .collect::<BTreeSet<u64>>()
         };
-        let lacking = with(&gap.lacking);
-        let denied = with(&gap.denied);
+        let lacking = with_peer(&gap.lacking);
+        let denied = with_peer(&gap.denied);
         let mut next = span.from;
         for number in numbers {
             // The peer does not have the numbers that it skipped.
@@ -198,7 +200,7 @@ impl Gaps {
     }
 }
 
-/// An answer that takes longer is lost.
+/// A response that takes longer counts as lost.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay before all nodes are queried again for spans that none of them had.
 const BACKOFF: Duration = Duration::from_secs(10);
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_asked_of_one_node_after_the_other_and_shrinks_by_what_comes() {
+    fn a_gap_is_requested_from_each_node_in_turn_and_shrinks_with_each_response() {
         let mut gaps = Gaps::default();
         let now = Instant::ZERO + BACKOFF;
         gaps.open(3, 9);

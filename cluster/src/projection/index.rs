@@ -1,5 +1,5 @@
-//! Beside each full CDR file lies a smaller one, by which CDRs are found without reading all of them: where each number,
-//! Call-ID, trunk, tenant, gateway and status stands, and from when to when the calls ended. It can be made again at any time.
+//! The index of a full CDR file: the offsets of the lines that have each number, Call-ID, trunk, tenant, gateway and
+//! status, and the range of the calls' end times. It can be rebuilt at any time.
 //!
 //! After a header come the keys, each a hash and where its offsets begin, in the order of the hashes; then the offsets in
 //! the CDR file, the last of a key with its top bit set. Numbers are little-endian.
@@ -26,15 +26,17 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// The head of an index that is on the disk; nothing if it is none, or of another file.
+    /// Reads the head of an index file; `None` if it is invalid, or was built for a file of another length than `covers`.
     pub(super) fn open(disk: &dyn Disk, file: Arc<str>, covers: u64) -> io::Result<Option<Index>> {
-        let head = disk.read(&file, 0, HEAD)?;
+        let head = disk.read(&file, 0, HEAD_LEN)?;
         let number = |at: usize| Some(u64::from_le_bytes(head.get(at..at + 8)?.try_into().ok()?));
-        let is_ours = head.starts_with(MAGIC) && number(8) == Some(covers);
+        if !head.starts_with(MAGIC) || number(8) != Some(covers) {
+            return Ok(None);
+        }
         let read = || {
             let ended = (
-                head.get(32..32 + TIME)?.to_vec(),
-                head.get(32 + TIME..HEAD)?.to_vec(),
+                head.get(32..32 + TIMESTAMP_LEN)?.to_vec(),
+                head.get(32 + TIMESTAMP_LEN..HEAD_LEN)?.to_vec(),
             );
             Some(Index {
                 keys: number(16)?,
@@ -43,7 +45,7 @@ impl Index {
                 file,
             })
         };
-        Ok(is_ours.then(read).flatten())
+        Ok(read())
     }
 
     /// The size of the index file, in bytes.
@@ -54,14 +56,10 @@ impl Index {
     /// Whether calls that ended within the wanted time may be in the file.
     pub(super) fn may_have(&self, wanted: &Wanted) -> bool {
         let (first, last) = &self.ended;
-        wanted
-            .since
-            .as_ref()
-            .is_none_or(|since| last.as_slice() >= since.as_bytes())
-            && wanted
-                .until
-                .as_ref()
-                .is_none_or(|until| first.as_slice() < until.as_bytes())
+        let since = wanted.since.as_ref();
+        let until = wanted.until.as_ref();
+        since.is_none_or(|since| last.as_slice() >= since.as_bytes())
+            && until.is_none_or(|until| first.as_slice() < until.as_bytes())
     }
 
     /// The ascending offsets of candidate lines; `None` if the whole file must be scanned.
@@ -76,14 +74,15 @@ impl Index {
         let mut guess = (u64::from(hash) * self.keys) >> 32;
         while low < high {
             let from = guess
-                .saturating_sub(KEYS / 2)
-                .clamp(low, high.saturating_sub(KEYS).max(low));
-            let count = KEYS.min(high - from);
-            let bytes = disk.read(&self.file, HEAD as u64 + from * 8, (count * 8) as usize)?;
+                .saturating_sub(KEYS_PER_READ / 2)
+                .clamp(low, high.saturating_sub(KEYS_PER_READ).max(low));
+            let count = KEYS_PER_READ.min(high - from);
+            let bytes = disk.read(&self.file, HEAD_LEN as u64 + from * 8, (count * 8) as usize)?;
             let keys: Vec<(u32, u32)> = pairs(&bytes).collect();
-            let (Some((first, _)), Some((last, _)), true) =
-                (keys.first(), keys.last(), keys.len() as u64 == count)
-            else {
+            if keys.len() as u64 != count {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            let (Some((first, _)), Some((last, _))) = (keys.first(), keys.last()) else {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             };
             if hash < *first {
@@ -104,16 +103,16 @@ impl Index {
 
     fn offsets_from(&self, disk: &dyn Disk, mut begin: u64) -> io::Result<Vec<u32>> {
         let mut offsets = Vec::new();
-        let mut count = FEW;
+        let mut count = FEW_OFFSETS;
         loop {
-            let at = HEAD as u64 + self.keys * 8 + begin * 4;
+            let at = HEAD_LEN as u64 + self.keys * 8 + begin * 4;
             let bytes = disk.read(&self.file, at, count * 4)?;
             if bytes.len() < 4 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             for offset in words(&bytes) {
-                offsets.push(offset & !LAST);
-                if offset & LAST != 0 {
+                offsets.push(offset & !LAST_OFFSET_FLAG);
+                if offset & LAST_OFFSET_FLAG != 0 {
                     return Ok(offsets);
                 }
             }
@@ -138,7 +137,7 @@ pub(super) fn offsets_of(
                 .collect(),
             None => offsets,
         };
-        if both.len() < FEW {
+        if both.len() < FEW_OFFSETS {
             return Ok(Some(both));
         }
         found = Some(both);
@@ -188,12 +187,13 @@ pub(super) fn build(disk: &dyn Disk, series: Series, file: &str, len: u64) -> io
             count += 1;
         }
         let is_last = found.get(n + 1).is_none_or(|(next, _)| next != hash);
-        offsets.extend_from_slice(&(if is_last { at | LAST } else { *at }).to_le_bytes());
+        offsets
+            .extend_from_slice(&(if is_last { at | LAST_OFFSET_FLAG } else { *at }).to_le_bytes());
     }
     let (mut first, mut last) = ended.unwrap_or_default();
-    first.resize(TIME, 0);
-    last.resize(TIME, 0);
-    let size = HEAD + keys.len() + offsets.len();
+    first.resize(TIMESTAMP_LEN, 0);
+    last.resize(TIMESTAMP_LEN, 0);
+    let size = HEAD_LEN + keys.len() + offsets.len();
     let mut bytes = Vec::with_capacity(size);
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&len.to_le_bytes());
@@ -214,7 +214,7 @@ fn hash_of(key: Key<'_>) -> u32 {
         Key::Gateway(name) => (7, crc32c::crc32c(name.as_bytes())),
         Key::BadAudio => (8, 0),
     };
-    // Sums of texts that are alike lie close together: mixed, they are spread evenly.
+    // The checksums of similar texts are close together. MurmurHash3's finalizer spreads them evenly.
     let mut hash = sum.wrapping_add(0x9e37_79b9_u32.wrapping_mul(kind));
     hash = (hash ^ hash >> 16).wrapping_mul(0x85eb_ca6b);
     hash = (hash ^ hash >> 13).wrapping_mul(0xc2b2_ae35);
@@ -241,13 +241,13 @@ fn pairs(bytes: &[u8]) -> impl Iterator<Item = (u32, u32)> {
 /// The last byte is the version of the layout.
 const MAGIC: &[u8; 8] = b"cdridx\n3";
 /// The length of a timestamp in a line.
-const TIME: usize = 24;
-const HEAD: usize = 32 + 2 * TIME;
+const TIMESTAMP_LEN: usize = 24;
+const HEAD_LEN: usize = 32 + 2 * TIMESTAMP_LEN;
 /// The number of keys read at once: twice the usual error of the position estimate.
-const KEYS: u64 = 1024;
+const KEYS_PER_READ: u64 = 1024;
 /// So few offsets need no second key: their lines are read.
-const FEW: usize = 64;
-/// The last offset of a key.
-const LAST: u32 = 1 << 31;
+const FEW_OFFSETS: usize = 64;
+/// Marks the last offset of a key.
+const LAST_OFFSET_FLAG: u32 = 1 << 31;
 /// An offset and its mark need 32 bits, and the index is made in memory.
 pub(super) const COVERS_MAX: u64 = 1 << 30;

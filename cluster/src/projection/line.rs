@@ -1,4 +1,4 @@
-//! A CDR as a line of JSON, with the contract's names. What does not exist yet is null.
+//! A CDR as a line of JSON, with the documented field names. An absent value is null.
 
 use machine::WallTime;
 use record::{CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality, QueueOutcome, QueueVisit};
@@ -7,7 +7,8 @@ use trunk::{TenantId, Word as _};
 
 use super::audio;
 
-/// Appends a JSON object. Every node writes every line, and a derived one would look through each name for what to escape.
+/// Appends a JSON object. Every node writes every line, and a derived `Serialize` would scan each field name for
+/// characters to escape.
 macro_rules! object {
     ($out:ident, $first:ident: $head:expr, $($name:ident: $value:expr,)*) => {
         field($out, concat!("{\"", stringify!($first), "\":"), &$head);
@@ -22,7 +23,7 @@ fn field(out: &mut Vec<u8>, before: &str, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("a CDR has a JSON form");
 }
 
-/// Appends the line, without its end.
+/// Appends the line, without its newline.
 pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let facts = &cdr.facts;
     let details = facts.details.as_deref();
@@ -57,10 +58,10 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         tag_answer: tag_answer,
         node_start: cdr.node_start.0,
         node_end: cdr.node_end.0,
-        started_at: Civil(cdr.started_at),
-        ringing_at: cdr.ringing_at.map(Civil),
-        answered_at: cdr.answered_at.map(Civil),
-        ended_at: Civil(cdr.ended_at),
+        started_at: Timestamp(cdr.started_at),
+        ringing_at: cdr.ringing_at.map(Timestamp),
+        answered_at: cdr.answered_at.map(Timestamp),
+        ended_at: Timestamp(cdr.ended_at),
         duration_ms: cdr.duration_ms(),
         sip_status: cdr.sip_status,
         reason: &cdr.reason,
@@ -117,10 +118,10 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
     let attempts = cdr.attempts.iter().map(|attempt| Attempt {
         target: &attempt.target,
         status: attempt.status,
-        started_at: Civil(attempt.started_at),
-        ended_at: attempt.ended_at.map(Civil),
+        started_at: Timestamp(attempt.started_at),
+        ended_at: attempt.ended_at.map(Timestamp),
         gateway: attempt.gateway.as_deref(),
-        ringing_at: attempt.ringing_at.map(Civil),
+        ringing_at: attempt.ringing_at.map(Timestamp),
         forwarded: attempt.forwarded_by.is_some(),
     });
     attempts.collect()
@@ -140,10 +141,10 @@ fn worst_mos(legs: [Option<LegQuality>; 2]) -> Option<f64> {
 struct Attempt<'a> {
     target: &'a str,
     status: Option<u16>,
-    started_at: Civil,
-    ended_at: Option<Civil>,
+    started_at: Timestamp,
+    ended_at: Option<Timestamp>,
     gateway: Option<&'a str>,
-    ringing_at: Option<Civil>,
+    ringing_at: Option<Timestamp>,
     forwarded: bool,
 }
 
@@ -153,7 +154,7 @@ struct Visit<'a> {
     flow: &'a str,
     step: u32,
     tenant_id: Option<Id<'a>>,
-    joined_at: Civil,
+    joined_at: Timestamp,
     wait_ms: u64,
     outcome: Option<&'static str>,
 }
@@ -165,7 +166,7 @@ impl Visit<'_> {
             flow: &visit.queue.flow,
             step: visit.queue.step_number(),
             tenant_id: visit.tenant.as_ref().map(Id),
-            joined_at: Civil(visit.joined_at),
+            joined_at: Timestamp(visit.joined_at),
             wait_ms: visit.wait_ms,
             outcome: visit.outcome.map(QueueOutcome::word),
         }
@@ -209,7 +210,7 @@ struct Called<'a> {
     tenant_id: Id<'a>,
     trunk: &'a str,
     missed_status: Option<u16>,
-    missed_at: Option<Civil>,
+    missed_at: Option<Timestamp>,
 }
 
 impl Called<'_> {
@@ -218,7 +219,7 @@ impl Called<'_> {
             tenant_id: Id(&called.id),
             trunk: &called.trunk,
             missed_status: called.missed.map(|end| end.status),
-            missed_at: called.missed.map(|end| Civil(end.at)),
+            missed_at: called.missed.map(|end| Timestamp(end.at)),
         }
     }
 }
@@ -238,10 +239,10 @@ impl Serialize for Id<'_> {
     }
 }
 
-/// Civil time as RFC 3339 writes it, without the formatting machinery: five of them stand in every line.
-struct Civil(WallTime);
+/// A wall-clock time in RFC 3339 form. It avoids `fmt`, because every line has about five.
+struct Timestamp(WallTime);
 
-impl Serialize for Civil {
+impl Serialize for Timestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0.to_rfc3339_ascii() {
             Some(text) => serializer.serialize_str(std::str::from_utf8(&text).unwrap_or_default()),
@@ -266,7 +267,7 @@ mod tests {
             i64::MAX / 4,
         ];
         for ms in edges {
-            let text = serde_json::to_value(Civil(WallTime(ms))).unwrap();
+            let text = serde_json::to_value(Timestamp(WallTime(ms))).unwrap();
             assert_eq!(text, WallTime(ms).to_rfc3339());
         }
     }

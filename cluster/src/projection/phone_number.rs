@@ -38,12 +38,14 @@ pub(super) fn normalize(text: &str) -> Cow<'_, str> {
     })
 }
 
-/// The prefix that a text asks for: digits before a `*`, or fewer behind a `+` than any number has.
+/// The prefix that a text asks for: digits before a `*`, or a `+` with too few digits for a whole number.
 pub(super) fn prefix(text: &str) -> Option<String> {
     let text = text.trim();
     match text.strip_suffix('*') {
         Some(begin) => dialled(begin),
-        None => dialled(text).filter(|digits| text.starts_with('+') && digits.len() < LOCAL),
+        None => {
+            dialled(text).filter(|digits| text.starts_with('+') && digits.len() < LOCAL_DIGITS_MIN)
+        }
     }
 }
 
@@ -73,23 +75,24 @@ pub(super) fn is_same(one: &str, other: &str) -> bool {
             .chain(other.bytes())
             .all(|byte| byte.is_ascii_digit())
     };
-    short == long || short.len() >= LOCAL && long.ends_with(short) && are_digits()
+    short == long || short.len() >= LOCAL_DIGITS_MIN && long.ends_with(short) && are_digits()
 }
 
 /// The suffix that all spellings of the same number share.
 pub(super) fn tail(normalized: &str) -> &str {
-    let is_long = normalized.len() > LOCAL && normalized.bytes().all(|byte| byte.is_ascii_digit());
+    let is_long =
+        normalized.len() > LOCAL_DIGITS_MIN && normalized.bytes().all(|byte| byte.is_ascii_digit());
     if is_long {
         normalized
-            .get(normalized.len() - LOCAL..)
+            .get(normalized.len() - LOCAL_DIGITS_MIN..)
             .unwrap_or(normalized)
     } else {
         normalized
     }
 }
 
-/// A shorter number is an extension or a service: it is only itself.
-const LOCAL: usize = 7;
+/// A shorter number is an extension or a service: it matches only exactly.
+const LOCAL_DIGITS_MIN: usize = 7;
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,4 @@
-//! Parts of a CDR file, found without reading all of it: its lines' numbers rise.
+//! Reads parts of a CDR file. The numbers of its lines ascend, so a line is found by binary search.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -16,7 +16,7 @@ pub(super) fn last(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Option<u
 
 /// The last whole line.
 pub(super) fn last_line(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Option<Vec<u8>>> {
-    let mut size = LINES;
+    let mut size = SEEK_BYTES;
     loop {
         let at = len.saturating_sub(size);
         let bytes = disk.read(file, at, usize::try_from(size).unwrap_or(usize::MAX))?;
@@ -36,9 +36,9 @@ pub(super) fn last_line(disk: &dyn Disk, file: &str, len: u64) -> io::Result<Opt
 pub(super) fn seek(disk: &dyn Disk, file: &str, len: u64, number: u64) -> io::Result<u64> {
     let mut low = 0;
     let mut high = len;
-    while high.saturating_sub(low) > LINES {
+    while high.saturating_sub(low) > SEEK_BYTES {
         let middle = low + (high - low) / 2;
-        let bytes = disk.read(file, middle, LINES as usize)?;
+        let bytes = disk.read(file, middle, SEEK_BYTES as usize)?;
         let begin = bytes
             .iter()
             .position(|byte| *byte == b'\n')
@@ -64,7 +64,7 @@ pub(super) fn each_line(
     (mut at, end): (u64, u64),
     mut take: impl FnMut(&[u8]) -> ControlFlow<()>,
 ) -> io::Result<()> {
-    let mut rest = Vec::new();
+    let mut partial_line = Vec::new();
     while at < end {
         let size = usize::try_from(end - at).unwrap_or(PIECE).min(PIECE);
         let piece = disk.read(file, at, size)?;
@@ -78,22 +78,22 @@ pub(super) fn each_line(
             .map_or(0, |last| last + 1);
         let (lines, tail) = piece.split_at(whole);
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let flow = if rest.is_empty() {
+            let flow = if partial_line.is_empty() {
                 take(line)
             } else {
-                rest.extend_from_slice(line);
-                take(&std::mem::take(&mut rest))
+                partial_line.extend_from_slice(line);
+                take(&std::mem::take(&mut partial_line))
             };
             if flow.is_break() {
                 return Ok(());
             }
         }
-        rest.extend_from_slice(tail);
+        partial_line.extend_from_slice(tail);
     }
     Ok(())
 }
 
 /// The read size for finding one line: enough for several.
-const LINES: u64 = 16 << 10;
+const SEEK_BYTES: u64 = 16 << 10;
 /// The read size for scanning many lines.
 pub(super) const PIECE: usize = 128 << 10;

@@ -36,14 +36,14 @@ pub(super) async fn newest(
             error,
         };
         let (whole, last) = whole_lines(&bytes, first);
-        let behind = bytes.split_off(whole);
+        let tail = bytes.split_off(whole);
         files.insert(first, File::new(name.clone(), whole as u64));
-        if behind.is_empty() {
+        if tail.is_empty() {
             return Ok(last);
         }
-        let Some((damaged, next)) = damaged(&behind, last) else {
-            tracing::warn!(file = %name, cut = behind.len(), "the torn tail of the newest {series} file is cut off");
-            cut(disk, &name, whole).await.map_err(failed)?;
+        let Some((damaged, next)) = damaged(&tail, last) else {
+            tracing::warn!(file = %name, cut = tail.len(), "the torn tail of the newest {series} file is cut off");
+            truncate(disk, &name, whole).await.map_err(failed)?;
             return Ok(last);
         };
         let line = bytes.iter().filter(|byte| **byte == b'\n').count() + 1;
@@ -53,12 +53,12 @@ pub(super) async fn newest(
              fetching them from the other nodes",
             series.plural()
         );
-        let valid = behind.get(damaged..).unwrap_or_default().to_vec();
-        let of_damaged = behind.get(..damaged).unwrap_or_default().to_vec();
+        let valid = tail.get(damaged..).unwrap_or_default().to_vec();
+        let damaged_lines = tail.get(..damaged).unwrap_or_default().to_vec();
         let after = series.file(next);
-        write(disk, &aside, of_damaged).await.map_err(failed)?;
+        write(disk, &aside, damaged_lines).await.map_err(failed)?;
         write(disk, &after, valid.clone()).await.map_err(failed)?;
-        cut(disk, &name, whole).await.map_err(failed)?;
+        truncate(disk, &name, whole).await.map_err(failed)?;
         first = next;
         name = after;
         bytes = valid;
@@ -78,7 +78,7 @@ async fn write(disk: &dyn Disk, file: &str, bytes: Vec<u8>) -> io::Result<()> {
     .await
 }
 
-async fn cut(disk: &dyn Disk, file: &str, len: usize) -> io::Result<()> {
+async fn truncate(disk: &dyn Disk, file: &str, len: usize) -> io::Result<()> {
     perform(
         disk,
         Lane::Bulk,
@@ -148,16 +148,16 @@ mod tests {
 
     #[test]
     fn damage_before_a_valid_line_is_distinguished_from_a_torn_tail() {
-        let behind = |text: &str| damaged(text.as_bytes(), 3);
+        let tail = |text: &str| damaged(text.as_bytes(), 3);
         assert_eq!(
-            behind(&("{\"seq\":4,\"a\"*1}\n".to_owned() + &line(5))),
+            tail(&("{\"seq\":4,\"a\"*1}\n".to_owned() + &line(5))),
             Some((16, 5))
         );
         assert_eq!(
-            behind(&("{\"seq\":4,\"a\"".to_owned() + "\0\0\0\n" + &line(5))),
+            tail(&("{\"seq\":4,\"a\"".to_owned() + "\0\0\0\n" + &line(5))),
             None
         );
-        assert_eq!(behind("{\"seq\":4,\"a\"*1}\n"), None);
-        assert_eq!(behind(&line(3)), None, "repeated, and nothing behind it");
+        assert_eq!(tail("{\"seq\":4,\"a\"*1}\n"), None);
+        assert_eq!(tail(&line(3)), None, "repeated, and nothing behind it");
     }
 }

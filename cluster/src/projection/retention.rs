@@ -48,7 +48,7 @@ impl RetentionState {
 }
 
 impl Inner {
-    /// Finds what is known of the files that a disk has.
+    /// Restores the number of the last removed line, and the indexes of the full files.
     pub(super) fn restore(
         &mut self,
         disk: &dyn Disk,
@@ -111,7 +111,7 @@ impl Projection {
         self.lock().retention.delivered = Some(seq);
     }
 
-    /// Makes the index of one full file that has none. Blocks while it reads the file. `false`: all have one.
+    /// Builds the index of one full file that has none. Blocks while it reads the file. Returns `false` if all have one.
     pub fn index_next(self: &Arc<Self>) -> bool {
         let (first, File { name, len, .. }) = {
             let mut inner = self.lock();
@@ -120,9 +120,9 @@ impl Projection {
                 .files
                 .iter()
                 .filter(|(first, _)| Some(**first) != newest);
-            let lacking =
+            let unindexed =
                 files.find(|(_, file)| file.index.is_none() && file.len <= index::COVERS_MAX);
-            let Some((first, file)) = lacking.map(|(first, file)| (*first, file.clone())) else {
+            let Some((first, file)) = unindexed.map(|(first, file)| (*first, file.clone())) else {
                 return false;
             };
             if inner.retention.indexing.is_some() {
@@ -191,7 +191,9 @@ impl Projection {
             let inner = self.lock();
             let part = inner.oldest()?;
             let is_needed = inner.retention.needs(&part, safe);
-            let is_large = retention.bytes.is_some_and(|most| inner.bytes() > most);
+            let is_large = retention
+                .bytes
+                .is_some_and(|bytes_max| inner.bytes() > bytes_max);
             // A removal that a restart interrupted is finished now.
             let was_interrupted = part.last <= inner.retention.removed;
             if is_needed && !was_interrupted {
@@ -199,7 +201,7 @@ impl Projection {
             }
             (part, was_interrupted || is_large)
         };
-        if !is_due && !Expiry::new(self, now, retention.age?).covers(&part) {
+        if !is_due && !Expiry::new(self, now, retention.age?).has_expired(&part) {
             return None;
         }
         let mut inner = self.lock();

@@ -1,4 +1,4 @@
-//! Goes through CDRs step by step, oldest first: those in the files, then those that the state still holds.
+//! Searches CDRs step by step, oldest first: those in the files, then those that the state still holds.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -10,13 +10,13 @@ use record::Cdr;
 use super::filter::Wanted;
 use super::{CdrFilter, Entry, File, Part, Projection, ProjectionError, reader, whole_number};
 
-/// Gives CDRs that the state still holds: some from a number on, in order.
+/// Returns the next batch of the CDRs that the state still holds, from a number on.
 pub type Unwritten = Arc<dyn Fn(u64) -> Vec<(u64, Arc<Cdr>)> + Send + Sync>;
 
 /// The same for the entries of any series.
 pub(crate) type Waiting = Box<dyn Fn(u64) -> Vec<(u64, Arc<dyn Entry>)> + Send + Sync>;
 
-/// CDRs that are wanted, step by step. Each step reads a little and blocks meanwhile: for a thread that may.
+/// A search of CDRs. Each step does a bounded amount of blocking reads.
 pub struct CdrSearch {
     projection: Arc<Projection>,
     waiting: Waiting,
@@ -29,19 +29,19 @@ pub struct CdrSearch {
     /// Whether the search stops at a gap that may still be filled.
     is_strict: bool,
     /// The position at which the last step left an unfinished file.
-    mark: Option<Mark>,
-    known: Known,
+    cursor: Option<Cursor>,
+    known: Matches,
 }
 
 /// The result of the backward scan: the matching numbers up to `up_to`, in order.
 #[derive(Default)]
-struct Known {
+struct Matches {
     up_to: u64,
     wanted: Vec<u64>,
 }
 
-impl Known {
-    /// Whether none of these is wanted, both included.
+impl Matches {
+    /// Whether no number in `from..=to` matches.
     fn has_none(&self, from: u64, to: u64) -> bool {
         let next = self
             .wanted
@@ -50,9 +50,9 @@ impl Known {
     }
 }
 
-/// A place in a file: what has this number, or the next one that there is, begins there.
+/// A position in a file: the first line whose number is at least `number` begins at the offset `at`.
 #[derive(Debug)]
-struct Mark {
+struct Cursor {
     file: Arc<str>,
     number: u64,
     at: u64,
@@ -60,12 +60,12 @@ struct Mark {
 
 #[derive(Debug)]
 enum Phase {
-    /// Looks for where the newest ones begin: files up to this number are still to be looked at, and these numbers are wanted.
+    /// Scans backward for the first of the newest matches. Files up to `up_to` remain, and `found` has the matches so far.
     Backward { up_to: u64, found: Vec<u64> },
-    /// Gives lines.
+    /// Returns matching lines.
     Forward,
     /// There are no more.
-    Over,
+    Done,
 }
 
 impl CdrSearch {
@@ -93,12 +93,12 @@ impl CdrSearch {
             next,
             left,
             is_strict,
-            mark: None,
-            known: Known::default(),
+            cursor: None,
+            known: Matches::default(),
         }
     }
 
-    /// The next lines: none after a step that found none, nothing after the last step.
+    /// The next matching lines, which may be empty; `None` once the search is done.
     ///
     /// # Errors
     /// A file can't be read.
@@ -109,7 +109,7 @@ impl CdrSearch {
             self.step_back(up_to, found)?;
             return Ok(Some(Vec::new()));
         }
-        if matches!(self.phase, Phase::Over) || self.left == 0 {
+        if matches!(self.phase, Phase::Done) || self.left == 0 {
             return Ok(None);
         }
         let (parts, end) = self.projection.parts(self.next, self.is_strict);
@@ -118,7 +118,7 @@ impl CdrSearch {
         }
         let mut step = Step {
             out: Vec::new(),
-            budget: STEP,
+            budget: STEP_SCAN_BYTES,
         };
         for part in &parts {
             if step.is_over() || self.left == 0 || self.next > end {
@@ -132,12 +132,12 @@ impl CdrSearch {
         Ok(Some(step.out))
     }
 
-    /// After which number to go on; nothing if there are no CDRs behind it yet.
+    /// The number after which a later search continues; `None` if no CDR follows it yet.
     pub fn next(&self) -> Option<u64> {
         (self.next <= self.projection.newest()).then(|| self.next.saturating_sub(1))
     }
 
-    /// Lines of one file, up to a number.
+    /// Adds the matching lines of one file, up to a number.
     fn scan_part(&mut self, part: &Part, end: u64, step: &mut Step) -> Result<(), ProjectionError> {
         let from = self.next;
         let end = end.min(part.last);
@@ -161,13 +161,12 @@ impl CdrSearch {
                 ControlFlow::Continue(())
             }
         };
-        if self
+        let flow = self
             .projection
-            .each(part, (from, end), wanted, &mut self.mark, take)?
-            .is_continue()
-        {
+            .each(part, (from, end), wanted, &mut self.cursor, take)?;
+        if flow.is_continue() {
             self.next = end.saturating_add(1);
-            step.budget = step.budget.saturating_sub(LOOK);
+            step.budget = step.budget.saturating_sub(FILE_COST_BYTES);
         }
         Ok(())
     }
@@ -177,7 +176,7 @@ impl CdrSearch {
         let mut out = Vec::new();
         let mut any = false;
         for (number, entry) in (self.waiting)(self.next) {
-            if self.left == 0 || self.is_strict && number != self.next {
+            if self.left == 0 || (self.is_strict && number != self.next) {
                 break;
             }
             self.next = number + 1;
@@ -192,12 +191,12 @@ impl CdrSearch {
             }
         }
         if !any {
-            self.phase = Phase::Over;
+            self.phase = Phase::Done;
         }
         any.then_some(out)
     }
 
-    /// One step towards the place where the newest ones begin.
+    /// One step of the backward scan.
     fn step_back(&mut self, mut up_to: u64, mut found: Vec<u64>) -> Result<(), ProjectionError> {
         if self.wanted.is_all() {
             let newest = self.newest();
@@ -215,7 +214,7 @@ impl CdrSearch {
                 .before
                 .map_or(u64::MAX, |before| before.saturating_sub(1)),
         );
-        let mut budget = STEP;
+        let mut budget = STEP_SCAN_BYTES;
         for part in parts.iter().rev().filter(|part| part.first <= newest) {
             if found.len() >= self.left {
                 break;
@@ -224,10 +223,10 @@ impl CdrSearch {
                 self.phase = Phase::Backward { up_to, found };
                 return Ok(());
             }
-            let mut here = Vec::new();
+            let mut in_part = Vec::new();
             let take = |number: u64, line: &[u8]| {
                 if self.wanted.has(line) {
-                    here.push(number);
+                    in_part.push(number);
                 }
                 budget = budget.saturating_sub(line.len());
                 ControlFlow::Continue(())
@@ -239,15 +238,15 @@ impl CdrSearch {
                 &mut None,
                 take,
             )?;
-            budget = budget.saturating_sub(LOOK);
-            here.append(&mut found);
+            budget = budget.saturating_sub(FILE_COST_BYTES);
+            in_part.append(&mut found);
             up_to = part.first.saturating_sub(1);
-            found = here;
+            found = in_part;
         }
         let begin = found.len().saturating_sub(self.left);
         self.next = found.get(begin).copied().unwrap_or(u64::MAX);
         self.phase = if found.is_empty() {
-            Phase::Over
+            Phase::Done
         } else {
             Phase::Forward
         };
@@ -268,12 +267,12 @@ impl CdrSearch {
         let mut found = Vec::new();
         let mut line = Vec::new();
         loop {
-            let some = (self.waiting)(from);
-            let Some((last, _)) = some.last() else {
+            let batch = (self.waiting)(from);
+            let Some((last, _)) = batch.last() else {
                 return found;
             };
             from = last + 1;
-            for (number, entry) in &some {
+            for (number, entry) in &batch {
                 line.clear();
                 entry.push_line(*number, &mut line);
                 if self.wanted.has(&line) {
@@ -293,19 +292,19 @@ struct Step {
 
 impl Step {
     fn is_over(&self) -> bool {
-        self.budget == 0 || self.out.len() >= OUT
+        self.budget == 0 || self.out.len() >= STEP_OUTPUT_BYTES
     }
 }
 
 impl Projection {
-    /// Gives the lines of a file that may be wanted and have these numbers, both included. Begins at the mark if it is that of
-    /// the first one, and leaves it behind the last line that was taken.
+    /// Calls `take` with the candidate lines of a file whose numbers are in `from..=to`. Starts at the cursor if that is
+    /// at `from`, and leaves it after the line at which `take` breaks.
     fn each(
         &self,
         part: &Part,
         (from, to): (u64, u64),
         wanted: &Wanted,
-        mark: &mut Option<Mark>,
+        cursor: &mut Option<Cursor>,
         mut take: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, ProjectionError> {
         let File { name, len, index } = &part.file;
@@ -314,16 +313,16 @@ impl Projection {
         if index.as_ref().is_some_and(|index| !index.may_have(wanted)) {
             return Ok(flow);
         }
-        let known = mark
+        let known = cursor
             .take()
-            .filter(|mark| mark.file == *name && mark.number == from)
-            .map(|mark| mark.at);
-        let mut give = |at: u64, line: &[u8]| match whole_number(line) {
+            .filter(|cursor| cursor.file == *name && cursor.number == from)
+            .map(|cursor| cursor.at);
+        let mut visit = |at: u64, line: &[u8]| match whole_number(line) {
             Some(number) if number > to => ControlFlow::Break(()),
             Some(number) if number >= from => {
                 flow = take(number, line);
                 if flow.is_break() {
-                    *mark = Some(Mark {
+                    *cursor = Some(Cursor {
                         file: name.clone(),
                         number: number + 1,
                         at: at + line.len() as u64,
@@ -341,7 +340,7 @@ impl Projection {
                 .unwrap_or_else(PoisonError::into_inner)
                 .offsets(disk, (name, *len), wanted),
         };
-        // An index that can't be read costs time, and nothing else.
+        // If the index can't be read, scan the whole file.
         let offsets = offsets.ok().flatten();
         let begin = match known {
             Some(at) => Ok(at),
@@ -350,25 +349,25 @@ impl Projection {
         };
         let read = begin.and_then(|begin| match offsets {
             Some(offsets) => {
-                let behind = offsets.partition_point(|at| u64::from(*at) < begin);
-                each_at(
+                let first_unread = offsets.partition_point(|at| u64::from(*at) < begin);
+                each_line_at(
                     disk,
                     name,
                     *len,
-                    offsets.get(behind..).unwrap_or_default(),
-                    &mut give,
+                    offsets.get(first_unread..).unwrap_or_default(),
+                    &mut visit,
                 )
             }
             None => {
                 let mut at = begin;
                 reader::each_line(disk, name, (begin, *len), |line| {
                     at += line.len() as u64;
-                    give(at - line.len() as u64, line)
+                    visit(at - line.len() as u64, line)
                 })
             }
         });
         match read {
-            // It was removed meanwhile, since it was old.
+            // Retention has removed the file meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(ControlFlow::Continue(())),
             Err(error) => Err(ProjectionError {
                 series: self.series,
@@ -380,21 +379,21 @@ impl Projection {
     }
 }
 
-/// Gives the lines that begin at these places, which rise.
-fn each_at(
+/// Calls `visit` with the lines that begin at these ascending offsets.
+fn each_line_at(
     disk: &dyn Disk,
     file: &str,
     len: u64,
     offsets: &[u32],
-    mut give: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
+    mut visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
 ) -> io::Result<()> {
     let mut bytes = Vec::new();
     let mut begin = 0;
-    // Far apart, little is read for each; close together, much for many.
-    let piece = if offsets.len() as u64 * NEAR as u64 > len {
-        16 * NEAR
+    // If the lines are close together, one larger read covers many of them.
+    let piece = if offsets.len() as u64 * LINE_READ_BYTES as u64 > len {
+        16 * LINE_READ_BYTES
     } else {
-        NEAR
+        LINE_READ_BYTES
     };
     for at in offsets.iter().map(|at| u64::from(*at)) {
         let mut size = piece;
@@ -402,7 +401,7 @@ fn each_at(
             let skip = usize::try_from(at - begin).unwrap_or(usize::MAX);
             let rest = bytes.get(skip..).unwrap_or_default();
             if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-                if give(at, rest.get(..=end).unwrap_or_default()).is_break() {
+                if visit(at, rest.get(..=end).unwrap_or_default()).is_break() {
                     return Ok(());
                 }
                 break;
@@ -419,12 +418,12 @@ fn each_at(
 }
 
 /// The approximate output size of a step: slightly less than one read, so that the last line needs no further read.
-const OUT: usize = reader::PIECE - (8 << 10);
+const STEP_OUTPUT_BYTES: usize = reader::PIECE - (8 << 10);
 /// The approximate maximum number of bytes that a step scans.
-const STEP: usize = 4 << 20;
+const STEP_SCAN_BYTES: usize = 4 << 20;
 /// The budget charged for each file examined, even without a match.
-const LOOK: usize = 64 << 10;
+const FILE_COST_BYTES: usize = 64 << 10;
 /// The read size for a single line.
-const NEAR: usize = 4 << 10;
+const LINE_READ_BYTES: usize = 4 << 10;
 /// An upper bound on the length of a line.
 const LINE_MAX: usize = 64 << 20;

@@ -15,9 +15,9 @@ pub(crate) enum Series {
     Audit,
 }
 
-/// What becomes a line of a file.
+/// A value that is stored as one line of a file.
 pub(crate) trait Entry: Send + Sync {
-    /// Appends a JSON object whose first field is `seq`, without the line's end.
+    /// Appends a JSON object whose first field is `seq`, without a newline.
     fn push_line(&self, number: u64, out: &mut Vec<u8>);
 }
 
@@ -54,7 +54,7 @@ impl Series {
         }
     }
 
-    /// Its lines, in messages.
+    /// The name of its lines in log messages.
     pub(super) const fn plural(self) -> &'static str {
         match self {
             Series::Cdrs => "call detail records",

@@ -51,16 +51,16 @@ pub(super) async fn run(raft: Raft, mut rng: Rng) {
     let election = &raft.election;
     let mut rounds = FuturesUnordered::new();
     let mut next_round = exchange.now();
-    let mut draw = rng.next_u64();
+    let mut jitter = rng.next_u64();
     while raft.stopped().is_none() {
         let now = exchange.now();
         if raft.group.leader().0 == Leader::Me {
             election.timer().leader_seen(now);
         }
-        let due = election.timer().due(draw).max(next_round);
+        let due = election.timer().due(jitter).max(next_round);
         if now >= due {
-            draw = rng.next_u64();
-            next_round = now + election.timer().round(draw);
+            jitter = rng.next_u64();
+            next_round = now + election.timer().round(jitter);
             if planted("followers-sleep-on") && matches!(raft.group.leader().0, Leader::Other(_)) {
                 continue;
             }
@@ -133,17 +133,17 @@ async fn pre_vote(raft: &Raft) -> Option<Instant> {
         (answer.vote_granted || is_ahead).then_some(voter)
     };
     let mut answers: FuturesUnordered<_> = others.into_iter().map(ask).collect();
-    let mut willing = BTreeSet::from([raft.node.0]);
+    let mut granted = BTreeSet::from([raft.node.0]);
     while !configs
         .iter()
-        .all(|voters| voters.intersection(&willing).count() * 2 > voters.len())
+        .all(|voters| voters.intersection(&granted).count() * 2 > voters.len())
     {
-        willing.extend(answers.next().await?);
+        granted.extend(answers.next().await?);
     }
     Some(quiet_since)
 }
 
-/// Answers a request of Raft's own, and keeps the timer by it.
+/// Answers one of Raft's own requests, and updates the election timer.
 pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Option<Answer> {
     let now = raft.group.exchange.now();
     let (leader, term) = raft.group.leader();
@@ -153,7 +153,7 @@ pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Op
             .is_some_and(|at| now.since(at) < raft.election.detect),
         Leader::Other(_) | Leader::Unknown => raft.election.timer().has_live_leader(now),
     };
-    let mut asked_with = None;
+    let mut pre_vote_log_id = None;
     let is_vote = matches!(request, Request::Vote(_));
     match &mut request {
         Request::Append(append) | Request::Mention(append)
@@ -164,14 +164,14 @@ pub(super) async fn answer(raft: Raft, from: NodeId, mut request: Request) -> Op
         Request::Chunk(_) | Request::Delivered(_) if leader == Leader::Other(from) => {
             raft.election.timer().leader_seen(now)
         }
-        // openraft's own lease never ends; this flag is what passes it.
+        // openraft's own leader lease never expires; this flag overrides it.
         Request::Vote(vote) => vote.leadership_transfer |= !has_live_leader,
-        Request::PreVote(vote) => asked_with = Some(vote.last_log_id),
+        Request::PreVote(vote) => pre_vote_log_id = Some(vote.last_log_id),
         _ => {}
     }
     let mut answer = raft.group.clone().answer(from, request).await;
     if let Some(Answer::Voted(response)) = &mut answer {
-        if let Some(last) = asked_with {
+        if let Some(last) = pre_vote_log_id {
             response.vote_granted = !has_live_leader && last >= response.last_log_id;
         } else if is_vote && response.vote_granted {
             raft.election.timer().voted(raft.group.exchange.now());

@@ -1,4 +1,4 @@
-//! When a voter of the main group stands for election, and when it helps another to.
+//! When a voter of the main group stands for election, and when it votes for another.
 //!
 //! openraft derives from one timeout how soon a leader is replaced, how long a vote may take, and how long a leader accepts
 //! writes. The first has to be short and the others longer than any link or disk, so this timer stands in for openraft's.
@@ -8,7 +8,7 @@ use std::time::Duration;
 use machine::Instant;
 use machine::museum::planted;
 
-/// The waits double so often at most.
+/// The maximum number of times that the timeout doubles.
 const DOUBLINGS_MAX: u32 = 4;
 
 /// The election timer of one voter.
@@ -52,15 +52,15 @@ impl ElectionTimer {
         now < self.leader_timeout()
     }
 
-    /// When this node stands; `draw` spreads the voters. With the default `detect` that is after 130 to 160 ms of silence,
+    /// When this node stands; `jitter` spreads the voters. With the default `detect` that is after 130 to 160 ms of silence,
     /// before the leases that it was granted have run out.
-    pub(super) fn due(&self, draw: u64) -> Instant {
-        self.leader_timeout() + self.round(draw)
+    pub(super) fn due(&self, jitter: u64) -> Instant {
+        self.leader_timeout() + self.round(jitter)
     }
 
     /// The time between two rounds of asking the others whether they would vote.
-    pub(super) fn round(&self, draw: u64) -> Duration {
-        self.share(100 + u32::try_from(draw % 60).unwrap_or(0))
+    pub(super) fn round(&self, jitter: u64) -> Duration {
+        self.permille_of_detect(100 + u32::try_from(jitter % 60).unwrap_or(0))
     }
 
     /// The time of the last contact with a leader or candidate.
@@ -73,10 +73,10 @@ impl ElectionTimer {
         if planted("election-timer-fixed") {
             doublings = 0;
         }
-        self.quiet_since + self.share(160) * (u32::from(self.is_started) << doublings)
+        self.quiet_since + self.permille_of_detect(160) * (u32::from(self.is_started) << doublings)
     }
 
-    fn share(&self, permille: u32) -> Duration {
+    fn permille_of_detect(&self, permille: u32) -> Duration {
         (self.detect * permille / 1000).max(Duration::from_micros(u64::from(permille) * 25))
     }
 }

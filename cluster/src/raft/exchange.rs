@@ -60,7 +60,7 @@ impl Exchange {
         })
     }
 
-    /// Begins a conversation with a node.
+    /// Opens a channel for requests to a node.
     pub(super) fn open(self: &Arc<Self>, to: u64) -> Channel {
         let (sender, answers) = unbounded();
         let mut open = self.lock();
@@ -96,7 +96,7 @@ impl Exchange {
             .is_some_and(|at| *at >= since)
     }
 
-    /// An answer has come.
+    /// Passes a response to the channel that waits for it.
     pub(super) fn answered(&self, from: u64, ticket: Ticket, answer: Answer) {
         if let Answer::Appended(response) = &answer {
             self.followers
@@ -123,7 +123,7 @@ impl Exchange {
         self.clock.now()
     }
 
-    /// Waits.
+    /// Sleeps on the node's clock.
     pub(super) fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
         self.spawn.sleep_until(at)
     }
@@ -133,7 +133,7 @@ impl Exchange {
     }
 }
 
-/// A conversation: requests go out, and their answers come back in any order.
+/// A sequence of requests to one node. The responses arrive in any order.
 pub(super) struct Channel {
     exchange: Arc<Exchange>,
     id: u64,
@@ -143,7 +143,7 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    /// Sends a request. Gives its number, or nothing if it is lost.
+    /// Sends a request. Returns its number, or `None` if it can't be sent.
     pub(super) fn ask(&mut self, purpose: Purpose, request: Request) -> Option<u32> {
         let number = self.number;
         self.number = self.number.wrapping_add(1);

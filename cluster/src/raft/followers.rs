@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Waker};
+use std::task::Context;
 use std::time::Duration;
 
 use futures::task::AtomicWaker;
@@ -21,11 +21,11 @@ use super::frame::Ticket;
 /// All followers.
 #[derive(Default)]
 pub(super) struct Followers {
-    known: Mutex<Known>,
+    inner: Mutex<Inner>,
 }
 
 #[derive(Default)]
-struct Known {
+struct Inner {
     followers: BTreeMap<u64, Follower>,
     /// The voters besides this node.
     voters: BTreeSet<u64>,
@@ -73,12 +73,8 @@ impl Signal {
 
     /// Returns whether the signal was raised since the last call, and registers the task for the next time.
     pub(super) fn take_raised(&self, cx: &Context<'_>) -> bool {
-        self.listen(cx.waker());
+        self.waker.register(cx.waker());
         self.is_raised.swap(false, Ordering::AcqRel)
-    }
-
-    fn listen(&self, waker: &Waker) {
-        self.waker.register(waker);
     }
 }
 
@@ -90,14 +86,14 @@ impl Followers {
 
     /// Sets the voters other than this node.
     pub(super) fn set_voters(&self, voters: BTreeSet<u64>) {
-        let mut known = self.lock();
-        if known.voters != voters {
-            known.voters = voters;
-            known.chosen_at = None;
+        let mut inner = self.lock();
+        if inner.voters != voters {
+            inner.voters = voters;
+            inner.chosen_at = None;
         }
     }
 
-    /// A request of this term goes to a follower.
+    /// Records that a request of this term was sent to a follower.
     pub(super) fn sent(
         &self,
         to: u64,
@@ -106,8 +102,8 @@ impl Followers {
         at: Instant,
         has_uncommitted: bool,
     ) {
-        let mut known = self.lock();
-        known.followers.entry(to).or_default().sent(Sent {
+        let mut inner = self.lock();
+        inner.followers.entry(to).or_default().sent(Sent {
             ticket,
             term,
             at,
@@ -126,28 +122,28 @@ impl Followers {
 
     /// When the newest entries or heartbeat of a term were sent that a follower has acknowledged.
     pub(super) fn acknowledged(&self, by: NodeId, term: u64) -> Option<Instant> {
-        let (of, at) = self.lock().followers.get(&by.0)?.acknowledged?;
-        (of == term).then_some(at)
+        let (acknowledged_term, at) = self.lock().followers.get(&by.0)?.acknowledged?;
+        (acknowledged_term == term).then_some(at)
     }
 
     /// Whether a follower receives each entry at once.
     pub(super) fn is_close(&self, node: u64, now: Instant) -> bool {
-        let mut known = self.lock();
-        if known
+        let mut inner = self.lock();
+        if inner
             .chosen_at
             .is_none_or(|at| now.since(at) >= RECHOOSE_EVERY)
         {
-            known.choose(now);
+            inner.choose(now);
         }
-        known.close.contains(&node)
+        inner.close.contains(&node)
     }
 
     /// Whether a follower gets the heartbeat that is due. A learner never stands for election and no lease depends on
     /// its response, so it gets only as many as it needs to flush its log.
     pub(super) fn takes_heartbeat(&self, node: u64) -> bool {
-        let mut known = self.lock();
-        let votes = known.voters.contains(&node);
-        let skipped = &mut known.followers.entry(node).or_default().skipped;
+        let mut inner = self.lock();
+        let votes = inner.voters.contains(&node);
+        let skipped = &mut inner.followers.entry(node).or_default().skipped;
         *skipped = if votes || *skipped >= SKIPPED_MAX {
             0
         } else {
@@ -175,12 +171,12 @@ impl Followers {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Known {
+impl Inner {
     /// Keeps the quickest voters close.
     fn choose(&mut self, now: Instant) {
         let needed = self
@@ -193,7 +189,7 @@ impl Known {
                 .get(node)
                 .map_or(Duration::ZERO, |follower| follower.delay(now))
         };
-        // Another must be twice as quick: one that is close has more to do.
+        // A close follower has more work, so another replaces it only if that is twice as fast.
         let rank = |node: &u64| delay(node) / if self.close.contains(node) { 2 } else { 1 };
         let mut voters: Vec<_> = self.voters.iter().map(|node| (rank(node), *node)).collect();
         voters.sort_unstable();
@@ -214,7 +210,7 @@ impl Follower {
         self.sent.push_back(sent);
     }
 
-    /// An answer has come: the follower has followed the leader of that term no earlier than when it was asked.
+    /// Handles a response. A success proves that the follower accepted this term's leader after the request was sent.
     fn answered(&mut self, ticket: Ticket, is_success: bool, now: Instant) {
         let Some(found) = self.sent.iter().position(|sent| sent.ticket == ticket) else {
             return;
@@ -249,7 +245,7 @@ impl Follower {
 
 /// The batching delay for followers that are not close.
 pub(super) const BATCH_DELAY: Duration = Duration::from_millis(100);
-/// For how long a choice stands.
+/// The interval at which the close followers are chosen again.
 const RECHOOSE_EVERY: Duration = Duration::from_millis(200);
 /// In a cluster of three both followers are close: the quicker one decides how long a commit takes.
 const CLOSE_MIN: usize = 2;
@@ -260,6 +256,7 @@ const SENT_MAX: usize = 64;
 
 #[cfg(test)]
 mod tests {
+    use std::task::Waker;
 
     use super::*;
 
@@ -363,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_little_quicker_is_no_reason_to_change() {
+    fn a_slightly_faster_follower_does_not_replace_a_close_one() {
         let followers = Followers::default();
         followers.set_voters((1..=4).collect());
         for node in 1..=4 {

@@ -59,7 +59,7 @@ pub(super) enum Frame {
 /// Identifies a request. Each incarnation starts at a random number, so stale responses match nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ticket {
-    /// Which conversation.
+    /// The id of the channel.
     pub(super) channel: u64,
     /// Which request in it, from 0.
     pub(super) number: u32,
@@ -133,7 +133,7 @@ pub(crate) fn of_shard(bytes: &[u8]) -> Option<(ShardId, &[u8])> {
     Some((ShardId(u32::from_le_bytes(*shard)), frame))
 }
 
-/// Stands in the place of the version byte where the number of a shard follows.
+/// Precedes the shard's number in a frame for a shard. No version byte has this value.
 const OF_SHARD: u8 = 0xFF;
 
 #[cfg(test)]

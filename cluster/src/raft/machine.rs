@@ -43,10 +43,11 @@ pub(super) struct Machine {
     replica: Arc<dyn Replicated>,
     exchange: Arc<Exchange>,
     disk: Arc<dyn Disk>,
-    place: Arc<Mutex<Place>>,
+    progress: Arc<Mutex<Progress>>,
 }
 
-struct Place {
+/// The last applied entry with its membership, and the newest snapshot.
+struct Progress {
     label: Label,
     snapshot: Option<(Label, SnapshotFile)>,
 }
@@ -59,7 +60,7 @@ pub struct UnusableSnapshot {
     error: io::Error,
 }
 
-/// The newest snapshot of a disk, with its place in the log.
+/// The newest snapshot of a disk, with its position in the log.
 pub(super) fn newest<S>(
     disk: &dyn Disk,
     unpack: Unpack<S>,
@@ -119,12 +120,12 @@ impl Machine {
             replica,
             exchange,
             disk,
-            place: Arc::new(Mutex::new(Place { label, snapshot })),
+            progress: Arc::new(Mutex::new(Progress { label, snapshot })),
         }
     }
 
-    fn place<R>(&self, f: impl FnOnce(&mut Place) -> R) -> R {
-        f(&mut self.place.lock().unwrap_or_else(PoisonError::into_inner))
+    fn with_progress<R>(&self, f: impl FnOnce(&mut Progress) -> R) -> R {
+        f(&mut self.progress.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -135,7 +136,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     async fn applied_state(
         &mut self,
     ) -> Result<(Option<LogIdOf<TypeConfig>>, StoredMembershipOf<TypeConfig>), io::Error> {
-        Ok(self.place(|place| (place.label.last, place.label.membership.clone())))
+        Ok(self.with_progress(|progress| (progress.label.last, progress.label.membership.clone())))
     }
 
     async fn apply<Entries>(&mut self, mut entries: Entries) -> Result<(), io::Error>
@@ -154,14 +155,14 @@ impl RaftStateMachine<TypeConfig> for Machine {
             } else {
                 self.exchange.followers.wake_all();
             }
-            self.place(|place| {
+            self.with_progress(|progress| {
                 debug_assert!(
-                    place.label.last.is_none_or(|last| last.index < at.index),
+                    progress.label.last.is_none_or(|last| last.index < at.index),
                     "entries apply in order"
                 );
-                place.label.last = Some(at);
+                progress.label.last = Some(at);
                 if let EntryPayload::Membership(membership) = entry.payload {
-                    place.label.membership =
+                    progress.label.membership =
                         StoredMembershipOf::<TypeConfig>::new(Some(at), membership);
                 }
             });
@@ -201,7 +202,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 .last
                 .map_or((0, 0), |at| (at.leader_id.term, at.index)),
         );
-        self.place(|place| place.label = label.clone());
+        self.with_progress(|progress| progress.label = label.clone());
         self.keep(
             label,
             SnapshotFile {
@@ -216,7 +217,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFile>>, io::Error> {
         Ok(self
-            .place(|place| place.snapshot.clone())
+            .with_progress(|progress| progress.snapshot.clone())
             .map(|(label, file)| snapshot(label, file)))
     }
 }
@@ -226,7 +227,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, io::Error> {
         // Both are taken without a pause in between, so no entry is applied meanwhile.
-        let label = self.place(|place| place.label.clone());
+        let label = self.with_progress(|progress| progress.label.clone());
         let mut encoded = Vec::new();
         codec::encode(&label, &mut encoded);
         let name = name_of(&label);
@@ -253,9 +254,9 @@ impl Machine {
     /// Makes a snapshot the newest and removes the one before it.
     fn keep(&self, label: Label, file: SnapshotFile) {
         let name = file.name.clone();
-        let before = self.place(|place| place.snapshot.replace((label, file)));
+        let before = self.with_progress(|progress| progress.snapshot.replace((label, file)));
         if let Some((_, old)) = before.filter(|(_, old)| old.name != name) {
-            // One that stays is only older: the newest is read.
+            // A failure is harmless, since only the newest snapshot is read.
             let done = Box::new(|result: io::Result<()>, _| {
                 if let Err(error) = result {
                     tracing::warn!(%error, "can't remove an old snapshot");

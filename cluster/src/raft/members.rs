@@ -161,9 +161,9 @@ impl Raft {
         let ended = self
             .group
             .scope(self.group.raft.change_membership(none, true));
-        match TypeConfig::timeout(END_WITHIN, ended).await {
+        match TypeConfig::timeout(CHANGE_TIMEOUT, ended).await {
             Ok(Ok(_)) => tracing::info!("completed an interrupted membership change"),
-            // Tried again.
+            // Upkeep retries it.
             Ok(Err(error)) => {
                 tracing::warn!(%error, "can't complete an interrupted membership change; trying again")
             }
@@ -189,13 +189,10 @@ impl Raft {
         tracing::info!(?voters, "changing the set of voters");
         let change = ChangeMembers::ReplaceAllVoters(voters);
         // Upkeep completes a half-done change; a refused change is retried.
-        match TypeConfig::timeout(
-            END_WITHIN,
-            self.group
-                .scope(self.group.raft.change_membership(change, true)),
-        )
-        .await
-        {
+        let changed = self
+            .group
+            .scope(self.group.raft.change_membership(change, true));
+        match TypeConfig::timeout(CHANGE_TIMEOUT, changed).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
                 tracing::info!(%error, "the change of voters was refused; trying again")
@@ -204,12 +201,12 @@ impl Raft {
         }
     }
 
-    /// Waits until a node has the log: before, it would hold up the others as a voter. One that does not answer at
-    /// all is forgotten again, if it is new.
+    /// Waits until a learner has caught up, since a lagging voter would delay commits. A new learner that never
+    /// responds is removed again.
     async fn await_learner(&self, node: NodeId, is_new: bool) -> Result<(), ChangeError> {
         let metrics = self.group.raft.metrics();
         let target = metrics.borrow_watched().last_log_index;
-        // Only a leader knows how far it is.
+        // Only a leader knows the learner's progress.
         let is_gone = |metrics: &Metrics| {
             metrics.state != ServerState::Leader
                 || metrics
@@ -361,4 +358,4 @@ fn to_change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -
 const FIRST_RESPONSE_MAX: Duration = Duration::from_secs(8);
 /// The additional time allowed to receive and install a snapshot.
 const SNAPSHOT_MAX: Duration = Duration::from_secs(600);
-const END_WITHIN: Duration = Duration::from_secs(2);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -40,7 +40,7 @@ pub enum OpenError {
     /// The disk can't be read.
     #[error("the data directory can't be read: {0}")]
     Disk(#[from] std::io::Error),
-    /// The cluster does not take this process.
+    /// The cluster has refused this process's `Boot`.
     #[error(transparent)]
     Refused(Refused),
 }

@@ -32,7 +32,7 @@ impl PendingAnswers {
         }
     }
 
-    /// Takes a request. It is polled at once, so that requests reach Raft in the order in which they came.
+    /// Adds the response to a request. It is polled at once, so that requests reach Raft in the order in which they came.
     pub(super) fn take(
         &mut self,
         from: u64,
@@ -60,7 +60,7 @@ impl PendingAnswers {
         }
     }
 
-    /// Gives the answers that are ready.
+    /// Sends the responses that are ready.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
         let PendingAnswers {
             exchange, pending, ..

@@ -30,7 +30,7 @@ pub(super) struct Pipeline<S> {
     /// `None` once it has ended.
     input: Option<S>,
     window: VecDeque<Sent>,
-    /// Up to where answers have come or will come.
+    /// The last entry that was sent in a request that gets a response.
     covered: Option<LogId>,
     /// The response timeout.
     response_timeout: Duration,
@@ -47,7 +47,7 @@ struct Schedule {
     signal: Arc<Signal>,
     /// Whether it waits for something that has happened since the last request.
     is_signalled: bool,
-    /// When one that is not close gets its next entries.
+    /// When the next entries are sent, unless the follower gets them at once.
     due: Instant,
     /// A commit of entries that it has, and until when that may wait for the next entries.
     commit_notice: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
@@ -167,11 +167,11 @@ where
         let is_commit_notice = self.is_commit_notice(&request);
         match &mut self.schedule {
             Some(schedule) if is_commit_notice && !schedule.is_signalled => {
-                let rest = || self.channel.now() + COMMIT_NOTICE_DELAY;
+                let deadline = || self.channel.now() + COMMIT_NOTICE_DELAY;
                 let until = schedule
                     .commit_notice
                     .take()
-                    .map_or_else(rest, |(_, until)| until);
+                    .map_or_else(deadline, |(_, until)| until);
                 schedule.commit_notice = Some((request, until));
                 None
             }

@@ -25,7 +25,7 @@ use super::{Leader, Raft, Stopped};
 use crate::codec;
 use crate::log::{perform, read_file};
 
-/// A data directory that once held more.
+/// A data directory that was rolled back to an earlier state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[error(
     "the data directory is an older copy: it ends at entry {has}, but node {by} knows that \
@@ -170,9 +170,9 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
             responses += 1;
         }
         let waited = raft.group.exchange.now().since(began);
-        let is_enough =
+        let has_quorum =
             (responses + 1) * 2 > others.len() + 1 && (has_leader || waited >= NO_LEADER_WAIT);
-        if responses == others.len() || is_enough || waited >= WAIT_MAX {
+        if responses == others.len() || has_quorum || waited >= WAIT_MAX {
             break;
         }
         raft.group
@@ -203,7 +203,7 @@ async fn query_durable(raft: &Raft, others: &BTreeSet<u64>) -> Vec<DurableReport
             .exchange
             .open(*node)
             .once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
-        match TypeConfig::timeout(ANSWER_WITHIN, answer).await {
+        match TypeConfig::timeout(RESPONSE_TIMEOUT, answer).await {
             Ok(Some(Answer::Told(Reply::Kept {
                 upto,
                 matched,
@@ -227,7 +227,7 @@ async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped>
     let mut bytes = Vec::new();
     codec::encode(&found, &mut bytes);
     let chunks = Box::new(std::iter::once(bytes));
-    let noted = perform(
+    let written = perform(
         raft.newcomer.disk(),
         Lane::Bulk,
         DiskOp::WriteWhole {
@@ -235,7 +235,7 @@ async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped>
             chunks,
         },
     );
-    if let Err(error) = noted.await {
+    if let Err(error) = written.await {
         tracing::warn!(%error, "can't mark the data directory as an older copy");
     }
     // Nothing else sets it.
@@ -255,7 +255,7 @@ pub(crate) fn read_older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> 
 }
 
 const FILE: &str = "older-copy";
-const ANSWER_WITHIN: Duration = Duration::from_millis(300);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 const RETRY_INTERVAL: Duration = Duration::from_millis(25);
 /// The time allowed for the remaining voters to connect when there is no leader.
 const NO_LEADER_WAIT: Duration = Duration::from_millis(300);

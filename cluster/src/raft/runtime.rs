@@ -44,7 +44,7 @@ impl Ambient {
         self.spawn.spawn(name, task);
     }
 
-    /// Polls a task that the node needs to receive; if it panics, consensus has ended.
+    /// Runs a task that the node can't do without; if it panics, consensus has ended.
     pub(super) async fn watch<T>(
         &self,
         name: &'static str,
@@ -84,9 +84,9 @@ pub struct Runtime(TokioRuntime);
 
 /// A task ended without giving its value: it panicked or was aborted.
 #[derive(Debug)]
-pub struct Gone;
+pub struct TaskLost;
 
-impl fmt::Display for Gone {
+impl fmt::Display for TaskLost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the task is gone")
     }
@@ -96,17 +96,17 @@ impl fmt::Display for Gone {
 pub struct Join<T>(oneshot::Receiver<T>);
 
 impl<T> Future for Join<T> {
-    type Output = Result<T, Gone>;
+    type Output = Result<T, TaskLost>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.0)
             .poll(cx)
-            .map(|value| value.map_err(|_| Gone))
+            .map(|value| value.map_err(|_| TaskLost))
     }
 }
 
 impl AsyncRuntime for Runtime {
-    type JoinError = Gone;
+    type JoinError = TaskLost;
     type JoinHandle<T: OptionalSend + 'static> = Join<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
@@ -159,7 +159,7 @@ impl AsyncRuntime for Runtime {
         TokioRuntime::timeout_at(deadline, future)
     }
 
-    fn is_panic(_: &Gone) -> bool {
+    fn is_panic(_: &TaskLost) -> bool {
         false
     }
 

@@ -2,7 +2,7 @@
 //! installed once it is complete.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -77,27 +77,27 @@ pub(super) async fn send(
             at,
             bytes,
         });
-        let Answer::Received(have) = ask(chunk, CHUNK_WITHIN).await? else {
+        let Answer::Received(received) = ask(chunk, CHUNK_TIMEOUT).await? else {
             return None;
         };
         exchange.note_snapshot_answer(to);
-        if have >= len {
+        if received >= len {
             let delivered = Delivered {
                 transfer,
                 vote,
                 meta: snapshot.meta.clone(),
             };
-            match ask(Request::Delivered(delivered), INSTALL_WITHIN).await? {
+            match ask(Request::Delivered(delivered), INSTALL_TIMEOUT).await? {
                 Answer::Installed(response) => return Some(response),
-                Answer::Received(have) => {
-                    at = have;
+                Answer::Received(received) => {
+                    at = received;
                     bytes = Bytes::new();
                 }
                 _ => return None,
             }
         } else {
-            at = have;
-            bytes = disk.read(&file.name, have, CHUNK).ok()?.into();
+            at = received;
+            bytes = disk.read(&file.name, received, CHUNK).ok()?.into();
         }
     }
     None
@@ -116,13 +116,13 @@ pub(super) struct Inbox {
 struct Incoming {
     from: NodeId,
     transfer: SnapshotTransfer,
-    have: u64,
+    received: u64,
 }
 
 impl Incoming {
-    /// Whether it is this transfer, and has received exactly `have` bytes.
-    fn is_at(&self, from: NodeId, transfer: SnapshotTransfer, have: u64) -> bool {
-        self.from == from && self.transfer == transfer && self.have == have
+    /// Whether it is this transfer, and has received exactly `received` bytes.
+    fn is_at(&self, from: NodeId, transfer: SnapshotTransfer, received: u64) -> bool {
+        self.from == from && self.transfer == transfer && self.received == received
     }
 }
 
@@ -148,10 +148,10 @@ impl Inbox {
             bytes,
         } = chunk;
         let incoming = self.incoming(from, transfer);
-        if at != incoming.have || bytes.is_empty() {
-            return Answer::Received(incoming.have);
+        if at != incoming.received || bytes.is_empty() {
+            return Answer::Received(incoming.received);
         }
-        let have = at + bytes.len() as u64;
+        let received = at + bytes.len() as u64;
         let op = DiskOp::Write {
             file: FILE.into(),
             at,
@@ -161,14 +161,14 @@ impl Inbox {
             tracing::warn!(%error, "can't write an incoming snapshot to disk");
             return Answer::Received(at);
         }
-        let mut current = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.lock();
         match current
             .as_mut()
             .filter(|current| current.is_at(from, transfer, at))
         {
             Some(current) => {
-                current.have = have;
-                Answer::Received(have)
+                current.received = received;
+                Answer::Received(received)
             }
             None => Answer::Received(0),
         }
@@ -187,8 +187,8 @@ impl Inbox {
             meta,
         } = delivered;
         let incoming = self.incoming(from, transfer);
-        if incoming.have != transfer.len {
-            return Some(Answer::Received(incoming.have));
+        if incoming.received != transfer.len {
+            return Some(Answer::Received(incoming.received));
         }
         // A large one takes seconds to read, and the link to its sender would time out meanwhile.
         let (sender, receiver) = oneshot::channel();
@@ -199,7 +199,7 @@ impl Inbox {
         }));
         let unpacked = receiver.await.ok()?;
         // Another snapshot may have taken the file.
-        let current = *self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = *self.lock();
         if !current.is_some_and(|current| current.is_at(from, transfer, transfer.len)) {
             return None;
         }
@@ -207,7 +207,7 @@ impl Inbox {
             Ok(install) => install,
             Err(error) => {
                 tracing::warn!(%from, %error, "received a damaged snapshot; requesting it again");
-                *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
+                *self.lock() = None;
                 return Some(Answer::Received(0));
             }
         };
@@ -218,13 +218,17 @@ impl Inbox {
         let installed = raft
             .install_full_snapshot(vote, Snapshot { meta, snapshot })
             .await;
-        *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.lock() = None;
         installed.ok().map(Answer::Installed)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Incoming>> {
+        self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The progress of a transfer. Any other transfer in progress is discarded.
     fn incoming(&self, from: NodeId, transfer: SnapshotTransfer) -> Incoming {
-        let mut current = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.lock();
         match *current {
             Some(incoming) if (incoming.from, incoming.transfer) == (from, transfer) => incoming,
             _ => {
@@ -239,16 +243,16 @@ impl Inbox {
                 *current.insert(Incoming {
                     from,
                     transfer,
-                    have: 0,
+                    received: 0,
                 })
             }
         }
     }
 }
 
-/// The file in which it arrives. Not named like a snapshot, so that a half one is never read.
+/// The file in which it arrives. Not named like a snapshot, so that a partial one is never read.
 const FILE: &str = "arriving.part";
 /// The bytes of a chunk.
 const CHUNK: usize = 1 << 20;
-const CHUNK_WITHIN: Duration = Duration::from_secs(5);
-const INSTALL_WITHIN: Duration = Duration::from_secs(60);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);

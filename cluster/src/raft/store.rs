@@ -42,18 +42,19 @@ impl Store {
         let leader = recent
             .back()
             .map(|entry| NodeId(entry.log_id.leader_id.node_id));
-        let most = if leader == self.linked {
+        let recent_max = if leader == self.linked {
             RECENT_LEADING_MAX
         } else {
             RECENT_MAX
         };
-        if recent.len() > most {
+        if recent.len() > recent_max {
             // Only what can be read back from disk may be forgotten, and what is not committed is still to be applied.
             let needed = self
                 .log
                 .durable()
                 .min(self.log.committed().map_or(0, |at| at.index));
-            while recent.len() > most && recent.front().is_some_and(|entry| entry.index() < needed)
+            while recent.len() > recent_max
+                && recent.front().is_some_and(|entry| entry.index() < needed)
             {
                 recent.pop_front();
             }
@@ -158,9 +159,7 @@ impl RaftLogStorage<TypeConfig> for Store {
         }
         let (done, durable) = completion();
         self.log.save_vote(to_vote(vote), done);
-        durable
-            .await
-            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable.await
     }
 
     async fn save_committed(
@@ -174,8 +173,7 @@ impl RaftLogStorage<TypeConfig> for Store {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogIdOf<TypeConfig>>, io::Error> {
-        // The note of what is committed may be ahead of the entries only if the log lost some: it can't, since
-        // both stand in one stream.
+        // The commit record can't be ahead of the entries, since both are written to one log in order.
         Ok(self.log.committed().map(from_position))
     }
 
@@ -213,9 +211,7 @@ impl RaftLogStorage<TypeConfig> for Store {
         }
         let (done, durable) = completion();
         self.log.truncate(from, done);
-        durable
-            .await
-            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable.await
     }
 
     async fn purge(&mut self, at: LogIdOf<TypeConfig>) -> Result<(), io::Error> {
@@ -230,19 +226,23 @@ impl RaftLogStorage<TypeConfig> for Store {
         }
         let (done, durable) = completion();
         self.log.purge(to_position(&at), done);
-        durable
-            .await
-            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+        durable.await
     }
 }
 
-fn completion() -> (Done, oneshot::Receiver<io::Result<()>>) {
+/// A callback for a write to the log, and a future of that write's result.
+fn completion() -> (Done, impl Future<Output = io::Result<()>>) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped.
     let done: Done = Box::new(move |result| {
         let _ = sender.send(result);
     });
-    (done, receiver)
+    let result = async move {
+        receiver
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()))
+    };
+    (done, result)
 }
 
 pub(super) type Payload = EntryPayload<Entry, u64, Place>;

@@ -10,7 +10,7 @@ use trunk::Name;
 
 use crate::state::State;
 
-/// A member, as far as that matters here.
+/// The properties of a member that determine whether it votes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Member {
     id: u64,
@@ -42,12 +42,13 @@ fn presence(now: ClusterTime, state: &State, id: u64) -> Presence {
 
 /// The new set of voters, if it differs from the current one. It always includes `leader`.
 fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
-    let now: BTreeSet<u64> = members
+    let current: BTreeSet<u64> = members
         .iter()
         .filter(|member| member.votes)
         .map(|member| member.id)
         .collect();
-    let [kept, spread] = [true, false].map(|voters_stay| pick(members, leader, voters_stay));
+    let kept = pick(members, leader, true);
+    let spread = pick(members, leader, false);
     // Move a vote only if that improves the spread, so that no change is undone by the next.
     let chosen = if crowding(&spread) < crowding(&kept) {
         spread
@@ -55,7 +56,7 @@ fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
         kept
     };
     let chosen: BTreeSet<u64> = chosen.into_iter().map(|member| member.id).collect();
-    (!chosen.is_empty() && chosen != now).then_some(chosen)
+    (!chosen.is_empty() && chosen != current).then_some(chosen)
 }
 
 /// Picks the leader, then each next voter from the region and zone that has the fewest so far. With `voters_stay`,
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn five_of_nine_founders_go_on_voting_the_leader_among_them() {
+    fn five_of_nine_founders_stay_voters_including_the_leader() {
         let nine: Vec<Member> = (1..=9).map(|id| member(id, true, Alive)).collect();
         assert_eq!(chosen(&nine, 7), Some(vec![1, 2, 3, 4, 7]));
     }
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn without_another_the_vote_of_a_node_that_is_gone_stays() {
+    fn a_dead_voter_keeps_its_vote_without_a_spare_node() {
         let three = [
             member(1, true, Alive),
             member(2, true, Gone),

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_far_ahead_still_knows_an_index_that_another_names() {
+    fn a_node_far_ahead_retains_a_digest_for_comparison() {
         let mut ahead = Marks::default();
         let mut behind = Marks::default();
         let mark = |index| Mark {

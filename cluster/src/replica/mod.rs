@@ -64,7 +64,7 @@ pub(crate) struct Replica {
     proposer: Proposer,
     projection: Arc<Projection>,
     audit_files: Arc<Projection>,
-    /// Whether this process has booted: what is applied before is history.
+    /// Whether this process has booted: entries that are applied before that are only replayed.
     live: AtomicBool,
     applied: AtomicU64,
     /// The bytes of all chunks of large changes that were applied.
@@ -82,7 +82,7 @@ pub(crate) struct Replica {
 
 struct Listeners {
     sink: Box<dyn Applied>,
-    /// Used again from batch to batch.
+    /// A buffer that is reused for each batch.
     deltas: Vec<Delta>,
 }
 
@@ -122,9 +122,9 @@ impl Replica {
         replica
     }
 
-    /// Looks at the state.
-    pub(crate) fn read<R>(&self, look: impl FnOnce(&State) -> R) -> R {
-        look(&self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    /// Reads the state under its lock.
+    pub(crate) fn read<R>(&self, reader: impl FnOnce(&State) -> R) -> R {
+        reader(&self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// The CDR files.
@@ -275,22 +275,15 @@ impl Replicated for Replica {
         let (verdict, digest) = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
             state.enter_term(term);
-            let verdict = match (
-                state.apply(stamped, deltas),
-                stamped.batch.commands.as_slice(),
-            ) {
-                // This process's Boot arrived in a snapshot, so its outcome was never delivered.
-                (Verdict::Repeated, [Command::Boot(boot)])
-                    if self.proposer.is_booting(&stamped.batch) =>
-                {
-                    state
-                        .booted(self.node, boot.nonce)
-                        .map_or(Verdict::Repeated, |booted| {
-                            Verdict::Applied(vec![Outcome::Booted(booted)])
-                        })
-                }
-                (verdict, _) => verdict,
-            };
+            let mut verdict = state.apply(stamped, deltas);
+            // This process's Boot arrived in a snapshot, so its outcome was never delivered.
+            if verdict == Verdict::Repeated
+                && let [Command::Boot(boot)] = stamped.batch.commands.as_slice()
+                && self.proposer.is_booting(&stamped.batch)
+                && let Some(booted) = state.booted(self.node, boot.nonce)
+            {
+                verdict = Verdict::Applied(vec![Outcome::Booted(booted)]);
+            }
             if stamped
                 .batch
                 .commands
@@ -315,7 +308,7 @@ impl Replicated for Replica {
         if batch.node == self.node && !self.live.load(Ordering::Relaxed) {
             self.note_own_boot(batch, &verdict);
         }
-        // Also those made while this process was away: two others may have them, but a user asks one node.
+        // This includes the CDRs made while this process was down: any node must be able to answer a search.
         for delta in deltas.iter() {
             if let Delta::Cdr(number, cdr) = delta {
                 self.projection.add(*number, cdr);

@@ -206,15 +206,15 @@ impl LeaseService {
     /// Replaces a leader whose process has ended. The first remaining node stands for election at once, and each next
     /// one a moment later if there is still no leader, to avoid a split vote.
     fn replace_leader(self: &Arc<Self>, dead: NodeId, others: &[(NodeId, Incarnation)]) {
-        let before = others
+        let rank = others
             .iter()
             .filter(|(id, _)| *id != dead && *id < self.node)
             .count();
         let at =
-            self.seams.clock.now() + self.times.succeed * u32::try_from(before).unwrap_or(u32::MAX);
+            self.seams.clock.now() + self.times.succeed * u32::try_from(rank).unwrap_or(u32::MAX);
         let leases = self.clone();
         let task = async move {
-            if before > 0 {
+            if rank > 0 {
                 leases.seams.spawn.sleep_until(at).await;
             }
             if leases.raft.group.leader().0 == Leader::Other(dead) {

@@ -35,8 +35,8 @@ impl Outbox {
                 Leader::Other(_) | Leader::Unknown => ClusterTime(0),
             };
             match self.proposer.next(clock.now(), stamp) {
-                Step::Send(stamped, again) => {
-                    let stamped = if again {
+                Step::Send(stamped, is_resend) => {
+                    let stamped = if is_resend {
                         restamp(stamped, stamp())
                     } else {
                         stamped
@@ -75,13 +75,13 @@ impl Outbox {
             Leader::Me => {
                 let proposer = self.proposer.clone();
                 let clock = self.seams.clock.clone();
-                // A leader is not writable from its very first moment on.
+                // A newly elected leader briefly refuses writes.
                 self.rounds.join(stamped, move || {
                     proposer.refused(incarnation, seq, clock.now() + RETRY_AFTER_REFUSAL)
                 });
             }
             Leader::Other(leader) => {
-                // Lost, it is sent again when the link is back, another leads, or time is up.
+                // If the batch is lost, it is resent when the link returns, the leader changes, or it times out.
                 self.group.propose_to(leader, stamped);
             }
             // Resent as soon as a leader is known.
@@ -89,7 +89,7 @@ impl Outbox {
         }
     }
 
-    /// Takes a batch of another node's into the log, if this node leads.
+    /// Appends another node's batch to the log if this node leads, and refuses it otherwise.
     pub(crate) fn take(&self, from: NodeId, mut stamped: Arc<Stamped>) {
         if stamped.batch.node != from {
             tracing::warn!(%from, of = %stamped.batch.node, "ignoring a batch that a node sent under another node's id");
@@ -142,7 +142,7 @@ impl Outbox {
         }
     }
 
-    /// Starts what takes batches to the log.
+    /// Starts the tasks that send batches to the log.
     pub(crate) fn begin(&self) -> Vec<Box<dyn Task>> {
         let rounds = self
             .rounds
@@ -171,7 +171,7 @@ fn restamp(mut stamped: Arc<Stamped>, time: ClusterTime) -> Arc<Stamped> {
     stamped
 }
 
-/// When to try again what was refused: an election takes longer than this, its last moments don't.
+/// The delay before a refused batch is resent. It is short, because a new leader accepts writes within moments.
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_millis(5);
 /// The number of scheduler turns for which a due batch stays open at most.
 const TURNS_MAX: usize = 4;

@@ -37,7 +37,7 @@ impl Peers {
         self.configure_links();
     }
 
-    /// Looks whether the leader can be reached. A voter that finds no majority for an election goes on naming the last one.
+    /// Checks periodically that the leader is reachable. A voter that can't win an election keeps reporting the last leader.
     pub(crate) async fn watch(self: Arc<Self>) {
         if planted("unknown-leader-refused") {
             return;
@@ -59,15 +59,12 @@ impl Peers {
                 Leader::Other(leader) => is_silent || !frames.is_up(leader.0),
                 Leader::Me | Leader::Unknown => false,
             };
-            let before = self.missed.load(Ordering::Relaxed);
-            self.missed.store(
-                if is_missed {
-                    before.saturating_add(1)
-                } else {
-                    0
-                },
-                Ordering::Relaxed,
-            );
+            let missed = if is_missed {
+                self.missed.load(Ordering::Relaxed).saturating_add(1)
+            } else {
+                0
+            };
+            self.missed.store(missed, Ordering::Relaxed);
             self.configure_links();
         }
     }
@@ -86,17 +83,21 @@ impl Peers {
             // A node without peers may be an old copy of a node that had some.
             Leader::Me => members.is_empty(),
         };
-        let now = (members, open);
+        // Only a leader can be sure that it has no peers.
+        if members.is_empty() && leader != Leader::Me {
+            return;
+        }
+        let wanted = (members, open);
         let mut configured = self
             .configured
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if now != *configured && (!now.0.is_empty() || leader == Leader::Me) {
+        if wanted != *configured {
             if let Some(frames) = &self.seams.frames {
                 frames.set_open(open);
-                frames.set_peers(&now.0);
+                frames.set_peers(&wanted.0);
             }
-            *configured = now;
+            *configured = wanted;
         }
     }
 }

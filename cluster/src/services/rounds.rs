@@ -125,7 +125,7 @@ impl Rounds {
         Next::Round(queue.round, std::mem::take(&mut queue.waiting))
     }
 
-    /// One batch of a round has come to its end.
+    /// Records that one batch of a round was applied or refused.
     fn settled(&self, round: u64) {
         let mut queue = self.lock();
         if queue.round == round {
@@ -148,9 +148,9 @@ impl Rounds {
 enum Next {
     /// Hands these to the log.
     Round(u64, Vec<(Arc<Stamped>, Refused)>),
-    /// Looks again then, or when woken.
+    /// Waits until this time, or until woken.
     At(Instant),
-    /// Looks again when woken.
+    /// Waits until woken.
     Woken,
 }
 

@@ -11,7 +11,7 @@ use machine::{ClusterTime, Instant, WallTime};
 /// applied that batch.
 pub(crate) struct LeaderTime {
     clock: Arc<dyn Clock>,
-    /// For which term it was made.
+    /// The clock of the last term that this node led, with that term.
     leading: Mutex<Option<(u64, LeaderClock)>>,
 }
 
@@ -35,7 +35,7 @@ impl LeaderTime {
         let wall = self.clock.wall();
         let mut leading = self.leading.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *leading {
-            Some((of, clock)) if *of == term => {
+            Some((clock_term, clock)) if *clock_term == term => {
                 clock.catch_up(last_batch_time);
                 if is_steered {
                     clock.stamp(now, wall)
@@ -45,12 +45,10 @@ impl LeaderTime {
             }
             stale => {
                 let mut clock = LeaderClock::new(last_batch_time.0, last_batch_time.1, wall);
-                if !is_steered {
-                    clock.permille = 1000;
-                }
                 let time = if is_steered {
                     clock.stamp(now, wall)
                 } else {
+                    clock.permille = 1000;
                     clock.at(now)
                 };
                 *stale = Some((term, clock));
@@ -124,7 +122,7 @@ impl LeaderClock {
 
     fn steer(&mut self, wall: WallTime) {
         let ahead_ms = i128::from(self.anchor.0) - i128::from(civil(wall));
-        // A difference is made up for over 20 s, or as fast as 5 % allow.
+        // Slew to remove the difference in 20 s, but by at most 5 %.
         let slew = (-ahead_ms / 20).clamp(-50, 50) as i64;
         self.permille = 1000u64.saturating_add_signed(slew);
     }

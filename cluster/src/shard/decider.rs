@@ -18,16 +18,16 @@ pub(super) enum Decider {
 impl Decider {
     /// `None` if the change has nothing to do with flows or recordings.
     pub(super) fn of(record: &CallRecord, change: &Change) -> Option<Decider> {
-        Some(match change {
-            Change::Ivr(ivr) => Decider::of_ivr(record, ivr),
+        match change {
+            Change::Ivr(ivr) => Some(Decider::of_ivr(record, ivr)),
             Change::Attempt(attempt) if record.ivr.is_some() => {
-                Decider::of_attempt(record, attempt)
+                Some(Decider::of_attempt(record, attempt))
             }
             Change::Services(services) if is_plain_recording(record, services) => {
-                Decider::Shard(None)
+                Some(Decider::Shard(None))
             }
-            _ => return None,
-        })
+            _ => None,
+        }
     }
 
     fn of_ivr(record: &CallRecord, ivr: &IvrState) -> Decider {

@@ -24,27 +24,31 @@ pub(super) struct Elector {
     detect: Duration,
     /// This node's extra delay relative to the shard's first node, so that not all stand at once.
     delay: Duration,
-    /// The term, and since when it is that, or this node last stood.
-    term: (u64, Instant),
+    /// The last term seen.
+    term: u64,
+    /// When that term was first seen, or this node last stood.
+    since: Instant,
     /// The number of times that it has stood since the leader was last healthy.
     tries: u32,
 }
 
 impl Elector {
-    /// Of the node at this place among the shard's.
-    pub(super) fn new(detect: Duration, place: u32, now: Instant) -> Elector {
+    /// The timer of the node with this rank among the shard's replicas.
+    pub(super) fn new(detect: Duration, rank: u32, now: Instant) -> Elector {
         Elector {
             detect,
-            delay: detect / 20 * place,
-            term: (0, now),
+            delay: detect / 20 * rank,
+            term: 0,
+            since: now,
             tries: 0,
         }
     }
 
     /// Whether it stands now.
     pub(super) fn stands(&mut self, now: Instant, term: u64, leader_view: LeaderView) -> bool {
-        if term != self.term.0 {
-            self.term = (term, now);
+        if term != self.term {
+            self.term = term;
+            self.since = now;
         }
         let timeout = self.detect / 4 + self.delay;
         let is_needed = match leader_view {
@@ -59,9 +63,9 @@ impl Elector {
         };
         // An election gets more time with each one that fails: links or disks may be slow.
         let stands =
-            is_needed && now.since(self.term.1) >= timeout * (1 << self.tries.min(DOUBLINGS_MAX));
+            is_needed && now.since(self.since) >= timeout * (1 << self.tries.min(DOUBLINGS_MAX));
         if stands {
-            self.term.1 = now;
+            self.since = now;
             self.tries = self.tries.saturating_add(1);
         }
         stands

@@ -57,15 +57,11 @@ impl Disk for Files {
     }
 }
 
-/// Removes the files of shards that are gone. What stays is found the next time.
+/// Removes the files of shards that are gone. A file that can't be removed is tried again at the next sweep.
 pub(super) fn sweep(disk: &dyn Disk, is_gone: impl Fn(ShardId) -> bool) {
     let shard = |name: &str| {
-        name.strip_prefix(PREFIX)?
-            .split_once('-')?
-            .0
-            .parse()
-            .ok()
-            .map(ShardId)
+        let (number, _) = name.strip_prefix(PREFIX)?.split_once('-')?;
+        number.parse().ok().map(ShardId)
     };
     for FileEntry { name, .. } in disk.list().unwrap_or_default() {
         if shard(&name).is_some_and(&is_gone) {
@@ -77,7 +73,7 @@ pub(super) fn sweep(disk: &dyn Disk, is_gone: impl Fn(ShardId) -> bool) {
                     tracing::warn!(%error, name, "can't remove a file of a closed shard");
                 }
             };
-            // Behind the last writes of its log, which would make it anew.
+            // Use the log's lane: a pending write to the log would otherwise create the file again.
             disk.submit(Lane::Log, op, Box::new(done));
         }
     }

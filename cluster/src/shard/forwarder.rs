@@ -67,13 +67,8 @@ impl Forwarder {
         });
         let is_full = written.saturating_sub(read) >= BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.events_due;
-        if self
-            .events
-            .waited(now, read, written)
-            .is_some_and(should_forward)
-            && forwarded <= read
-            && is_due
-        {
+        let waited = self.events.waited(now, read, written);
+        if waited.is_some_and(should_forward) && forwarded <= read && is_due {
             member.forward_events();
             self.events_due = now.next_tick(EVENTS_EVERY);
         }

@@ -208,8 +208,8 @@ impl Member {
     }
 
     /// Reads this node's replica.
-    pub(super) fn read<R>(&self, look: impl FnOnce(&ShardState) -> R) -> R {
-        look(&lock(&self.copy.state))
+    pub(super) fn read<R>(&self, reader: impl FnOnce(&ShardState) -> R) -> R {
+        reader(&lock(&self.copy.state))
     }
 
     /// The calls of a shard that will never decide again, with all that this node's log has of them. A log learns only with

@@ -31,6 +31,6 @@ pub(crate) use service::MainGroup;
 pub use service::Shards;
 pub use state::ShardState;
 
-/// The beat on which the nodes of a shard propose, and on which they are woken anyhow. A round costs the same whatever it
-/// carries, so that shards which each made as many as the main group would raise the cost of a call with every shard.
+/// The interval at which the nodes of a shard propose and are woken. A replication round has a fixed cost, so if each
+/// shard ran as many rounds as the main group, the cost of a call would grow with the number of shards.
 const BATCH_INTERVAL: Duration = Duration::from_millis(50);

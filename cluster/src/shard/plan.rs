@@ -119,15 +119,15 @@ impl<'a> Planner<'a> {
             && left.all(|node| node.alive && is_long_ago(node.since))
     }
 
-    /// A shard for a node that has none, with others that have none, or one that is not full.
+    /// Creates a shard for a node that has none. Its users are the replicas that have no shard, or one that is not full.
     fn new_shard(&self) -> Option<ShardCommand> {
         let unassigned = self
             .eligible
             .iter()
             .copied()
             .filter(|id| self.is_settled && self.shard_users(*id) == 0);
-        let mut replicas =
-            self.pick(unassigned.min_by_key(|id| Reverse(self.unassigned_in_zone(*id)))?)?;
+        let first = unassigned.min_by_key(|id| Reverse(self.unassigned_in_zone(*id)))?;
+        let mut replicas = self.pick(first)?;
         replicas.sort_unstable();
         let users = replicas
             .iter()
@@ -137,13 +137,14 @@ impl<'a> Planner<'a> {
         Some(ShardCommand::Found { replicas, users })
     }
 
-    /// Nodes for a shard of this one: from other zones first, then those that need one most and keep fewest.
+    /// Picks the replicas of a shard that includes `first`: nodes of other zones first, then those that need a shard
+    /// most and are in the fewest.
     fn pick(&self, first: NodeId) -> Option<Vec<NodeId>> {
         let mut chosen = vec![first];
         while chosen.len() < self.size {
             let region = |id: &NodeId| self.state.node(*id).map(|node| &node.region);
             let rank = |id: &NodeId| {
-                let keeps = self
+                let memberships = self
                     .state
                     .shards()
                     .iter()
@@ -156,7 +157,7 @@ impl<'a> Planner<'a> {
                     self.neighbours(*id, &chosen),
                     self.shard_users(*id),
                     in_region,
-                    keeps.count(),
+                    memberships.count(),
                     Reverse(self.unassigned_in_zone(*id)),
                 )
             };
@@ -183,7 +184,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The same of a node's shard.
+    /// The number of users of a node's shard; 0 if it has none.
     fn shard_users(&self, node: NodeId) -> usize {
         self.state
             .shards()

@@ -124,12 +124,9 @@ impl Takeover {
             && reading.receive(now, range, calls.as_ref())
         {
             *last_progress = now;
-            self.records.extend(
-                calls
-                    .into_iter()
-                    .flat_map(|calls| calls.records)
-                    .map(|record| (record.id, record)),
-            );
+            for record in calls.into_iter().flat_map(|calls| calls.records) {
+                self.records.insert(record.id, record);
+            }
         }
     }
 

@@ -17,7 +17,7 @@ use crate::model::shard::RECORDS_MAX;
 use crate::raft::Leader;
 use crate::state::{LiveCall, Shard, State, is_orphan};
 
-/// The last frames for shards in which this node took no part yet. Their senders would wait long for an answer.
+/// The latest frames for shards that this node has not opened yet. If they were dropped, their senders would time out.
 pub(super) type EarlyFrames = Vec<(ShardId, NodeId, Vec<u8>)>;
 
 /// Keeps a shard on this node.
@@ -80,7 +80,7 @@ impl Upkeep {
             self.main
                 .seams
                 .spawn
-                .sleep_until(self.main.now() + OPEN_AGAIN)
+                .sleep_until(self.main.now() + OPEN_RETRY_INTERVAL)
                 .await;
         }
         None
@@ -90,19 +90,19 @@ impl Upkeep {
         let main = &self.main;
         let config = &self.main.config;
         let group = &member.outbox.group;
-        let place = self
+        let rank = self
             .replicas
             .iter()
             .take_while(|replica| **replica != config.node)
             .count();
         let mut forwarder = Forwarder::default();
-        let mut elector = Elector::new(config.detect, place as u32, main.now());
+        let mut elector = Elector::new(config.detect, rank as u32, main.now());
         let mut write_due = Instant::ZERO;
         let mut upkeep_due = Instant::ZERO;
         let mut snapshot_at = 0;
         let mut linked = 0;
         member.probe();
-        if place == 0 && member.log.last().is_none() {
+        if rank == 0 && member.log.last().is_none() {
             self.campaign(member);
         }
         while let Some((is_closing, is_lost)) =
@@ -247,5 +247,5 @@ const WRITE_EVERY: Duration = Duration::from_millis(100);
 const UPKEEP_EVERY: Duration = Duration::from_millis(100);
 /// The number of a node's calls that leave a closing shard per `UPKEEP_EVERY` interval.
 const FETCHED_AT_ONCE: usize = 100;
-const OPEN_AGAIN: Duration = Duration::from_millis(500);
+const OPEN_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const OPEN_TRIES: u64 = 10;

@@ -235,11 +235,8 @@ impl State {
             self.windows.count(scope, limits, self.window_time());
         }
         self.calendar.note_call(self.term, scope);
-        let mut mixer = Mixer::new(if matches!(scope, Scope::Trunk(_)) {
-            b'w'
-        } else {
-            b'W'
-        });
+        let is_trunk = matches!(scope, Scope::Trunk(_));
+        let mut mixer = Mixer::new(if is_trunk { b'w' } else { b'W' });
         mixer.bytes(scope.name().as_bytes());
         mixer.number(self.time.0);
         self.history = self.history.wrapping_add(mixer.finish());
@@ -262,7 +259,7 @@ impl State {
         Ok(())
     }
 
-    /// Rates a CDR, takes its price, and gives it its number. A refused call and a call of a shard have no `record`.
+    /// Rates a CDR, charges its price, and assigns its number. A refused call and a call of a shard have no `record`.
     pub(super) fn commit_cdr(
         &mut self,
         mut cdr: Arc<Cdr>,
@@ -280,7 +277,7 @@ impl State {
             self.former_owners.remove(cdr.id);
         }
         if self.version().has_balances() {
-            // That of a shard is shared with the log, and not copied for nothing.
+            // A shard's CDR is shared with the log, so avoid the copy if there is no tariff.
             if !self.resources.tariffs.is_empty() || !self.pins.is_empty() {
                 let id = cdr.id;
                 Arc::make_mut(&mut cdr).rate_by(self.version().matching(), |scope, number| {
@@ -434,9 +431,12 @@ impl State {
         }
         .follow(changed(), &before);
         // Nodes of different programs must hash the same bytes.
-        let old = (!self.version().has_numbered_fields())
-            .then(|| set.iter().map(v2::Resource::of).collect::<Option<Vec<_>>>());
-        match old.flatten() {
+        let old: Option<Vec<_>> = if self.version().has_numbered_fields() {
+            None
+        } else {
+            set.iter().map(v2::Resource::of).collect()
+        };
+        match old {
             Some(old) => self.resources_changed(&before, changed(), &old, deltas),
             None => self.resources_changed(&before, changed(), &set, deltas),
         }
@@ -486,11 +486,8 @@ impl State {
         change: &trunk::ListChange,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
-        if let Some(tenant) = change
-            .list
-            .tenant
-            .as_ref()
-            .filter(|tenant| !self.resources.tenants.contains_key(*tenant))
+        if let Some(tenant) = &change.list.tenant
+            && !self.resources.tenants.contains_key(tenant)
         {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }

@@ -96,11 +96,10 @@ impl AuditLog {
 
     /// Whether the digest agrees with the entries.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .from(0)
-                .map(|(number, entry)| of_deed(number, &entry.deed))
-                .fold(0, u64::wrapping_add)
+        let digests = self
+            .from(0)
+            .map(|(number, entry)| entry_digest(number, &entry.deed));
+        self.digest == digests.fold(0, u64::wrapping_add)
     }
 
     pub(super) fn dropped(&self) -> u64 {
@@ -156,7 +155,7 @@ impl AuditLog {
             .retain(|node, _| roster.nodes().contains_key(node));
     }
 
-    /// Lets the entries go that the state need not keep at this version.
+    /// Drops the entries that the state need not keep at this version.
     pub(super) fn trim(&mut self, version: Version, roster: &Roster) {
         if version.keeps_audit_files() {
             self.release(self.safe(roster));
@@ -178,22 +177,24 @@ impl AuditLog {
 
     fn push(&mut self, entry: NotedDeed) {
         self.made = self.made.saturating_add(1);
-        self.digest = self.digest.wrapping_add(of_deed(self.made, &entry.deed));
+        self.digest = self
+            .digest
+            .wrapping_add(entry_digest(self.made, &entry.deed));
         self.entries.push_back(Arc::new(entry));
     }
 
-    /// Lets the entries up to a number go, except the latest.
+    /// Drops the entries up to a number, except the latest.
     fn release(&mut self, up_to: u64) {
         while self.entries.len() > LATEST && self.oldest() <= up_to {
             let oldest = self.oldest();
             if let Some(entry) = self.entries.pop_front() {
-                self.digest = self.digest.wrapping_sub(of_deed(oldest, &entry.deed));
+                self.digest = self.digest.wrapping_sub(entry_digest(oldest, &entry.deed));
             }
         }
     }
 }
 
-fn of_deed(number: u64, deed: &Deed) -> u64 {
+fn entry_digest(number: u64, deed: &Deed) -> u64 {
     let mut mixer = Mixer::new(b'a');
     mixer.number(number);
     mixer.number(deed.at.0 as u64);

@@ -456,7 +456,7 @@ impl State {
             .roster
             .homes()
             .iter()
-            .find(|(_, home)| home.is_like(other));
+            .find(|(_, home)| home.corresponds_to(other));
         found.map(|(id, _)| *id)
     }
 }

@@ -28,10 +28,10 @@ impl LiveCallCounts {
     }
 
     /// The numbers of ringing and of answered calls of the selected tenants.
-    pub fn of_tenants(&self, is_meant: impl Fn(Option<&Name>) -> bool) -> [usize; 2] {
+    pub fn of_tenants(&self, is_selected: impl Fn(Option<&Name>) -> bool) -> [usize; 2] {
         [false, true].map(|wanted| {
             let counts = |(tenant, is_answered): &(Option<Name>, bool)| {
-                *is_answered == wanted && is_meant(tenant.as_ref())
+                *is_answered == wanted && is_selected(tenant.as_ref())
             };
             self.by_tenant
                 .iter()
@@ -41,25 +41,25 @@ impl LiveCallCounts {
         })
     }
 
-    /// A call counts, as it is.
+    /// Adds a call to the counts.
     pub(super) fn add(&mut self, call: LiveCall<'_>) {
         *self.by_home.entry(call.home()).or_default() += 1;
         *self.by_tenant.entry(tenant_of(call)).or_default() += 1;
     }
 
-    /// Counts a call as it is, in place of as it was.
+    /// Moves a call between the counts after its home or its answered state has changed.
     pub(super) fn update(&mut self, call: LiveCall<'_>, old_home: HomeId, was_answered: bool) {
         if (old_home, was_answered) != (call.home(), call.answered_at().is_some()) {
-            lower(&mut self.by_home, &old_home);
-            lower(&mut self.by_tenant, &(call.tenant().cloned(), was_answered));
+            decrement(&mut self.by_home, &old_home);
+            decrement(&mut self.by_tenant, &(call.tenant().cloned(), was_answered));
             self.add(call);
         }
     }
 
-    /// A call counts no more, as it was.
+    /// Removes a call from the counts.
     pub(super) fn remove(&mut self, call: LiveCall<'_>) {
-        lower(&mut self.by_home, &call.home());
-        lower(&mut self.by_tenant, &tenant_of(call));
+        decrement(&mut self.by_home, &call.home());
+        decrement(&mut self.by_tenant, &tenant_of(call));
     }
 }
 
@@ -67,7 +67,7 @@ fn tenant_of(call: LiveCall<'_>) -> (Option<Name>, bool) {
     (call.tenant().cloned(), call.answered_at().is_some())
 }
 
-fn lower<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
+fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     debug_assert!(counts.contains_key(key), "every live call is counted");
     match counts.get_mut(key) {
         Some(count @ 2..) => *count -= 1,

@@ -11,7 +11,7 @@ use trunk::{Name, Slot, SmolStr};
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};
 use crate::model::shard::{CallStatus, CallSummary};
 
-/// The records of the main group's calls and the summaries of the shards' calls. Their census and digest follow each change.
+/// The records of the main group's calls and the summaries of the shards' calls. Their counts and digest follow each change.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calls {
     records: OrdMap<CallId, Arc<CallRecord>>,
@@ -135,15 +135,15 @@ impl Calls {
         rows.map(|((_, trunk), _)| trunk.clone()).collect()
     }
 
-    /// Whether the census and the callers are those of the rows.
+    /// Whether the counts, the index of callers and the queues agree with the rows.
     pub(super) fn is_consistent(&self) -> bool {
-        let mut again = Calls::default();
+        let mut rebuilt = Calls::default();
         for call in self.live().iter() {
-            again.count(call);
+            rebuilt.count(call);
         }
-        again.call_counts == self.call_counts
-            && again.callers == self.callers
-            && again.queues == self.queues
+        rebuilt.call_counts == self.call_counts
+            && rebuilt.callers == self.callers
+            && rebuilt.queues == self.queues
     }
 
     fn count(&mut self, call: LiveCall<'_>) {
@@ -177,16 +177,15 @@ impl Calls {
 fn caller_and_callee(call: LiveCall<'_>) -> Option<(SmolStr, Name)> {
     let (number, callee) = match call {
         LiveCall::Full(record) => {
-            let caller = Some(&record.admit.caller)
-                .filter(|caller| !caller.private && caller.restricted_to.is_none())?;
+            let caller = &record.admit.caller;
+            if caller.private || caller.restricted_to.is_some() {
+                return None;
+            }
             (&caller.number, &record.attempts.first()?.party)
         }
         // A summary has From as it was received, and only a gateway is trusted with that.
-        LiveCall::Summary(summary) => summary
-            .caller
-            .trunk()
-            .is_none()
-            .then_some((&summary.from, &summary.callee))?,
+        LiveCall::Summary(summary) if summary.caller.trunk().is_some() => return None,
+        LiveCall::Summary(summary) => (&summary.from, &summary.callee),
     };
     Some((
         number.trim_start_matches('+').into(),

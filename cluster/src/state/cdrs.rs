@@ -14,7 +14,7 @@ pub(super) struct Cdrs {
 }
 
 impl Cdrs {
-    /// Those of a snapshot.
+    /// An empty table for a snapshot whose last CDR has the number `made`.
     pub(super) fn restored(made: u64) -> Cdrs {
         Cdrs {
             made,
@@ -22,7 +22,7 @@ impl Cdrs {
         }
     }
 
-    /// Takes one from a snapshot.
+    /// Inserts a CDR from a snapshot.
     pub(super) fn restore(&mut self, number: u64, cdr: Arc<Cdr>) {
         self.kept.insert(number, cdr);
     }
@@ -33,14 +33,14 @@ impl Cdrs {
         Some(())
     }
 
-    /// Keeps a new one; gives its number.
+    /// Appends a new CDR, and returns its number.
     pub(super) fn keep(&mut self, cdr: Arc<Cdr>) -> u64 {
         self.made += 1;
         self.kept.insert(self.made, cdr);
         self.made
     }
 
-    /// Lets those up to a number go.
+    /// Drops the CDRs up to a number.
     pub(super) fn release(&mut self, up_to: u64) {
         while let Some(first) = self
             .kept

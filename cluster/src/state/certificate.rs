@@ -38,17 +38,17 @@ impl Certificate {
         }
         self.notes += 1;
         self.text.clone_from(&note.text);
-        self.digest = self.digest_again();
+        self.digest = self.compute_digest();
         Ok(())
     }
 
     /// Whether the digest is that of the note.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.digest_again()
+        self.digest == self.compute_digest()
     }
 
-    /// Nothing where there is none, as before version 8.
-    fn digest_again(&self) -> u64 {
+    /// 0 without a certificate, as before version 8.
+    fn compute_digest(&self) -> u64 {
         if self.notes == 0 {
             return 0;
         }

@@ -20,13 +20,8 @@ impl Connections {
     }
 
     pub(super) fn insert(&mut self, home: HomeId, connection: Connection) {
-        if self
-            .by_home
-            .entry(home)
-            .or_default()
-            .insert(connection)
-            .is_none()
-        {
+        let connections = self.by_home.entry(home).or_default();
+        if connections.insert(connection).is_none() {
             self.digest = self.digest.wrapping_add(digest(home, connection));
         }
     }

@@ -8,7 +8,7 @@ use super::{Home, Node};
 use crate::codec;
 use crate::command::NodePlacement;
 
-/// Mixes numbers and bytes into 64 bits. Not for adversaries: it finds replicas that went apart.
+/// Mixes numbers and bytes into 64 bits. Not cryptographic: it only detects replicas that have diverged.
 pub(super) struct Mixer(u64);
 
 impl Mixer {
@@ -48,13 +48,14 @@ impl Mixer {
 
 /// The digest of a change of the resources; `None` before the `apply` version that includes it.
 pub(super) fn of_change<T: Serialize>(apply_version: u32, change: &T) -> Option<u64> {
-    (apply_version >= crate::model::version::SECOND).then(|| {
-        let mut bytes = Vec::new();
-        let mut mixer = Mixer::new(b'R');
-        codec::append(change, &mut bytes);
-        mixer.bytes(&bytes);
-        mixer.finish()
-    })
+    if apply_version < crate::model::version::SECOND {
+        return None;
+    }
+    let mut bytes = Vec::new();
+    let mut mixer = Mixer::new(b'R');
+    codec::append(change, &mut bytes);
+    mixer.bytes(&bytes);
+    Some(mixer.finish())
 }
 
 /// The digest of the parts of a call's record that determine its behaviour after a takeover, without its texts.

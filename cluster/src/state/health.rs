@@ -76,20 +76,10 @@ impl State {
             })
             .collect();
         for (trunk, _, binding) in self.bindings.iter() {
-            let owner = self
-                .resources
-                .trunks
-                .get(trunk)
-                .filter(|trunk| !trunk.probe.interval.is_zero());
-            if let (Some(owner), Some(target)) = (owner, binding.place.probe_target()) {
-                let settings = Probed {
-                    probe: owner.probe.clone(),
-                    registrar: None,
-                };
-                probed.entry(target).or_insert(ProbedTarget {
-                    settings,
-                    home: Some(binding.place.home),
-                });
+            if let Some(account) = self.probed_account(trunk, &binding.place)
+                && let Some(target) = binding.place.probe_target()
+            {
+                probed.entry(target).or_insert(account);
             }
         }
         probed
@@ -103,20 +93,24 @@ impl State {
                 home: None,
             });
         }
-        self.bindings.at(target).find_map(|(trunk, binding)| {
-            let owner = self
-                .resources
-                .trunks
-                .get(trunk)
-                .filter(|trunk| !trunk.probe.interval.is_zero())?;
-            let settings = Probed {
-                probe: owner.probe.clone(),
-                registrar: None,
-            };
-            Some(ProbedTarget {
-                settings,
-                home: Some(binding.place.home),
-            })
+        self.bindings
+            .at(target)
+            .find_map(|(trunk, binding)| self.probed_account(trunk, &binding.place))
+    }
+
+    /// The probe of an account that has registered at `place`; `None` unless its trunk sets `probe`.
+    fn probed_account(&self, trunk: &trunk::Name, place: &Place) -> Option<ProbedTarget> {
+        let trunk = self.resources.trunks.get(trunk)?;
+        if trunk.probe.interval.is_zero() {
+            return None;
+        }
+        let settings = Probed {
+            probe: trunk.probe.clone(),
+            registrar: None,
+        };
+        Some(ProbedTarget {
+            settings,
+            home: Some(place.home),
         })
     }
 
@@ -237,18 +231,19 @@ impl State {
             .registrar
             .as_ref()
             .and_then(|name| self.resources.gateways.get(name));
-        let registers = registrar
-            .and_then(|gateway| self.registration_homes(gateway).first().copied().flatten());
-        registers.or_else(|| {
-            let key = target.to_string();
-            let best = candidates.iter().min_by_key(|candidate| {
-                (
-                    Reverse(score(b'o', key.as_bytes(), candidate.node)),
-                    candidate.node,
-                )
-            });
-            best?.homes.first().copied()
-        })
+        if let Some(gateway) = registrar
+            && let Some(Some(home)) = self.registration_homes(gateway).first()
+        {
+            return Some(*home);
+        }
+        let key = target.to_string();
+        let best = candidates.iter().min_by_key(|candidate| {
+            (
+                Reverse(score(b'o', key.as_bytes(), candidate.node)),
+                candidate.node,
+            )
+        });
+        best?.homes.first().copied()
     }
 
     pub(super) fn note_health(&mut self, node: NodeId, change: &Turned) -> Result<(), Refused> {

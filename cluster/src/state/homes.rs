@@ -91,11 +91,8 @@ impl State {
         }
         let own: Vec<HomeId> = self.homes_of(id);
         for home in own {
-            if self.can_hold(id, home) {
-                self.assign_home(home, Some(id), deltas);
-            } else {
-                self.assign_home(home, None, deltas);
-            }
+            let holder = self.can_hold(id, home).then_some(id);
+            self.assign_home(home, holder, deltas);
         }
         for name in &boot.homes {
             let known = self
@@ -325,8 +322,10 @@ impl State {
             self.shards.hand_over(id);
         }
         let freezes = self.version().freezes_calls() && to.is_some();
-        let has_fenced =
-            from.is_some_and(|from| self.shards.claim(id, from, epoch, self.time, freezes));
+        let has_fenced = match from {
+            Some(from) => self.shards.claim(id, from, epoch, self.time, freezes),
+            None => false,
+        };
         if has_fenced || may_be_frozen {
             deltas.push(Delta::Shards);
         }

@@ -44,7 +44,7 @@ pub(super) struct Invites {
 
 impl Invites {
     /// The outcome for an INVITE that was already decided. One that came by another path is a merged request while the
-    /// first is pending or was answered. After a refusal, the next INVITE of a hunting proxy is new (`hunts`).
+    /// first is pending or was answered. After a refusal, the next INVITE of a hunting proxy is new (`allows_hunting`).
     pub(super) fn known(&self, key: &InviteKey, allows_hunting: bool) -> Option<Outcome> {
         let decided = self.decided.get(&key.dialog)?;
         let is_refused = decided.refused.is_some() || decided.limited.is_some();
@@ -87,7 +87,7 @@ impl Invites {
             refused: None,
         };
         if self.decided.insert(key.dialog, decided).is_some() {
-            // The one before is forgotten now, and not the new one with it.
+            // Cancel the expiry of the replaced decision, which would otherwise remove the new one.
             self.expiring.retain(|(_, dialog)| *dialog != key.dialog);
         }
     }
@@ -103,7 +103,7 @@ impl Invites {
             decided.refused = refused;
         }
         if key.is_placed() {
-            self.placed.push_back((now + PLACED, key.dialog));
+            self.placed.push_back((now + PLACED_LINGER, key.dialog));
         } else {
             self.expiring.push_back((now + LINGER, key.dialog));
         }
@@ -140,7 +140,7 @@ impl Invites {
             .filter_map(move |(at, dialog)| Some((at, dialog, decided.get(&dialog)?.clone())))
     }
 
-    /// Takes a finished one from a snapshot.
+    /// Inserts a finished INVITE from a snapshot.
     pub(super) fn restore(&mut self, at: ClusterTime, dialog: u128, decided: Decided) {
         let key = InviteKey {
             dialog,
@@ -163,7 +163,8 @@ impl Invites {
 
 /// A policy refusal with this status counts as a challenge too: a copy that could now be admitted is challenged.
 const CHALLENGED: u16 = 407;
-const PLACED: Duration = Duration::from_secs(86_400);
+/// How long the idempotency key of a placed call is kept.
+const PLACED_LINGER: Duration = Duration::from_secs(86_400);
 /// 64·T1 (RFC 3261 §17.1.1.1): no retransmission comes later.
 const LINGER: Duration = Duration::from_secs(32);
 

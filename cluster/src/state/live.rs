@@ -39,8 +39,8 @@ impl LiveCalls {
 
     /// One of them.
     pub fn get(&self, id: CallId) -> Option<LiveCall<'_>> {
-        let whole = self.records.get(&id).map(|record| LiveCall::Full(record));
-        whole.or_else(|| Some(LiveCall::Summary(self.summaries.get(&id)?)))
+        let full = self.records.get(&id).map(|record| LiveCall::Full(record));
+        full.or_else(|| Some(LiveCall::Summary(self.summaries.get(&id)?)))
     }
 
     /// These calls, and all that their internal legs lead to. A call in a shard has no second internal leg, and ends a chain.
@@ -135,7 +135,7 @@ impl<'a> LiveCall<'a> {
         match self {
             LiveCall::Full(record) => (
                 &record.admit.party,
-                record.attempts.last().map(|tried| &tried.party),
+                record.attempts.last().map(|attempt| &attempt.party),
             ),
             LiveCall::Summary(summary) => (&summary.caller, Some(&summary.callee)),
         }

@@ -1,4 +1,4 @@
-//! Uses of nonces: each counts once, on whichever node it is shown (RFC 7616 §3.4, FR5). Kept as long as the nonce can be
+//! Uses of nonces: each counts once, on whichever node receives it (RFC 7616 §3.4, FR5). Kept as long as the nonce can be
 //! used; bounded, and then the oldest nonces can't be used any more.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub(crate) struct NonceUses {
     floor: Option<ClusterTime>,
 }
 
-/// The counts that a nonce was used with: the highest, and which of the 64 below it.
+/// The counts that a nonce was used with: the highest, and a bitmap of the 64 below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Counts {
     top: u32,
@@ -66,13 +66,12 @@ impl NonceUses {
     pub(crate) fn forget(&mut self, now: ClusterTime) {
         while let Some(first) = self.used.first_entry() {
             let (issued, salt) = *first.key();
-            if !(Use {
+            let oldest = Use {
                 issued,
                 salt,
                 nc: 0,
-            })
-            .is_stale(now)
-            {
+            };
+            if !oldest.is_stale(now) {
                 break;
             }
             first.remove();

@@ -30,13 +30,8 @@ impl Owners {
 
     /// The id of the tenant that a call knows by this name, if it has been deleted during the call.
     pub fn deleted_tenant(&self, call: CallId, name: &Name) -> Option<TenantId> {
-        self.former
-            .0
-            .get(&call.original())?
-            .tenants
-            .iter()
-            .find(|id| id.name() == name)
-            .cloned()
+        let former = self.former.0.get(&call.original())?;
+        former.tenants.iter().find(|id| id.name() == name).cloned()
     }
 
     /// The id of the tenant that a call knows by this name.
@@ -84,11 +79,11 @@ impl Owners {
             Some(trunk) => self.of_trunk(call.id(), trunk),
             None => self.of_call(call),
         };
-        let of_attempt = |tried: &Tried| match &tried.forwarded {
-            Some(forwarded) if tried.party.trunk().is_none() => {
+        let of_attempt = |attempt: &Tried| match &attempt.forwarded {
+            Some(forwarded) if attempt.party.trunk().is_none() => {
                 Some(self.tenant(call.id(), forwarded.tenant.as_ref()?))
             }
-            _ => of_party(&tried.party),
+            _ => of_party(&attempt.party),
         };
         match call {
             LiveCall::Full(record) => record.attempts.iter().map(of_attempt).collect(),
@@ -122,7 +117,7 @@ impl Owners {
                 .iter()
                 .any(|(owner, _)| Some(owner) != tenant.as_ref());
         let later_tenant = tenant.filter(|id| !id.is_first());
-        // That of a shard is shared with the log, and is copied only if it changes.
+        // A shard's CDR is shared with the log, and is copied only if it changes.
         if is_shared || later_tenant.is_some() {
             let cdr = Arc::make_mut(cdr);
             cdr.later_tenant = later_tenant.map(Box::new);
@@ -133,12 +128,12 @@ impl Owners {
     fn of_record(&self, cdr: &Cdr, record: &CallRecord) -> CdrOwners {
         let call = LiveCall::Full(record);
         let mut owners = self.of_caller(cdr, self.of_call(call));
-        for (tried, owner) in record.attempts.iter().zip(self.of_attempts(call)) {
+        for (attempt, owner) in record.attempts.iter().zip(self.of_attempts(call)) {
             if !cdr.is_forward() {
-                if let Some(trunk) = tried.party.trunk() {
+                if let Some(trunk) = attempt.party.trunk() {
                     add_called(&mut owners, owner.clone(), trunk);
                 }
-            } else if tried.forwarded.is_none() {
+            } else if attempt.forwarded.is_none() {
                 continue;
             }
             owners.attempts.push(owner);
@@ -203,24 +198,22 @@ fn missed(
     let has_last = attempts
         .last()
         .is_some_and(|owner| owner.as_ref() == Some(tenant));
-    let has_flow = own.clone().any(|(tried, _)| {
+    let has_flow = own.clone().any(|(attempt, _)| {
         ["flow:", "stream:"]
             .iter()
-            .any(|scheme| tried.uri.starts_with(scheme))
+            .any(|scheme| attempt.uri.starts_with(scheme))
     });
     if has_flow || (has_last && !record.is_in_flow()) {
         return None;
     }
     let (last, _) = own.next_back()?;
     // An attempt that still rings at the end of the call is cancelled.
-    Some(
-        last.ended
-            .filter(|end| end.status >= 300)
-            .unwrap_or(AttemptEnd {
-                status: 487,
-                at: cdr.ended_at,
-            }),
-    )
+    let cancelled = AttemptEnd {
+        status: 487,
+        at: cdr.ended_at,
+    };
+    let failure = last.ended.filter(|end| end.status >= 300);
+    Some(failure.unwrap_or(cancelled))
 }
 
 fn add_called(owners: &mut CdrOwners, owner: Option<TenantId>, trunk: &Name) {
@@ -236,11 +229,11 @@ fn add_called(owners: &mut CdrOwners, owner: Option<TenantId>, trunk: &Name) {
     }
 }
 
-/// The owners that live calls have, where the resources have others by now.
+/// The owners of live calls that differ from those in the current resources.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FormerOwners(OrdMap<CallId, Former>);
 
-/// Those of one call.
+/// The former owners of one call.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Former {
     /// Its deleted tenants.

@@ -108,24 +108,18 @@ fn rated_by(
     let (caller, callee) = call.parties();
     let (number, payer, forwarded) = match call {
         LiveCall::Summary(summary) => (summary.called(), None, None),
-        LiveCall::Full(record) => (
-            (
-                record
-                    .admit
-                    .facts
-                    .rated(record.admit.plan.direction, record.admit.started_at)
-                    .to,
-                record.admit.facts.canonical(),
-            ),
-            record
-                .admit
+        LiveCall::Full(record) => {
+            let admit = &record.admit;
+            let rated = admit.facts.rated(admit.plan.direction, admit.started_at);
+            let payer = admit
                 .billed_on()
-                .map(|(trunk, _)| Scope::Trunk(trunk.clone())),
-            record
+                .map(|(trunk, _)| Scope::Trunk(trunk.clone()));
+            let forwarded = record
                 .attempts
                 .last()
-                .and_then(|tried| tried.forwarded.as_deref()),
-        ),
+                .and_then(|attempt| attempt.forwarded.as_deref());
+            ((rated.to, admit.facts.canonical()), payer, forwarded)
+        }
     };
     let called_trunks = match call {
         LiveCall::Full(record) if version.keeps_payers() && caller.trunk().is_none() => {

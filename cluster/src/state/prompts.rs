@@ -65,7 +65,7 @@ impl Prompts {
         self.all.iter()
     }
 
-    /// Whether so many samples may be stored under a key, in place of what it has. A second that has begun counts whole.
+    /// Whether so many samples may be stored under a key, in place of what it has. Lengths are rounded up to seconds.
     pub(crate) fn has_room(
         &self,
         key: &PromptKey,
@@ -73,11 +73,11 @@ impl Prompts {
         has_shares: bool,
     ) -> Result<(), Refused> {
         let others = || self.iter().filter(|(other, _)| *other != key);
-        let seconds = |(_, prompt): (&PromptKey, &Prompt)| prompt.samples().div_ceil(RATE);
+        let seconds = |(_, prompt): (&PromptKey, &Prompt)| prompt.samples().div_ceil(SAMPLE_RATE);
         let tenants =
             others().filter(|(other, _)| key.tenant.is_some() && other.tenant == key.tenant);
-        let (tenant_s, all_s): (usize, usize) =
-            (tenants.map(seconds).sum(), others().map(seconds).sum());
+        let tenant_s: usize = tenants.map(seconds).sum();
+        let all_s: usize = others().map(seconds).sum();
         let share_s = if has_shares && key.tenant.is_some() {
             let free_s = Prompts::ALL_S_MAX.saturating_sub(all_s);
             Share::THREE_QUARTERS.limit(tenant_s as u64, free_s as u64) as usize
@@ -94,21 +94,20 @@ impl Prompts {
                 share_s,
             ),
         ];
-        let length_s = samples.div_ceil(RATE);
-        match limits
-            .into_iter()
-            .find(|(_, used_s, max_s)| used_s + length_s > *max_s)
-        {
-            Some((what, _, max_s)) => Err(Refused::PromptTooLong {
-                length_s,
-                what,
-                max_s,
-            }),
-            None => Ok(()),
+        let length_s = samples.div_ceil(SAMPLE_RATE);
+        for (what, used_s, max_s) in limits {
+            if used_s + length_s > max_s {
+                return Err(Refused::PromptTooLong {
+                    length_s,
+                    what,
+                    max_s,
+                });
+            }
         }
+        Ok(())
     }
 
-    /// Takes one piece, after those before it.
+    /// Appends a piece to its prompt. A first piece replaces the prompt.
     pub(super) fn put(&mut self, piece: &Piece) {
         let before = self.take(&piece.key);
         let empty = UploadedAudio {
@@ -198,9 +197,9 @@ impl Piece {
         at: WallTime,
         pieces: Vec<Arc<[u8]>>,
     ) -> impl Iterator<Item = Piece> + Send {
-        let piece = move |(place, audio)| Piece {
+        let piece = move |(index, audio)| Piece {
             key: key.clone(),
-            uploaded_at: (place == 0).then_some(at),
+            uploaded_at: (index == 0).then_some(at),
             audio,
         };
         pieces.into_iter().enumerate().map(piece)
@@ -220,7 +219,7 @@ fn digest_of(key: &PromptKey, prompt: &Prompt) -> u64 {
     mixer.finish()
 }
 
-const RATE: usize = 8_000;
+const SAMPLE_RATE: usize = 8_000;
 /// One chunk of the stage.
 const PIECE_BYTES: usize = 32 << 10;
 
@@ -270,7 +269,7 @@ mod tests {
     fn lengths_are_limited_for_one_prompt_a_tenant_and_the_cluster() {
         let mut prompts = Prompts::default();
         let lasting = |seconds| {
-            let pieces = vec![Arc::from([0; RATE].as_slice()); seconds];
+            let pieces = vec![Arc::from([0; SAMPLE_RATE].as_slice()); seconds];
             Prompt {
                 uploaded_at: WallTime(0),
                 audio: UploadedAudio { digest: 0, pieces },

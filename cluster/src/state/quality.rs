@@ -25,7 +25,7 @@ pub(super) struct Qualities {
 }
 
 /// One update of a gateway's quality.
-struct Note<'a> {
+struct QualityUpdate<'a> {
     gateway: &'a Name,
     trunk: Option<&'a Name>,
     began: ClusterTime,
@@ -77,7 +77,7 @@ impl Qualities {
         }
     }
 
-    fn note(&mut self, note: &Note<'_>, resources: &Resources, now: ClusterTime) {
+    fn note(&mut self, note: &QualityUpdate<'_>, resources: &Resources, now: ClusterTime) {
         let Some(gateway) = resources.gateways.get(note.gateway) else {
             return;
         };
@@ -134,7 +134,7 @@ impl<'a> Counter<'a> {
                 answered: 1,
                 ..AttemptSums::default()
             };
-            let note = Note {
+            let note = QualityUpdate {
                 gateway,
                 trunk,
                 began: self.time,
@@ -211,7 +211,7 @@ impl<'a> Counter<'a> {
         let age_ms =
             u64::try_from(cdr.ended_at.0.saturating_sub(attempt.started_at.0)).unwrap_or(0);
         let began = ClusterTime(self.time.0.saturating_sub(age_ms));
-        let note = Note {
+        let note = QualityUpdate {
             gateway: attempt.gateway,
             trunk: attempt.trunk,
             began,
@@ -224,6 +224,9 @@ impl<'a> Counter<'a> {
 
 /// What an attempt shows about ASR and PDD. A call is judged by its last attempt at a gateway.
 fn evidence(attempt: &GatewayAttempt<'_>) -> [Option<Evidence>; 2] {
+    if attempt.is_repeated {
+        return [None, None];
+    }
     let failure = if attempt.is_reached_elsewhere {
         Evidence::FailedAlone
     } else {
@@ -238,9 +241,6 @@ fn evidence(attempt: &GatewayAttempt<'_>) -> [Option<Evidence>; 2] {
             .silence_ms
             .map(|ms| Evidence::Silence(Duration::from_millis(ms))),
     };
-    if attempt.is_repeated {
-        return [None, None];
-    }
     [
         (attempt.result == AttemptResult::Failed).then_some(failure),
         delay,

@@ -83,14 +83,17 @@ impl Queues {
             Bound::Unbounded,
             rank.map_or(Bound::Unbounded, Bound::Excluded),
         ));
-        before.filter(|(_, rings)| !**rings).take(limit).count() as u32
+        before
+            .filter(|(_, has_channel)| !**has_channel)
+            .take(limit)
+            .count() as u32
     }
 
     /// Whether a caller waits for a channel of a limit.
     pub(super) fn is_awaited(&self, scope: &Scope) -> bool {
         self.by_scope
             .get(scope)
-            .is_some_and(|callers| callers.values().rev().any(|rings| !rings))
+            .is_some_and(|callers| callers.values().rev().any(|has_channel| !has_channel))
     }
 
     /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.
@@ -105,7 +108,7 @@ impl Queues {
                 callers
                     .iter()
                     .take(looked_at)
-                    .filter(|(_, rings)| !**rings)
+                    .filter(|(_, has_channel)| !**has_channel)
                     .take(served)
                     .map(|((_, call), _)| *call),
             );

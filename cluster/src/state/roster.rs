@@ -33,7 +33,7 @@ impl Roster {
             digest: 0,
         };
         Roster {
-            digest: roster.digest_again(),
+            digest: roster.compute_digest(),
             ..roster
         }
     }
@@ -61,12 +61,11 @@ impl Roster {
 
     /// Assigns the next incarnation to a node.
     pub(super) fn next_incarnation(&mut self, node: NodeId) -> Incarnation {
-        let incarnation = Incarnation(
-            self.incarnations
-                .last_key_value()
-                .map_or(0, |(last, _)| last.0)
-                + 1,
-        );
+        let last = self
+            .incarnations
+            .last_key_value()
+            .map_or(0, |(last, _)| last.0);
+        let incarnation = Incarnation(last + 1);
         self.incarnations.insert(incarnation, node);
         incarnation
     }
@@ -105,14 +104,14 @@ impl Roster {
     /// Whether the digest is that of the rows, and only nodes that are alive hold homes.
     pub(super) fn is_consistent(&self) -> bool {
         let is_alive = |node: &NodeId| self.nodes.get(node).is_some_and(|node| node.alive);
-        self.digest == self.digest_again()
+        self.digest == self.compute_digest()
             && self
                 .homes
                 .values()
                 .all(|home| home.holder.as_ref().is_none_or(is_alive))
     }
 
-    fn digest_again(&self) -> u64 {
+    fn compute_digest(&self) -> u64 {
         let nodes = self
             .nodes
             .iter()
@@ -130,14 +129,14 @@ fn set<K: Ord + Copy, V>(
     digest: &mut u64,
     key: K,
     to: Option<V>,
-    of: fn(K, &V) -> u64,
+    digest_of: fn(K, &V) -> u64,
 ) {
-    let after = to.as_ref().map_or(0, |row| of(key, row));
+    let after = to.as_ref().map_or(0, |row| digest_of(key, row));
     let before = match to {
         Some(row) => rows.insert(key, row),
         None => rows.remove(&key),
     };
     *digest = digest
-        .wrapping_sub(before.map_or(0, |row| of(key, &row)))
+        .wrapping_sub(before.map_or(0, |row| digest_of(key, &row)))
         .wrapping_add(after);
 }

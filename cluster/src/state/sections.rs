@@ -29,18 +29,15 @@ pub(crate) fn write<S: Serialize>(
     std::iter::once([&magic[..], &[codec::VERSION]].concat()).chain(std::iter::from_fn(next))
 }
 
-/// Gives each section to `take`, with the error for one that makes no sense, until that has found the last one. Any bytes may
-/// be given.
+/// Passes each section to `take` until it breaks, along with the error to return if that section is invalid. Any bytes
+/// may be given.
 pub(crate) fn read<S: DeserializeOwned, T>(
     magic: [u8; 8],
     bytes: &[u8],
     mut take: impl FnMut(S, SnapshotError) -> Result<ControlFlow<T>, SnapshotError>,
 ) -> Result<T, SnapshotError> {
-    let mut rest = match bytes
-        .strip_prefix(&magic)
-        .ok_or(SnapshotError::Magic)?
-        .split_first()
-    {
+    let after_magic = bytes.strip_prefix(&magic).ok_or(SnapshotError::Magic)?;
+    let mut rest = match after_magic.split_first() {
         Some((&codec::VERSION, rest)) => rest,
         Some((version, _)) => return Err(SnapshotError::Version(*version)),
         None => return Err(SnapshotError::Short),

@@ -65,11 +65,11 @@ impl Sinks {
         );
     }
 
-    /// Records a node's report; `is_its` if that node is the deliverer. Progress is capped at `made` records.
+    /// Records a node's report; `is_deliverer` if that node delivers to the sink. Progress is capped at `made` records.
     pub(super) fn note(
         &mut self,
         node: NodeId,
-        is_its: bool,
+        is_deliverer: bool,
         made: u64,
         report: &SinkReport,
     ) -> Result<(), Refused> {
@@ -79,35 +79,36 @@ impl Sinks {
             .get(sink)
             .filter(|progress| progress.born == *born)
             .ok_or(Refused::Stale)?;
-        let mut now = known.clone();
+        let mut progress = known.clone();
         match step {
             // The sink has the records, whichever node reports it.
             SinkStep::Delivered(up_to) => {
-                now.delivered = now.delivered.max((*up_to).min(made));
-                now.fails &= !is_its;
+                progress.delivered = progress.delivered.max((*up_to).min(made));
+                if is_deliverer {
+                    progress.fails = false;
+                }
             }
-            SinkStep::Failed { .. } if !is_its => return Err(Refused::Stale),
+            SinkStep::Failed { .. } if !is_deliverer => return Err(Refused::Stale),
             SinkStep::Failed { why, at } => {
-                now.errors += 1;
-                now.fails = true;
-                now.error = Some((why.clone(), *at));
+                progress.errors += 1;
+                progress.fails = true;
+                progress.error = Some((why.clone(), *at));
             }
         }
-        if is_its {
-            now.node = Some(node);
+        if is_deliverer {
+            progress.node = Some(node);
         }
-        self.set(sink, Some(now));
+        self.set(sink, Some(progress));
         Ok(())
     }
 
     /// Whether the digest is that of its sinks.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest
-            == self
-                .all
-                .iter()
-                .map(|(name, progress)| digest(name, progress))
-                .fold(0, u64::wrapping_add)
+        let digests = self
+            .all
+            .iter()
+            .map(|(name, progress)| digest(name, progress));
+        self.digest == digests.fold(0, u64::wrapping_add)
     }
 
     pub(super) fn set(&mut self, name: &Name, to: Option<SinkProgress>) {

@@ -40,15 +40,15 @@ impl Slots {
             if planted("limit-reached-too-early") {
                 limit = limit.saturating_sub(1);
             }
-            let mine = held.iter().filter(|own| own.scope == slot.scope).count();
-            let then = wanted
+            let held_now = held.iter().filter(|own| own.scope == slot.scope).count();
+            let held_after = wanted
                 .iter()
                 .filter(|other| other.scope == slot.scope)
                 .count();
-            let others = self.used(&slot.scope) - mine + lent(&slot.scope) as usize;
+            let others = self.used(&slot.scope) - held_now + lent(&slot.scope) as usize;
             // Of two slots in one scope, the new one determines which side is reported as full: caller or callee.
-            (then > mine && !held.contains(slot) && others + then > limit as usize)
-                .then_some((slot, limit))
+            let is_new = held_after > held_now && !held.contains(slot);
+            (is_new && others + held_after > limit as usize).then_some((slot, limit))
         })
     }
 

@@ -110,7 +110,7 @@ impl Stage {
         let _ = self.draft.put(Row::Blocklist(change.clone()));
     }
 
-    /// Makes in the draft what has made `after` of `before`. Gives `false` if the stage has changed or names that resource.
+    /// Applies a resource's change from `before` to `after` to the draft. Returns `false` if the stage has changed or names that resource.
     fn follow(
         &mut self,
         (kind, name): (Kind, &str),
@@ -189,12 +189,12 @@ impl Staging<'_> {
             ..
         } = &mut *self.state;
         let is_over = |stage: &mut Box<Stage>| {
-            let (node, life, _) = stage.head.owner;
+            let (node, incarnation, _) = stage.head.owner;
             stage.head.expires <= *time
                 || roster
                     .nodes()
                     .get(&node)
-                    .is_none_or(|node| node.incarnation != life)
+                    .is_none_or(|node| node.incarnation != incarnation)
         };
         if let Some(stage) = stage.take_if(is_over) {
             self.discard(&stage);
@@ -210,9 +210,9 @@ impl Staging<'_> {
         let State {
             stage, resources, ..
         } = &mut *self.state;
-        if let Some(stage) =
-            stage.take_if(|stage| !changed.all(|key| stage.follow(key, before, resources)))
-        {
+        let Some(open) = stage else { return };
+        let is_compatible = changed.all(|key| open.follow(key, before, resources));
+        if !is_compatible && let Some(stage) = stage.take() {
             self.discard(&stage);
         }
     }

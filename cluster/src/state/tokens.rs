@@ -72,7 +72,7 @@ impl Tokens {
             return false;
         };
         self.by_secret.remove(&token.digest);
-        self.digest = self.digest.wrapping_sub(of_token(&token));
+        self.digest = self.digest.wrapping_sub(token_digest(&token));
         true
     }
 
@@ -91,18 +91,18 @@ impl Tokens {
 
     /// Adds a token whose name is not taken.
     pub(super) fn put(&mut self, token: Token) {
-        self.digest = self.digest.wrapping_add(of_token(&token));
+        self.digest = self.digest.wrapping_add(token_digest(&token));
         self.by_secret.insert(token.digest, token.name.clone());
         self.by_name.insert(token.name.clone(), token);
     }
 
     /// Whether the digest agrees with the tokens.
     pub(super) fn is_consistent(&self) -> bool {
-        self.digest == self.iter().map(of_token).fold(0, u64::wrapping_add)
+        self.digest == self.iter().map(token_digest).fold(0, u64::wrapping_add)
     }
 }
 
-fn of_token(token: &Token) -> u64 {
+fn token_digest(token: &Token) -> u64 {
     let mut mixer = Mixer::new(b't');
     mixer.bytes(token.name.as_bytes());
     mixer.bytes(&token.digest);

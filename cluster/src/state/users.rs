@@ -64,14 +64,14 @@ impl Users {
 
     /// The users without their sessions, for a backup.
     pub(super) fn at_rest(&self) -> Users {
-        let mut rest = Users::default();
+        let mut users = Users::default();
         for user in self.iter() {
-            rest.put(Arc::new(Row {
+            users.put(Arc::new(Row {
                 user: user.clone(),
                 sessions: Vec::new(),
             }));
         }
-        rest
+        users
     }
 
     pub(super) fn order(
@@ -117,13 +117,13 @@ impl Users {
 
     /// Removes the users of deleted tenants: a later tenant may have the same name.
     pub(super) fn follow(&mut self, resources: &Resources) {
-        let is_left = |user: &User| {
+        let is_owner_present = |user: &User| {
             user.tenant
                 .as_ref()
                 .is_none_or(|tenant| resources.tenants.contains_key(tenant))
         };
         for user in self.clone().iter() {
-            if !is_left(user) {
+            if !is_owner_present(user) {
                 let _ = self.take(&user.name);
             }
         }
@@ -141,10 +141,8 @@ impl Users {
     }
 
     fn create(&mut self, user: &User, resources: &Resources) -> Result<(), Refused> {
-        if let Some(tenant) = user
-            .tenant
-            .as_ref()
-            .filter(|tenant| !resources.tenants.contains_key(*tenant))
+        if let Some(tenant) = &user.tenant
+            && !resources.tenants.contains_key(tenant)
         {
             return Err(Refused::UnknownTenant(tenant.clone()));
         }

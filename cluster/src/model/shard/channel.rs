@@ -17,9 +17,9 @@ use super::{Admitted, CallStatus, Request, ShardId};
 pub enum ShardCommand {
     /// The proposer requests a shard of this many nodes for its calls; 0 for none.
     Wish(u8),
-    /// There is one more shard.
+    /// Creates a shard.
     Found {
-        /// The nodes that keep it, for as long as it lasts.
+        /// Its replicas, which never change.
         replicas: Vec<NodeId>,
         /// Those of them that put their calls there.
         users: Vec<NodeId>,
@@ -60,9 +60,9 @@ pub enum Order {
     Lend(Scope, u32),
     /// Revokes its remaining tokens of a trunk or gateway.
     Recall(Scope),
-    /// It uses a nonce no more.
+    /// Revokes its right to use a nonce.
     RecallNonce(Nonce),
-    /// A home is in this epoch now: it takes nothing of earlier ones, and hands their calls over.
+    /// A home has entered this epoch. The shard refuses commands of earlier epochs, and hands their calls over.
     Fence(HomeId, Epoch),
     /// The main group has this call.
     Forget(CallId),
@@ -75,7 +75,7 @@ pub enum Order {
 pub enum ShardEvent {
     /// It has admitted a call.
     Admitted(Admitted),
-    /// A call was answered then.
+    /// A call was answered at this time.
     Answered(CallId, WallTime, ClusterTime),
     /// A call is over: its record, not rated yet, and its status if it was never answered.
     Ended(Arc<Cdr>, Option<u16>),
@@ -83,9 +83,9 @@ pub enum ShardEvent {
     HandedOver(Arc<CallRecord>),
     /// It has handed over all calls of a home from before this epoch.
     Cleared(HomeId, Epoch),
-    /// It has no token of a trunk or gateway any more.
+    /// It has returned all its tokens of a trunk or gateway.
     Returned(Scope),
-    /// It uses a nonce no more.
+    /// It has returned a nonce.
     ReturnedNonce(Nonce),
     /// It has admitted a free call, with a token of its gateway in place of its trunk's. Since version 16, as are those that follow.
     AdmittedFree(Admitted),
@@ -100,12 +100,12 @@ pub enum ShardEvent {
 pub struct Nonce(pub ClusterTime, pub u64);
 
 impl Nonce {
-    /// The one that is used.
+    /// The nonce of a digest.
     pub(crate) const fn of(proof: &auth::Use) -> Nonce {
         Nonce(proof.issued, proof.salt)
     }
 
-    /// A use that stands for all of it.
+    /// A use of this nonce, for checks that ignore the nonce count.
     pub(crate) const fn any_use(self) -> auth::Use {
         auth::Use {
             issued: self.0,

@@ -27,11 +27,11 @@ impl ShardId {
     pub const MAIN: ShardId = ShardId(0);
 
     /// The salt of a nonce whose first use is lent to this shard.
-    pub const fn salt(self, drawn: u64) -> u64 {
-        (self.0 as u64) << TAG_AT | drawn & ((1 << TAG_AT) - 1)
+    pub const fn salt(self, random: u64) -> u64 {
+        (self.0 as u64) << TAG_SHIFT | random & ((1 << TAG_SHIFT) - 1)
     }
 
-    /// Whether a salt names this shard. No two at a time are named alike.
+    /// Whether a salt has this shard's tag. No two shards that exist together have the same tag.
     pub(crate) const fn is_named_by(self, salt: u64) -> bool {
         self.salt(salt) == salt
     }
@@ -44,4 +44,4 @@ impl fmt::Display for ShardId {
 }
 
 /// The upper twelve bits of a salt are the lower ones of a shard's number.
-const TAG_AT: u32 = 52;
+const TAG_SHIFT: u32 = 52;

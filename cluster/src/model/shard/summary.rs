@@ -16,7 +16,7 @@ use super::{CallStatus, QueuedCaller};
 /// A live call without its dialogs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallSummary {
-    /// Its name.
+    /// Its id.
     pub id: CallId,
     /// The shard that stores its record.
     pub shard: super::ShardId,
@@ -32,7 +32,7 @@ pub struct CallSummary {
     pub callee: Party,
     /// The tenant that owns the call.
     pub tenant: Option<Name>,
-    /// Which way it goes.
+    /// Its direction.
     pub direction: Direction,
     /// The Call-ID of the caller's leg.
     pub call_id: String,
@@ -104,7 +104,7 @@ impl CallSummary {
         } = self.clone();
         let (to, canonical) = self.called();
         let rating = canonical.map(|number| Box::new(Rating::Canonical(number.to_owned())));
-        let known = Refuse {
+        let refusal = Refuse {
             key: self.key,
             party: caller,
             tenant,
@@ -120,7 +120,7 @@ impl CallSummary {
             started_at: self.started_at,
             proof: None,
         };
-        let mut cdr = Cdr::refused(self.id, &known, node);
+        let mut cdr = Cdr::refused(self.id, &refusal, node);
         cdr.direction = self.direction;
         cdr.trunk = self.billed_on().cloned();
         cdr.answered_at = self.answered_at.map(|at| at.max(self.started_at));

@@ -14,13 +14,13 @@ use crate::codec;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
     pub(super) index: u64,
-    /// Numbers up to this one are dealt with: summed, or missing.
+    /// Numbers up to this one are accounted for: summed, or missing.
     pub(super) up_to: u64,
     /// The number of CDRs that are summed.
     pub(super) count: u64,
     /// The highest number that is missing; 0: none.
     pub(super) last_missing: u64,
-    /// When the call ended that is the first after that number.
+    /// The end time of the first call after that number.
     pub(super) resumed_at: Option<WallTime>,
     /// The first and the last quarter-hour that has a row.
     pub(super) quarters: Option<(i64, i64)>,
@@ -80,14 +80,16 @@ pub(super) struct Body {
 }
 
 impl Body {
+    /// The number by which keys refer to a text.
+    pub(super) fn number_of(&self, name: &str) -> Option<u32> {
+        let index = self.names.iter().position(|known| known == name)?;
+        Some(index as u32 + 1)
+    }
+
     /// The number of CDRs in the quarter-hours that are `wanted`.
     pub(super) fn count_calls(&self, wanted: impl Fn(i64) -> bool) -> u64 {
         // A call to another tenant has a second row.
-        let received = self
-            .names
-            .iter()
-            .position(|name| name == RECEIVED)
-            .map(|at| at as u32 + 1);
+        let received = self.number_of(RECEIVED);
         let is_counted = |(quarter, names): &Key| {
             wanted(*quarter) && Some(names[Dimension::Direction as usize]) != received
         };
@@ -148,11 +150,12 @@ impl NameTable {
         if name.is_empty() {
             return 0;
         }
-        self.0.get(name).copied().unwrap_or_else(|| {
-            let next = self.0.len() as u32 + 1;
-            self.0.insert(name.to_owned(), next);
-            next
-        })
+        if let Some(number) = self.0.get(name) {
+            return *number;
+        }
+        let next = self.0.len() as u32 + 1;
+        self.0.insert(name.to_owned(), next);
+        next
     }
 
     pub(super) fn into_names(self) -> Vec<String> {
@@ -168,7 +171,7 @@ pub(super) fn encode(head: &Head, body: &Body) -> Vec<u8> {
     [MAGIC, &crc32c::crc32c(&rest).to_le_bytes(), &rest].concat()
 }
 
-/// The head of a file whose CRC holds.
+/// The head of a file whose CRC is correct.
 pub(super) fn check(bytes: &[u8]) -> Option<Head> {
     let (crc, rest) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
     let head = Head::peek(bytes)?;
@@ -178,9 +181,8 @@ pub(super) fn check(bytes: &[u8]) -> Option<Head> {
 /// Reads a file. Any bytes may be given.
 pub(super) fn decode(bytes: &[u8]) -> Option<(Head, Body)> {
     check(bytes)?;
-    codec::decode_prefix(bytes.get(MAGIC.len() + 4..)?)
-        .ok()
-        .map(|(read, _)| read)
+    let (rollup, _) = codec::decode_prefix(bytes.get(MAGIC.len() + 4..)?).ok()?;
+    Some(rollup)
 }
 
 pub(super) fn quarter_of(at: WallTime) -> i64 {

@@ -13,10 +13,10 @@ use crate::projection::{ProjectionError, RollupFile, Series};
 /// The heads of all rollups, by block.
 #[derive(Default)]
 pub(in crate::projection) struct Catalog {
-    is_read: bool,
+    is_loaded: bool,
     entries: BTreeMap<u64, Entry>,
     /// For each peer: up to which number it has nothing that this node lacks.
-    denied: BTreeMap<u64, u64>,
+    peer_lacks: BTreeMap<u64, u64>,
     /// CDRs up to this number that no rollup counts are lost, as far as the reachable nodes know.
     lost_up_to: u64,
 }
@@ -31,8 +31,8 @@ struct Entry {
 }
 
 impl Catalog {
-    pub(super) fn is_read(&self) -> bool {
-        self.is_read
+    pub(super) fn is_loaded(&self) -> bool {
+        self.is_loaded
     }
 
     pub(super) fn head(&self, index: u64) -> Head {
@@ -47,17 +47,17 @@ impl Catalog {
             .map(|(_, entry)| entry.head)
     }
 
-    /// Up to which number all blocks are dealt with.
+    /// The number up to which every CDR is summed or known to be missing.
     pub(super) fn summed(&self) -> u64 {
-        self.prefix(|entry| entry.head.up_to)
+        self.contiguous_up_to(|entry| entry.head.up_to)
     }
 
-    /// The same of the files on disk.
+    /// Like [`Catalog::summed`], for the files on disk.
     pub(super) fn written(&self) -> u64 {
-        self.prefix(|entry| entry.written)
+        self.contiguous_up_to(|entry| entry.written)
     }
 
-    fn prefix(&self, reached: fn(&Entry) -> u64) -> u64 {
+    fn contiguous_up_to(&self, reached: fn(&Entry) -> u64) -> u64 {
         let mut up_to = 0;
         for (index, entry) in &self.entries {
             if up_to < index * BLOCK {
@@ -77,7 +77,7 @@ impl Catalog {
             >= UNWRITTEN_MAX
     }
 
-    /// Takes a rollup unless a fuller one is there. One without CDRs has no file.
+    /// Stores a rollup and returns `true`, unless the known one covers as much. A rollup without CDRs has no file.
     pub(super) fn put(&mut self, head: Head, bytes: Option<Vec<u8>>) -> bool {
         let known = self.head(head.index);
         if (head.count, head.up_to) <= (known.count, known.up_to) {
@@ -102,20 +102,20 @@ impl Catalog {
         self.lost_up_to
     }
 
-    pub(super) fn deny(&mut self, peer: u64, up_to: u64) {
-        self.denied.insert(peer, up_to);
+    pub(super) fn record_peer_lacks(&mut self, peer: u64, up_to: u64) {
+        self.peer_lacks.insert(peer, up_to);
     }
 
-    /// Gives up what is missing up to `known`, and what all `linked` peers have answered for in vain.
-    pub(super) fn give_up(&mut self, known: u64, linked: &[u64]) {
-        let denied: Option<Vec<u64>> = linked
+    /// Marks missing CDRs as lost: those up to `known` and, once all `linked` peers have responded, those that they lack.
+    pub(super) fn mark_lost(&mut self, known: u64, linked: &[u64]) {
+        self.lost_up_to = self.lost_up_to.max(known);
+        let responses: Option<Vec<u64>> = linked
             .iter()
-            .map(|peer| self.denied.get(peer).copied())
+            .map(|peer| self.peer_lacks.get(peer).copied())
             .collect();
-        self.lost_up_to = denied
-            .into_iter()
-            .flatten()
-            .fold(self.lost_up_to.max(known), u64::max);
+        for up_to in responses.unwrap_or_default() {
+            self.lost_up_to = self.lost_up_to.max(up_to);
+        }
     }
 }
 
@@ -129,7 +129,7 @@ impl Rollups {
 
     /// Reads the heads of the files, the first time that it is called. Blocks.
     pub(super) fn read_catalog(&self) -> Result<(), ProjectionError> {
-        if self.catalog().is_read {
+        if self.catalog().is_loaded {
             return Ok(());
         }
         let failed = |file: &str, error| ProjectionError {
@@ -161,9 +161,9 @@ impl Rollups {
             }
         }
         let mut catalog = self.catalog();
-        if !catalog.is_read {
+        if !catalog.is_loaded {
             catalog.entries = entries;
-            catalog.is_read = true;
+            catalog.is_loaded = true;
         }
         Ok(())
     }
@@ -215,38 +215,40 @@ impl Rollups {
             return Ok(None);
         };
         let bytes = self.rollup_bytes(index)?.map(Arc::unwrap_or_clone);
-        bytes.and_then(RollupFile::read).map(Some).ok_or_else(|| {
-            self.catalog().entries.remove(&index);
-            let error = io::Error::new(
-                io::ErrorKind::InvalidData,
-                "it is damaged, and is made again",
-            );
-            ProjectionError {
-                series: Series::Cdrs,
-                file: name_of(index).to_string(),
-                error,
-            }
+        if let Some(file) = bytes.and_then(RollupFile::read) {
+            return Ok(Some(file));
+        }
+        self.catalog().entries.remove(&index);
+        let error = io::Error::new(
+            io::ErrorKind::InvalidData,
+            "it is damaged and will be rebuilt",
+        );
+        Err(ProjectionError {
+            series: Series::Cdrs,
+            file: name_of(index).to_string(),
+            error,
         })
     }
 
-    /// A block's rollup. A damaged one is forgotten, so that it is made or fetched again.
+    /// A block's rollup. A damaged one is dropped from the catalog, so that it is rebuilt or fetched again.
     pub(super) fn rollup(&self, index: u64) -> Result<(Head, Body), ProjectionError> {
         let known = self.catalog().head(index);
         let Some(bytes) = self.rollup_bytes(index)? else {
-            return Ok((
-                if known.count == 0 {
-                    known
-                } else {
-                    Head::empty(index)
-                },
-                Body::default(),
-            ));
+            let head = if known.count == 0 {
+                known
+            } else {
+                Head::empty(index)
+            };
+            return Ok((head, Body::default()));
         };
-        Ok(block::decode(&bytes).filter(|(head, _)| head.index == index).unwrap_or_else(|| {
-            tracing::warn!(file = %name_of(index), "a usage rollup is damaged; it is made or fetched again");
-            self.catalog().entries.remove(&index);
-            (Head::empty(index), Body::default())
-        }))
+        if let Some((head, body)) = block::decode(&bytes)
+            && head.index == index
+        {
+            return Ok((head, body));
+        }
+        tracing::warn!(file = %name_of(index), "a usage rollup is damaged; rebuilding it or fetching it from another node");
+        self.catalog().entries.remove(&index);
+        Ok((Head::empty(index), Body::default()))
     }
 
     /// Writes the rollups that are complete, or that have CDRs up to `needed`. Returns whether it wrote any.
@@ -264,11 +266,11 @@ impl Rollups {
                 due.push((entry.head, bytes));
             }
         }
-        let is_any = !due.is_empty();
+        let has_due = !due.is_empty();
         for (head, bytes) in due {
             self.write_rollup(head, &bytes);
         }
-        is_any
+        has_due
     }
 
     fn write_rollup(&self, head: Head, bytes: &[u8]) {
@@ -276,6 +278,7 @@ impl Rollups {
         let rollups = self.clone();
         let done = move |result: io::Result<()>, _: Vec<u8>| {
             let mut catalog = rollups.catalog();
+            // A damaged rollup may have been dropped during the write.
             let Some(entry) = catalog.entries.get_mut(&head.index) else {
                 return;
             };

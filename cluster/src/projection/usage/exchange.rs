@@ -26,8 +26,8 @@ pub(crate) struct RollupsFound {
 }
 
 impl RollupsWanted {
-    /// Whether all that it asks for is given up as lost.
-    pub(crate) fn is_given_up(&self, rollups: &Rollups) -> bool {
+    /// Whether every requested CDR is already marked as lost.
+    pub(crate) fn is_all_lost(&self, rollups: &Rollups) -> bool {
         self.up_to <= rollups.catalog().lost_up_to()
     }
 }
@@ -45,25 +45,33 @@ impl Rollups {
             let end = head.end().min(made);
             let is_blocked =
                 head.up_to < end && inner.gaps.complete_after(head.up_to).min(inner.last) < end;
-            let lacks = if is_blocked { end } else { head.last_missing };
+            let last_lacking = if is_blocked { end } else { head.last_missing };
+            if last_lacking == 0 {
+                continue;
+            }
             let is_full = wanted.runs.len() == RUNS_MAX;
             match wanted.runs.last_mut() {
-                _ if lacks == 0 => continue,
                 Some((_, last, count)) if (*last + 1, *count) == (head.index, head.count) => {
                     *last += 1
                 }
                 _ if is_full => break,
                 _ => wanted.runs.push((head.index, head.index, head.count)),
             }
-            wanted.up_to = lacks;
+            wanted.up_to = last_lacking;
         }
-        (catalog.is_read() && !catalog.is_backlogged() && !wanted.runs.is_empty()).then_some(wanted)
+        if !catalog.is_loaded() || catalog.is_backlogged() || wanted.runs.is_empty() {
+            return None;
+        }
+        Some(wanted)
     }
 
     /// Answers a request, unless this node does not know its rollups yet.
     pub(crate) fn rollups_for(&self, wanted: &RollupsWanted) -> Option<RollupsFound> {
         let (fuller, summed) = {
-            let catalog = Some(self.catalog()).filter(|catalog| catalog.is_read())?;
+            let catalog = self.catalog();
+            if !catalog.is_loaded() {
+                return None;
+            }
             let fuller = wanted.runs.iter().flat_map(|&(first, last, count)| {
                 catalog
                     .heads(first, last)
@@ -95,12 +103,12 @@ impl Rollups {
     /// Takes a peer's response. Returns whether it brought anything new.
     pub(crate) fn take_rollups(&self, peer: u64, found: RollupsFound) -> bool {
         if found.files.is_empty() {
-            self.catalog().deny(peer, found.up_to);
+            self.catalog().record_peer_lacks(peer, found.up_to);
         }
         let mut taken = 0;
         for bytes in found.files {
-            if let Some(head) =
-                block::check(&bytes).filter(|head| self.catalog().put(*head, Some(bytes)))
+            if let Some(head) = block::check(&bytes)
+                && self.catalog().put(head, Some(bytes))
             {
                 taken = taken.max(head.up_to);
             }
@@ -111,13 +119,13 @@ impl Rollups {
 
     /// Decides which missing CDRs are lost, so that queries do not wait for them: those that retention removed here, and
     /// those of which the `linked` peers have no rollup. Without any peer, all.
-    pub(crate) fn give_up_missing(&self, has_peers: bool, linked: &[u64]) {
+    pub(crate) fn mark_missing_as_lost(&self, has_peers: bool, linked: &[u64]) {
         let known = if has_peers {
             self.files.lock().retention.removed()
         } else {
             self.files.durable()
         };
-        self.catalog().give_up(known, linked);
+        self.catalog().mark_lost(known, linked);
     }
 }
 

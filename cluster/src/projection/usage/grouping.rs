@@ -11,7 +11,7 @@ use super::figures::Figures;
 use super::query::UsageQuery;
 use super::record::{NAMES, RECEIVED};
 
-/// A field of CDRs by which usage is grouped or filtered. The values are places in a rollup's key.
+/// A field of CDRs by which usage is grouped or filtered. The values are indexes into a rollup's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dimension {
     /// The [key](trunk::TenantId::key) of the tenant.
@@ -69,31 +69,36 @@ impl<'a> Grouping<'a> {
     /// Adds the rows of these quarter-hours that pass the query's filters. `minute` is their period, if it is that short.
     pub(super) fn add(&mut self, body: &Body, quarters: &Range<i64>, minute: Option<i64>) {
         let query = self.query;
-        let number =
-            |name: &String| Some(body.names.iter().position(|known| known == name)? as u32 + 1);
-        let only = query
-            .only
-            .iter()
-            .map(|(by, name)| Some((*by as usize, number(name)?)));
-        let Some(only) = only.collect::<Option<Vec<(usize, u32)>>>() else {
-            return;
-        };
-        let mut kept: Vec<usize> = query
+        let mut filters = Vec::new();
+        for (dimension, name) in &query.only {
+            // No row matches a name that the block does not have.
+            let Some(number) = body.number_of(name) else {
+                return;
+            };
+            filters.push((*dimension as usize, number));
+        }
+        let mut grouped_fields: Vec<usize> = query
             .by
             .iter()
             .map(|by| *by as usize)
             .chain([CURRENCY])
             .collect();
-        kept.extend(query.with_cost.then_some(COST_CURRENCY));
+        if query.with_cost {
+            grouped_fields.push(COST_CURRENCY);
+        }
         // The query's number of each of the body's texts, once it is needed.
         let mut numbers = vec![0; body.names.len()];
-        let mut period = (i64::MIN, 0);
-        let received = number(&RECEIVED.to_owned());
+        // Rows are ordered by quarter-hour, so the start of the period is computed once for each.
+        let mut last_quarter = i64::MIN;
+        let mut period_start = 0;
+        let received = body.number_of(RECEIVED);
         let with_received =
             query.with_received || query.only.iter().any(|(by, _)| *by == Dimension::Tenant);
         for ((quarter, names), figures) in &body.rows {
             if !quarters.contains(quarter)
-                || only.iter().any(|(place, number)| names[*place] != *number)
+                || filters
+                    .iter()
+                    .any(|(field, number)| names[*field] != *number)
             {
                 continue;
             }
@@ -102,28 +107,28 @@ impl<'a> Grouping<'a> {
                 continue;
             }
             if let Some(start) = &query.period
-                && period.0 != *quarter
+                && last_quarter != *quarter
             {
-                period = (
-                    *quarter,
-                    start(WallTime(quarter.saturating_mul(QUARTER_MS))).0,
-                );
+                last_quarter = *quarter;
+                period_start = start(WallTime(quarter.saturating_mul(QUARTER_MS))).0;
             }
             let mut key = [0; NAMES];
-            for &place in &kept {
-                let at = (names[place] as usize).wrapping_sub(1);
+            for &field in &grouped_fields {
+                // Number 0 means no text, and wraps to an index that does not exist.
+                let at = (names[field] as usize).wrapping_sub(1);
                 if let Some((number, name)) = numbers.get_mut(at).zip(body.names.get(at)) {
                     if *number == 0 {
                         *number = self.names.number(name);
                     }
-                    key[place] = *number;
+                    key[field] = *number;
                 }
             }
+            // To the called tenant, a received call is an incoming one.
             if is_received && key[DIRECTION] != 0 {
                 key[DIRECTION] = self.names.number("in");
             }
             self.groups
-                .entry((minute.unwrap_or(period.1), key))
+                .entry((minute.unwrap_or(period_start), key))
                 .or_default()
                 .add(figures);
         }

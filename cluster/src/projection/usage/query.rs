@@ -1,4 +1,4 @@
-//! Answers a question about usage from rollups, and from the newest CDRs that no rollup has yet.
+//! Answers a usage query from rollups, and from the newest CDRs that no rollup has yet.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::projection::{ProjectionError, Unwritten, line};
 /// Gives the start of the period that holds a time. Periods begin on quarter-hours.
 pub type Period = Box<dyn Fn(WallTime) -> WallTime + Send + Sync>;
 
-/// A question about usage.
+/// A usage query.
 #[derive(Default)]
 pub struct UsageQuery {
     /// Calls that ended at this time or later.
@@ -38,7 +38,7 @@ pub struct UsageQuery {
     pub rows_max: Option<usize>,
 }
 
-/// The answer.
+/// The result of a usage query.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UsageReport {
     /// The groups that have calls or attempts.
@@ -47,7 +47,7 @@ pub struct UsageReport {
     pub complete_since: Option<WallTime>,
 }
 
-/// Why there is no answer.
+/// Why a usage query fails.
 #[derive(Debug, Error)]
 pub enum UsageError {
     /// The node has yet to write, fetch or sum some CDRs.
@@ -126,18 +126,18 @@ impl UsageQuery {
         };
         let to_read = heads
             .iter()
-            .map(|head| unsummed(head) + if run.touches(head) { head.count } else { 0 });
+            .map(|head| unsummed(head) + if run.overlaps(head) { head.count } else { 0 });
         if self.is_by_minute && to_read.sum::<u64>() > BY_MINUTE_MAX {
             return Err(UsageError::TooFine);
         }
         // The time of the first CDR after the last lost one, and whether one is lost.
         let mut resumed_at = None;
         let mut is_any_lost = false;
-        let mut left = UNSUMMED_MAX;
+        let mut unsummed_budget = UNSUMMED_MAX;
         // The newest block comes first: it is the one that changes, and the one that may have to be waited for.
         for known in heads.into_iter().rev() {
-            let head = run.block(known, made)?;
-            left = left
+            let head = run.add_block(known, made)?;
+            unsummed_budget = unsummed_budget
                 .checked_sub(head.count.saturating_sub(known.count))
                 .ok_or(UsageError::Pending)?;
             if head.last_missing > lost_up_to {
@@ -147,12 +147,16 @@ impl UsageQuery {
                 resumed_at = head.resumed_at.or(resumed_at);
                 is_any_lost = head.last_missing > 0;
             }
-            if let Some(most) = self.rows_max.filter(|most| run.grouping.len() > *most) {
-                return Err(UsageError::TooLarge(most));
+            if let Some(rows_max) = self
+                .rows_max
+                .filter(|rows_max| run.grouping.len() > *rows_max)
+            {
+                return Err(UsageError::TooLarge(rows_max));
             }
         }
-        let complete_since = is_any_lost.then(|| resumed_at.unwrap_or(WallTime(i64::MAX)));
-        let complete_since = complete_since.filter(|at| self.since.is_none_or(|since| since < *at));
+        let resumed_at = resumed_at.unwrap_or(WallTime(i64::MAX));
+        let is_incomplete = is_any_lost && self.since.is_none_or(|since| since < resumed_at);
+        let complete_since = is_incomplete.then_some(resumed_at);
         Ok(UsageReport {
             rows: run.grouping.finish(),
             complete_since,
@@ -162,28 +166,31 @@ impl UsageQuery {
 
 impl Run<'_> {
     /// Adds one block up to the number `made`. Returns what was counted.
-    fn block(&mut self, mut head: Head, made: u64) -> Result<Head, UsageError> {
-        if self.touches(&head) {
+    fn add_block(&mut self, mut head: Head, made: u64) -> Result<Head, UsageError> {
+        if self.overlaps(&head) {
             let body;
             (head, body) = self.rollups.rollup(head.index)?;
             let whole = self.whole_quarters();
             self.grouping.add(&body, &whole, None);
-            let is_cut =
+            let is_partial =
                 |quarter: i64| self.quarters.contains(&quarter) && !whole.contains(&quarter);
-            let expected = body.count_calls(is_cut);
-            if expected > 0
-                && self.records(Head::empty(head.index), head.up_to, &whole)?.1 != expected
-            {
-                return Err(UsageError::Inexact);
+            // A partly covered quarter-hour is summed from its CDRs, so all of them must still exist.
+            let expected = body.count_calls(is_partial);
+            if expected > 0 {
+                let (_, found) = self.add_records(Head::empty(head.index), head.up_to, &whole)?;
+                if found != expected {
+                    return Err(UsageError::Inexact);
+                }
             }
         }
         if head.up_to > made {
             return Err(UsageError::Behind);
         }
-        Ok(self.records(head, head.end().min(made), &(0..0))?.0)
+        let (head, _) = self.add_records(head, head.end().min(made), &(0..0))?;
+        Ok(head)
     }
 
-    fn touches(&self, head: &Head) -> bool {
+    fn overlaps(&self, head: &Head) -> bool {
         head.quarters
             .is_some_and(|(first, last)| first < self.quarters.end && last >= self.quarters.start)
     }
@@ -201,7 +208,7 @@ impl Run<'_> {
 
     /// Adds the CDRs that follow `head` up to a number, from the files and then from the state, except those of the
     /// `skipped` quarter-hours. Also returns the number of CDRs that it found in the query's other quarter-hours.
-    fn records(
+    fn add_records(
         &mut self,
         mut head: Head,
         up_to: u64,
@@ -239,13 +246,13 @@ impl Run<'_> {
         let mut reached = self.rollups.scan(after, up_to, &mut take)?;
         let mut text = Vec::new();
         while reached < up_to {
-            let some = (self.waiting)(reached + 1);
-            for (number, cdr) in some.iter().filter(|(number, _)| *number <= up_to) {
+            let batch = (self.waiting)(reached + 1);
+            for (number, cdr) in batch.iter().filter(|(number, _)| *number <= up_to) {
                 text.clear();
                 line::push(*number, cdr, &mut text);
                 take(*number, &text);
             }
-            reached = some.last().map_or(up_to, |(number, _)| *number);
+            reached = batch.last().map_or(up_to, |(number, _)| *number);
         }
         head.skip_to(up_to);
         for (minute, builder) in builders {
@@ -255,7 +262,7 @@ impl Run<'_> {
     }
 }
 
-/// The most CDRs that a query reads for want of their rollups.
+/// The most CDRs that a query reads because no rollup has them yet.
 const UNSUMMED_MAX: u64 = 300_000;
 /// The most CDRs that a query by minute reads.
 const BY_MINUTE_MAX: u64 = 50_000;

@@ -77,9 +77,9 @@ impl<'a> Record<'a> {
         Some((time(record.ended_at)?, record))
     }
 
-    /// Gives the row of the call, and a row for each of its attempts at a gateway.
+    /// Calls `add` with the row of the call, and a row for each of its attempts at a gateway.
     pub(super) fn rows(&self, mut add: impl FnMut(Names<'_>, &Figures)) {
-        let own = text(&self.gateway);
+        let call_gateway = text(&self.gateway);
         let names = |gateway, cost_currency| {
             let tenant = self.tenant_id.map_or(text(&self.tenant), TenantId::key_of);
             let trunk = text(&self.trunk);
@@ -103,13 +103,14 @@ impl<'a> Record<'a> {
             // Earlier releases name only the gateway of the last attempt, in the record itself.
             let is_last = n + 1 == self.attempts.len() && self.direction != "in";
             match text(&attempt.gateway) {
-                "" if is_last && !own.is_empty() => call.add(&attempt.figures()),
+                "" if is_last && !call_gateway.is_empty() => call.add(&attempt.figures()),
                 "" => {}
-                gateway if gateway == own => call.add(&attempt.figures()),
+                gateway if gateway == call_gateway => call.add(&attempt.figures()),
                 gateway => add(names(gateway, ""), &attempt.figures()),
             }
         }
-        add(names(own, text(&self.cost_currency)), &call);
+        add(names(call_gateway, text(&self.cost_currency)), &call);
+        // Each called tenant gets a row without money.
         for called in self.owners.iter().flat_map(|owners| &owners.called) {
             let Figures {
                 calls,
@@ -121,7 +122,7 @@ impl<'a> Record<'a> {
                 mos_count,
                 ..
             } = call;
-            let free = match called.missed_status {
+            let unbilled = match called.missed_status {
                 Some(_) => Figures {
                     calls,
                     ..Figures::default()
@@ -147,7 +148,7 @@ impl<'a> Record<'a> {
                     "",
                     "",
                 ],
-                &free,
+                &unbilled,
             );
         }
     }

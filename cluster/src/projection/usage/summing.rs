@@ -53,7 +53,7 @@ impl Rollups {
         Ok(head.count - before)
     }
 
-    /// Gives the lines in the files after one number and up to another. Stops at a gap that may still be filled, and
+    /// Calls `take` with the lines in the files after one number and up to another. Stops at a gap that may still be filled, and
     /// returns the number that it reached.
     pub(super) fn scan(
         &self,
@@ -69,7 +69,7 @@ impl Rollups {
         {
             let File { name, len, .. } = &part.file;
             let end = reached.min(part.last);
-            let give = |line: &[u8]| {
+            let visit_line = |line: &[u8]| {
                 match whole_number(line) {
                     Some(number) if number > end => return ControlFlow::Break(()),
                     Some(number) if number > after => take(number, line),
@@ -78,7 +78,7 @@ impl Rollups {
                 ControlFlow::Continue(())
             };
             let read = reader::seek(&*self.files.disk, name, *len, after + 1)
-                .and_then(|at| reader::each_line(&*self.files.disk, name, (at, *len), give));
+                .and_then(|at| reader::each_line(&*self.files.disk, name, (at, *len), visit_line));
             match read {
                 Ok(()) => {}
                 // Retention has removed it meanwhile.

@@ -181,7 +181,7 @@ fn fetch(to: &Arc<Projection>, from: &Arc<Projection>, made: u64) {
             break;
         }
     }
-    rollups(to).give_up_missing(true, &[1]);
+    rollups(to).mark_missing_as_lost(true, &[1]);
 }
 
 fn rollups(files: &Arc<Projection>) -> super::Rollups {
@@ -285,7 +285,7 @@ fn a_node_that_lacks_records_fetches_their_rollups_and_answers_only_then() {
     for disk in [plain(10..=11), Arc::default()] {
         let new = open(&disk);
         rollups(&new).sum_next().unwrap();
-        rollups(&new).give_up_missing(true, &[1]);
+        rollups(&new).mark_missing_as_lost(true, &[1]);
         assert!(matches!(sum(&new, ALL, 11), Err(UsageError::Pending)));
         fetch(&new, &old, 11);
         for new in [new, open(&disk)] {
@@ -304,7 +304,7 @@ fn records_that_were_deleted_unsummed_are_reported_and_the_fullest_rollup_counts
         );
         let projection = open(&disk);
         rollups(&projection).sum_next().unwrap();
-        rollups(&projection).give_up_missing(true, &[]);
+        rollups(&projection).mark_missing_as_lost(true, &[]);
         projection
     });
     let since = |projection: &Arc<Projection>, from| {
@@ -339,7 +339,7 @@ fn records_that_were_deleted_unsummed_are_reported_and_the_fullest_rollup_counts
 }
 
 #[test]
-fn a_damaged_rollup_is_made_again() {
+fn a_damaged_rollup_is_rebuilt() {
     let disk = plain(1..=7);
     let projection = open(&disk);
     rollups(&projection).sum_next().unwrap();

@@ -225,7 +225,7 @@ impl Balances {
                 })
             };
         }
-        if let Some(balance) = balance.filter(|balance| !balance.takes(currency)) {
+        if let Some(balance) = balance.filter(|balance| !balance.accepts_currency(currency)) {
             let currency = balance.currency.clone();
             return Err(Refused::OtherCurrency {
                 tenant: tenant.clone(),
@@ -280,7 +280,7 @@ impl Balances {
     fn accepts_currency(&self, tenant: &Name, currency: &str) -> bool {
         self.all
             .get(tenant)
-            .is_none_or(|balance| balance.takes(currency))
+            .is_none_or(|balance| balance.accepts_currency(currency))
     }
 
     /// The money that a tenant may reserve, and the limit that leaves no more than that.

@@ -38,21 +38,14 @@ impl<'a> Terms<'a> {
             self.resources,
         )?;
         let (caller, at) = match self.calls.records().get(&id.original()) {
-            Some(record) => (
-                record
-                    .admit
-                    .facts
-                    .rated(reserve.direction, WallTime(0))
-                    .caller,
-                LiveCall::Full(record).answered_at(),
-            ),
-            None => (
-                "",
-                self.calls
-                    .summaries()
-                    .get(&id)
-                    .and_then(|summary| summary.answered_at),
-            ),
+            Some(record) => {
+                let rated = record.admit.facts.rated(reserve.direction, WallTime(0));
+                (rated.caller, LiveCall::Full(record).answered_at())
+            }
+            None => {
+                let summary = self.calls.summaries().get(&id);
+                ("", summary.and_then(|summary| summary.answered_at))
+            }
         };
         let call = Rated::outgoing(&reserve.to, caller, at.unwrap_or_default());
         Some((
@@ -78,11 +71,8 @@ impl<'a> Terms<'a> {
 impl Reserve {
     /// When it is used up, once the call is answered.
     fn ends(&self) -> Option<ClusterTime> {
-        Some(ClusterTime(
-            self.answered?
-                .0
-                .saturating_add(self.covered.seconds.saturating_mul(1_000)),
-        ))
+        let covered_ms = self.covered.seconds.saturating_mul(1_000);
+        Some(ClusterTime(self.answered?.0.saturating_add(covered_ms)))
     }
 }
 

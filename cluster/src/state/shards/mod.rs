@@ -50,14 +50,14 @@ pub struct Shard {
     pub users: Vec<NodeId>,
     /// Whether it takes no more calls.
     pub is_closing: bool,
-    /// Since when too few of its nodes are members for it ever to decide again.
+    /// The time at which it lost its majority for good, because too many of its nodes were removed.
     pub lost_at: Option<ClusterTime>,
     /// The number of calls that it stores.
     pub calls: usize,
     pub(crate) grants: BTreeMap<Scope, Grant>,
     /// Homes that have changed hands, to which epoch and when, and whose calls it has not handed over yet.
     claims: BTreeMap<HomeId, (Epoch, ClusterTime)>,
-    /// Its nonces that were recalled, and when; no time: they are back, and not used yet.
+    /// Its recalled nonces, with the time of the recall; `None` once a nonce is returned and still unused.
     nonces: BTreeMap<Nonce, Option<ClusterTime>>,
     /// Calls that the main group has decided instead, and that the shard may still report as admitted.
     withdrawn: BTreeSet<CallId>,
@@ -92,7 +92,7 @@ impl Shard {
             .count()
     }
 
-    /// Whether those are enough for it to decide.
+    /// Whether a majority of its nodes is alive.
     pub fn has_majority(&self, state: &State) -> bool {
         self.alive(state) * 2 > self.replicas.len()
     }

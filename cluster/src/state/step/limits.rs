@@ -84,13 +84,13 @@ impl CallStep<'_> {
                 }
                 self.full_window(&self.counted_gateway(at, target, ongoing)?, grants)
             };
-            match full.or_else(forwarder_window).or_else(gateway_window) {
-                _ if is_exempt(admit) => return Ok(at),
-                None => return Ok(at),
-                Some(limited) => {
-                    first_refusal.get_or_insert(limited);
-                }
+            let Some(limited) = full.or_else(forwarder_window).or_else(gateway_window) else {
+                return Ok(at);
+            };
+            if is_exempt(admit) {
+                return Ok(at);
             }
+            first_refusal.get_or_insert(limited);
         }
         // A plan always has a target (`trunk`), and an attempt names one of its plan (`call`). A caller that violates
         // this gets a limit of 0.
@@ -154,8 +154,10 @@ impl CallStep<'_> {
             target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
         let is_counted =
             ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
-        (is_gateway && !is_counted && !self.state.resources.gate().is_emergency_leg(target))
-            .then(|| target.party.scope())
+        if !is_gateway || is_counted || self.state.resources.gate().is_emergency_leg(target) {
+            return None;
+        }
+        Some(target.party.scope())
     }
 
     fn lent(&self, scope: &Scope, grants: Grants) -> u32 {
