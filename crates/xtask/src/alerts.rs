@@ -16,12 +16,8 @@ pub fn check() -> Result<(), Failure> {
         .run()?;
     let from = shell::root().join("deploy/grafana.json");
     let to = shell::target().join("tools/dashboard.yml");
-    let dashboard =
-        fs::read_to_string(&from).map_err(|error| Failure::File { path: from, error })?;
-    fs::write(&to, as_rules(&dashboard)).map_err(|error| Failure::File {
-        path: to.clone(),
-        error,
-    })?;
+    let dashboard = fs::read_to_string(&from).map_err(Failure::file(&from))?;
+    fs::write(&to, as_rules(&dashboard)).map_err(Failure::file(&to))?;
     Run::new(&promtool)
         .args(["check", "rules"])
         .args([to])
@@ -61,10 +57,7 @@ fn promtool() -> Result<PathBuf, Failure> {
             remedy,
         });
     }
-    fs::create_dir_all(&tools).map_err(|error| Failure::File {
-        path: tools.clone(),
-        error,
-    })?;
+    fs::create_dir_all(&tools).map_err(Failure::file(&tools))?;
     Run::new("sh")
         .args(["-c", FETCH, "sh"])
         .args([tools])

@@ -18,10 +18,7 @@ pub fn check(corpus: &Path) -> Result<(), Failure> {
         .args(["--profile", PROFILE, "--workspace", "--bin", "corpus"])
         .run()?;
     // Commands run at the root of the repository; the user's working directory may differ.
-    let corpus = std::path::absolute(corpus).map_err(|error| Failure::File {
-        path: corpus.to_owned(),
-        error,
-    })?;
+    let corpus = std::path::absolute(corpus).map_err(Failure::file(corpus))?;
     Run::new(shell::target().join(PROFILE).join("corpus"))
         .args([corpus])
         .env("BANYAN_BIN", shell::banyan())

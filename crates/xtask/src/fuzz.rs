@@ -2,7 +2,7 @@
 //!
 //! The targets are the `[[bin]]`s of `tests/fuzz`, a workspace of its own so that instrumented
 //! crates never mix with ours. The code under test has no `unsafe`, so no address sanitizer is
-//! needed, and the stable compiler does.
+//! needed, and the stable compiler is enough.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -58,10 +58,7 @@ impl Fuzzing {
         let seeds = folder.join("seeds").join(target);
         let artifacts = folder.join("artifacts").join(target);
         for dir in [&corpus, &artifacts] {
-            fs::create_dir_all(dir).map_err(|error| Failure::File {
-                path: dir.clone(),
-                error,
-            })?;
+            fs::create_dir_all(dir).map_err(Failure::file(dir))?;
         }
         let binary = binaries.join(target);
         let mut run = Run::new(&binary).args([&corpus]);
@@ -77,14 +74,8 @@ impl Fuzzing {
             format!("-artifact_prefix={}/", artifacts.display()),
         ]);
         let log = binaries.join(format!("{target}.log"));
-        let output = File::create(&log).map_err(|error| Failure::File {
-            path: log.clone(),
-            error,
-        })?;
-        let errors = output.try_clone().map_err(|error| Failure::File {
-            path: log.clone(),
-            error,
-        })?;
+        let output = File::create(&log).map_err(Failure::file(&log))?;
+        let errors = output.try_clone().map_err(Failure::file(&log))?;
         let line = run.line();
         println!("   $ {line}");
         let child = run
@@ -128,9 +119,7 @@ impl Fuzzing {
             replay: format!("{} {artifact}", self.binary.display()),
         })
     }
-}
 
-impl Fuzzing {
     /// Waits for the target to exit, and prints its progress each minute.
     fn wait(&mut self) -> Result<ExitStatus, Failure> {
         for second in 1_u32.. {
@@ -228,10 +217,7 @@ fn progress(log: &str) -> &str {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let bytes = fs::read(path).map_err(|error| Failure::File {
-        path: path.to_owned(),
-        error,
-    })?;
+    let bytes = fs::read(path).map_err(Failure::file(path))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 

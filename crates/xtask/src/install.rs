@@ -6,17 +6,14 @@ use std::path::Path;
 use crate::shell::{self, Failure, Run};
 use crate::{package, packages};
 
-/// Makes the package of the suite's own program, a system without anything else, and boots that.
+/// Packages the suite's own program, installs a minimal Debian, and boots that with the package.
 pub fn check() -> Result<(), Failure> {
     packages::fresh_systems()?;
     package::run(&[package::Kind::Deb], Some(shell::banyan()))?;
     let home = shell::target().join("install");
     let root = home.join("root");
     remove(&root)?;
-    fs::create_dir_all(&home).map_err(|error| Failure::File {
-        path: home.clone(),
-        error,
-    })?;
+    fs::create_dir_all(&home).map_err(Failure::file(&home))?;
     Run::new("mmdebstrap")
         .args([
             "--quiet",
@@ -26,18 +23,21 @@ pub fn check() -> Result<(), Failure> {
         ])
         .args([&root])
         .run()?;
-    let made = shell::target().join("package");
+    let packages_folder = shell::target().join("package");
     let name = Run::new("sh")
         .args(["-c", "cd \"$1\" && ls banyan_*.deb", "sh"])
-        .args([&made])
+        .args([&packages_folder])
         .read()?;
-    put(&made.join(name.trim()), &root.join("root/banyan.deb"))?;
+    copy(
+        &packages_folder.join(name.trim()),
+        &root.join("root/banyan.deb"),
+    )?;
     let scripts = shell::root().join("tests/install");
-    put(
+    copy(
         &scripts.join("first-call.sh"),
         &root.join("root/first-call.sh"),
     )?;
-    put(
+    copy(
         &scripts.join("first-call.service"),
         &root.join("etc/systemd/system/first-call.service"),
     )?;
@@ -61,28 +61,19 @@ pub fn check() -> Result<(), Failure> {
     let report = root.join("root/report");
     print!(
         "{}",
-        fs::read_to_string(&report).map_err(|error| Failure::File {
-            path: report,
-            error
-        })?
+        fs::read_to_string(&report).map_err(Failure::file(&report))?
     );
     booted?;
     remove(&root)
 }
 
-fn put(from: &Path, to: &Path) -> Result<(), Failure> {
-    fs::copy(from, to).map(drop).map_err(|error| Failure::File {
-        path: from.to_owned(),
-        error,
-    })
+fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
+    fs::copy(from, to).map(drop).map_err(Failure::file(from))
 }
 
 fn remove(root: &Path) -> Result<(), Failure> {
     if root.exists() {
-        fs::remove_dir_all(root).map_err(|error| Failure::File {
-            path: root.to_owned(),
-            error,
-        })?;
+        fs::remove_dir_all(root).map_err(Failure::file(root))?;
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ fn list_binaries() -> Result<(), Failure> {
         .args(["--list-type", "binaries-only", "--message-format", "json"]);
     let metadata = Run::cargo("metadata").args(["--format-version", "1"]);
     for (run, path) in [(list, binaries()), (metadata, packages())] {
-        fs::write(&path, run.read()?).map_err(|error| Failure::File { path, error })?;
+        fs::write(&path, run.read()?).map_err(Failure::file(&path))?;
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ pub fn tests() -> Result<(), Failure> {
     charts()
 }
 
-/// Chromium, and what drives and examines it in `tests/browser`. Returns the folder of the modules.
+/// Chromium, Playwright and axe, for `tests/browser`. Returns the folder of the modules.
 pub fn browser() -> Result<PathBuf, Failure> {
     ensure(&[
         ("chromium", "chromium"),
@@ -55,7 +55,7 @@ pub fn browser() -> Result<PathBuf, Failure> {
     )
 }
 
-/// PJSIP, Sippy's B2BUA and OpenTelemetry's schema, and what makes clients of the API, where `tests/src/stack.rs` looks for them.
+/// PJSIP, Sippy's B2BUA and OpenTelemetry's schema, and the OpenAPI client generator, where `tests/src/stack.rs` looks for them.
 /// Debian has no package of any.
 fn python() -> Result<(), Failure> {
     modules("tools/python", &["--no-deps"], &PYTHON)?;
@@ -70,11 +70,11 @@ pub fn modules(
     wanted: &[(&str, &str)],
 ) -> Result<PathBuf, Failure> {
     let modules = shell::target().join(folder);
-    let is_there = |(name, version): &(&str, &str)| {
+    let is_installed = |(name, version): &(&str, &str)| {
         let known = format!("{}-{version}.dist-info", name.replace('-', "_"));
         modules.join(known).is_dir()
     };
-    if wanted.iter().all(is_there) {
+    if wanted.iter().all(is_installed) {
         return Ok(modules);
     }
     Run::new("python3")
@@ -101,12 +101,12 @@ pub fn modules(
 /// The same for packages of npm.
 pub fn node_modules(folder: &str, wanted: &[(&str, &str)]) -> Result<PathBuf, Failure> {
     let folder = shell::target().join(folder);
-    let is_there = |(name, version): &(&str, &str)| {
+    let is_installed = |(name, version): &(&str, &str)| {
         let manifest =
             std::fs::read_to_string(folder.join("node_modules").join(name).join("package.json"));
         manifest.is_ok_and(|text| text.contains(&format!("\"version\": \"{version}\"")))
     };
-    if !wanted.iter().all(is_there) {
+    if !wanted.iter().all(is_installed) {
         ensure(&[("npm", "npm")])?;
         Run::new("npm")
             .args([

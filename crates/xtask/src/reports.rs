@@ -25,7 +25,7 @@ pub fn keep(report: &Path, name: &str) -> Result<(), Failure> {
     let path = folder().join(name);
     // The two may be on different file systems.
     let moved = fs::copy(report, &path).and_then(|_| fs::remove_file(report));
-    moved.map_err(|error| Failure::File { path, error })
+    moved.map_err(Failure::file(&path))
 }
 
 /// The first name of the form `stem-N.xml` that is free.
@@ -38,8 +38,5 @@ pub fn unused_xml_name(stem: &str) -> String {
 
 /// Creates the folder if it is missing.
 pub fn create() -> Result<(), Failure> {
-    fs::create_dir_all(folder()).map_err(|error| Failure::File {
-        path: folder(),
-        error,
-    })
+    fs::create_dir_all(folder()).map_err(Failure::file(&folder()))
 }

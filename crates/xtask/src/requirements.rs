@@ -212,10 +212,7 @@ fn tests_in(source: &str) -> Vec<String> {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| Failure::File {
-        path: path.to_owned(),
-        error,
-    })
+    fs::read_to_string(path).map_err(Failure::file(path))
 }
 
 /// The result of each test, by its name without modules.

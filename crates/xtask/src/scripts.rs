@@ -142,10 +142,7 @@ fn javascript(all: &[&Path], sources: &[&Path]) -> Result<(), Failure> {
     let tools = packages::node_modules("tools/js-lint", &NODE_MODULES)?;
     // Beside the modules that it imports.
     let config = tools.join("eslint.config.mjs");
-    fs::write(&config, ESLINT).map_err(|error| Failure::File {
-        path: config.clone(),
-        error,
-    })?;
+    fs::write(&config, ESLINT).map_err(Failure::file(&config))?;
     let program = |name: &str| Run::new(tools.join("node_modules/.bin").join(name));
     program("eslint")
         .args(["--max-warnings", "0", "--config"])

@@ -1,10 +1,10 @@
-//! The stage `seeds` of `cargo xtask prove`: simulated worlds that no earlier run has played.
+//! The stage `seeds` of `cargo xtask prove`: simulated worlds that no earlier run has tried.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::shell::{self, Failure, PROFILE, Run};
 
-/// Plays new seeds, or those from `BANYAN_SEED` on, and fails if one has a violation that is no known failure.
+/// Runs new seeds, or those from `BANYAN_SEED` on, and fails if one has a violation that is no known failure.
 pub fn sweep() -> Result<(), Failure> {
     let first: u64 = match std::env::var("BANYAN_SEED") {
         Ok(text) => text.trim().parse().map_err(|_| Failure::Unknown {

@@ -103,12 +103,11 @@ impl Run {
     /// # Errors
     /// When it can't be started.
     pub fn code(&self) -> Result<Option<i32>, Failure> {
-        Ok(self
+        let output = self
             .command()
             .output()
-            .map_err(|error| self.spawn_failure(error))?
-            .status
-            .code())
+            .map_err(|error| self.spawn_failure(error))?;
+        Ok(output.status.code())
     }
 
     /// Builds the [`Command`].
@@ -126,12 +125,13 @@ impl Run {
         command.args(&self.arguments).current_dir(root());
         // Remove the variables that our parent cargo set for this package. Build scripts read them (ring's does), so a
         // nested cargo would rebuild what a directly started one has built.
-        let ours = |key: &OsStr| {
-            OURS.iter()
+        let is_package_variable = |key: &OsStr| {
+            CARGO_PACKAGE_PREFIXES
+                .iter()
                 .any(|prefix| key.to_string_lossy().starts_with(prefix))
         };
         for (key, _) in std::env::vars_os() {
-            if ours(&key) {
+            if is_package_variable(&key) {
                 command.env_remove(key);
             }
         }
@@ -267,6 +267,14 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// For `map_err`: turns an I/O error into a failure that names the file.
+    pub fn file(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+        move |error| Failure::File {
+            path: path.to_owned(),
+            error,
+        }
+    }
+
     /// Combines the results of independent steps. Unlike `collect`, it continues after a failure.
     pub fn combine(results: impl IntoIterator<Item = Result<(), Failure>>) -> Result<(), Failure> {
         let mut failures: Vec<Failure> = results.into_iter().filter_map(Result::err).collect();
@@ -381,7 +389,7 @@ pub fn quoted(word: &str) -> String {
 }
 
 /// Prefixes of the package variables that cargo sets for a program.
-const OURS: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
+const CARGO_PACKAGE_PREFIXES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
 /// The exit code of timeout(1) when it has ended its command.
 pub const TIMED_OUT: i32 = 124;

@@ -104,7 +104,7 @@ pub fn stages(length: Length, corpus: Option<PathBuf>) -> Stages {
     }
 }
 
-/// Each of these takes minutes. What the fuzz targets assert, seeded tests of each crate assert, too.
+/// Each of these takes minutes. Each crate's seeded tests check the same invariants as its fuzz targets.
 fn append_prove_stages(stages: Stages) -> Stages {
     stages
         .stage("docs", lint::docs)
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_minutes_is_a_stage_of_prove_alone() {
+    fn slow_stages_run_only_in_prove() {
         for only in ["museum", "fuzz", "upgrade", "seeds"].map(|name| [name.to_owned()]) {
             assert!(stages(Length::Test, None).select(&only, &[]).is_err());
             assert!(stages(Length::Prove, None).select(&only, &[]).is_ok());

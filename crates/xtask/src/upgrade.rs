@@ -1,4 +1,4 @@
-//! The programs of the releases, each built once from the repository's own history, beside today's in one cluster.
+//! The programs of earlier releases for the upgrade tests, each built once from the repository's history.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use crate::shell::{self, Failure, PROFILE, Run};
 /// The commits of the releases 0.1, 0.2, 0.3 and 0.4.
 pub const RELEASES: [&str; 4] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b"];
 
-/// The program of a release; built where it is not there yet.
+/// The program of a release; built if it is missing.
 pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
     let home = shell::target().join(format!("release-{release}"));
     let program = home.join("target").join(PROFILE).join("banyan");
@@ -30,10 +30,7 @@ pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
         });
     }
     let source = home.join("source");
-    fs::create_dir_all(&source).map_err(|error| Failure::File {
-        path: source.clone(),
-        error,
-    })?;
+    fs::create_dir_all(&source).map_err(Failure::file(&source))?;
     let archive = home.join("source.tar");
     Run::new("git")
         .args(["archive", "--output"])

@@ -17,21 +17,21 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
     }
     write(&control.join("conffiles"), "/etc/banyan/node.toml\n")?;
     let libraries = libraries(release)?;
-    let about = format!(
+    let fields = format!(
         "Depends: {libraries}, passwd\nRecommends: systemd, ca-certificates\nDescription: SIP trunk cluster whose calls survive their node\n \
          What a telephone provider or a contact centre puts between its PBXs and the\n public network.\n"
     );
-    build(release, &root, "banyan", "net", &about)?;
+    build(release, &root, "banyan", "net", &fields)?;
 
-    let identity = Run::new("readelf")
+    let build_id = Run::new("readelf")
         .args(["--notes"])
         .args([&release.program])
         .read()?;
-    let identity = identity
+    let build_id = build_id
         .lines()
         .find_map(|line| line.trim().strip_prefix("Build ID: "))
         .unwrap_or_default();
-    let (folder, name) = identity.split_at_checked(2).unwrap_or_default();
+    let (folder, name) = build_id.split_at_checked(2).unwrap_or_default();
     let root = release.work.join("symbols");
     copy(
         &release.symbols,
@@ -40,11 +40,11 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
             .join(folder)
             .join(format!("{name}.debug")),
     )?;
-    let about = format!(
+    let fields = format!(
         "Depends: banyan (= {})\nDescription: debug symbols for banyan\n For backtraces and profiles with the names of functions.\n",
         release.version
     );
-    build(release, &root, "banyan-dbgsym", "debug", &about)
+    build(release, &root, "banyan-dbgsym", "debug", &fields)
 }
 
 /// The packages of the shared libraries that the program loads, in the versions that it needs.
@@ -70,7 +70,7 @@ fn build(
     root: &Path,
     name: &str,
     section: &str,
-    about: &str,
+    fields: &str,
 ) -> Result<(), Failure> {
     let Release {
         version,
@@ -83,7 +83,7 @@ fn build(
         &control,
         &format!(
             "Package: {name}\nVersion: {version}\nArchitecture: {architecture}\nSection: {section}\nPriority: optional\n\
-             Maintainer: The Banyan authors <banyan@example.net>\nHomepage: {home_page}\n{about}"
+             Maintainer: The Banyan authors <banyan@example.net>\nHomepage: {home_page}\n{fields}"
         ),
     )?;
     // Checksums let `dpkg --verify` find changed files.

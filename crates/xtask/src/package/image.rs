@@ -39,12 +39,12 @@ pub fn pack(release: &Release) -> Result<(), Failure> {
         .args([&root, &layer])
         .args([&release.time, USER])
         .run()?;
-    let plain = digest(&layer)?;
+    let diff_id = digest(&layer)?;
     Run::new("gzip").args(["-9nf"]).args([&layer]).run()?;
     let packed = release.work.join("layer.tar.gz");
     let layer = blob(&packed, &blobs)?;
     let config = release.work.join("config.json");
-    write(&config, &describe(release, &plain)?)?;
+    write(&config, &describe(release, &diff_id)?)?;
     // Docker without the containerd store reads this file in place of `index.json`.
     write(
         &layout.join("manifest.json"),
@@ -105,7 +105,7 @@ fn libraries(release: &Release, root: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
+fn describe(release: &Release, diff_id: &str) -> Result<String, Failure> {
     let created = Run::new("date")
         .args([
             "--utc",
@@ -118,7 +118,7 @@ fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
          \"Entrypoint\":[\"/usr/bin/banyan\"],\"Cmd\":[\"server\",\"--config\",\"/etc/banyan/node.toml\"],\
          \"WorkingDir\":\"/var/lib/banyan\",\"Volumes\":{{\"/var/lib/banyan\":{{}}}},\"StopSignal\":\"SIGTERM\",\
          \"Labels\":{{\"org.opencontainers.image.source\":\"{}\",\"org.opencontainers.image.licenses\":\"Apache-2.0 OR MIT\"}}}},\
-         \"rootfs\":{{\"type\":\"layers\",\"diff_ids\":[\"sha256:{plain}\"]}}}}",
+         \"rootfs\":{{\"type\":\"layers\",\"diff_ids\":[\"sha256:{diff_id}\"]}}}}",
         created.trim(),
         release.architecture,
         release.home_page
@@ -128,12 +128,7 @@ fn describe(release: &Release, plain: &str) -> Result<String, Failure> {
 /// Stores a file as a blob, and returns the digest and size fields of its descriptor.
 fn blob(file: &Path, blobs: &Path) -> Result<String, Failure> {
     let digest = digest(file)?;
-    let size = fs::metadata(file)
-        .map_err(|error| Failure::File {
-            path: file.to_owned(),
-            error,
-        })?
-        .len();
+    let size = fs::metadata(file).map_err(Failure::file(file))?.len();
     copy(file, &blobs.join(&digest))?;
     Ok(format!("\"digest\":\"sha256:{digest}\",\"size\":{size}"))
 }

@@ -71,8 +71,8 @@ pub fn run(kinds: &[Kind], program: Option<PathBuf>) -> Result<(), Failure> {
         .run()
 }
 
-/// When the commit was made.
-fn time() -> Result<String, Failure> {
+/// The commit's time, in seconds since 1970.
+fn commit_time() -> Result<String, Failure> {
     let output = Run::new("git").args(["log", "-1", "--format=%ct"]).read()?;
     Ok(output.trim().to_owned())
 }
@@ -88,16 +88,16 @@ fn build() -> Result<(), Failure> {
             .trim(),
     );
     // If two prefixes match, the compilers use the last one.
-    let places = [
+    let prefixes = [
         (cargo, "/cargo"),
         (Some(compiler), "/rust"),
         (Some(shell::root()), "/banyan"),
         (Some(shell::target()), "/target"),
     ];
-    let places = places
+    let prefixes = prefixes
         .iter()
-        .filter_map(|(place, name)| Some(format!("{}={name}", place.as_ref()?.display())));
-    let (rust, c): (Vec<_>, Vec<_>) = places
+        .filter_map(|(prefix, name)| Some(format!("{}={name}", prefix.as_ref()?.display())));
+    let (rust, c): (Vec<_>, Vec<_>) = prefixes
         .map(|mapping| {
             (
                 format!("--remap-path-prefix={mapping}"),
@@ -116,7 +116,7 @@ fn build() -> Result<(), Failure> {
         ])
         .args([format!("build.rustflags={rust:?}")])
         .env("CFLAGS", c.join(" "))
-        .env("SOURCE_DATE_EPOCH", time()?)
+        .env("SOURCE_DATE_EPOCH", commit_time()?)
         .run()
 }
 
@@ -124,10 +124,7 @@ impl Release {
     fn prepare(built: &Path) -> Result<Self, Failure> {
         let work = shell::target().join("package/work");
         if work.exists() {
-            fs::remove_dir_all(&work).map_err(|error| Failure::File {
-                path: work.clone(),
-                error,
-            })?;
+            fs::remove_dir_all(&work).map_err(Failure::file(&work))?;
         }
         create(&work)?;
         let read = |program: &str, arguments: &[&str]| {
@@ -138,7 +135,7 @@ impl Release {
         };
         let release = Release {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            time: time()?,
+            time: commit_time()?,
             architecture: read("dpkg", &["--print-architecture"])?,
             home_page: env!("CARGO_PKG_REPOSITORY").to_owned(),
             out: shell::target().join("package"),
@@ -226,10 +223,7 @@ fn installed(unit: &str) -> String {
 }
 
 fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let entries = fs::read_dir(folder).map_err(|error| Failure::File {
-        path: folder.to_owned(),
-        error,
-    })?;
+    let entries = fs::read_dir(folder).map_err(Failure::file(folder))?;
     Ok(entries
         .flatten()
         .map(|entry| entry.path())
@@ -238,33 +232,21 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn create(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(path).map_err(|error| Failure::File {
-        path: path.to_owned(),
-        error,
-    })
+    fs::create_dir_all(path).map_err(Failure::file(path))
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|error| Failure::File {
-        path: path.to_owned(),
-        error,
-    })
+    fs::read_to_string(path).map_err(Failure::file(path))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     path.parent().map_or(Ok(()), create)?;
-    fs::write(path, text).map_err(|error| Failure::File {
-        path: path.to_owned(),
-        error,
-    })
+    fs::write(path, text).map_err(Failure::file(path))
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     to.parent().map_or(Ok(()), create)?;
-    fs::copy(from, to).map(drop).map_err(|error| Failure::File {
-        path: from.to_owned(),
-        error,
-    })
+    fs::copy(from, to).map(drop).map_err(Failure::file(from))
 }
 
 /// Copies a folder with everything below it.

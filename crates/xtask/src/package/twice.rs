@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::shell::{self, Failure, Run};
 
-/// Makes them of the suite's own program and compares.
+/// Packages the suite's own program twice, and compares the results.
 pub fn check() -> Result<(), Failure> {
     // Not `current_exe`: the stage `build` may have replaced the file of this process.
     let xtask = shell::banyan().with_file_name("xtask");
@@ -14,7 +14,7 @@ pub fn check() -> Result<(), Failure> {
     for ((_, mask, zone, language), folder) in ENVIRONMENTS.iter().zip(&folders) {
         let made = folder.join("package");
         if made.exists() {
-            fs::remove_dir_all(&made).map_err(|error| Failure::File { path: made, error })?;
+            fs::remove_dir_all(&made).map_err(Failure::file(&made))?;
         }
         Run::new("sh")
             .args([

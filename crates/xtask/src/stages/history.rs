@@ -57,10 +57,7 @@ impl History {
             .open(&self.path);
         // A single write, so that lines of concurrent stages do not interleave.
         let written = file.and_then(|mut file| file.write_all(entry.line().as_bytes()));
-        written.map_err(|error| Failure::File {
-            path: self.path.clone(),
-            error,
-        })
+        written.map_err(Failure::file(&self.path))
     }
 
     /// Whether the last run of this stage on the current source passed.

@@ -139,7 +139,7 @@ impl Verdict {
 }
 
 fn redirect_output(path: PathBuf, mode: Mode) -> Result<(), Failure> {
-    let log = File::create(&path).map_err(|error| Failure::File { path, error })?;
+    let log = File::create(&path).map_err(Failure::file(&path))?;
     Background {
         log,
         is_idle: mode == Mode::Idle,
