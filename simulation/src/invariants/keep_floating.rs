@@ -121,7 +121,7 @@ impl Invariant for KeptSafely {
 
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
-        let node = sent.answered_by.node();
+        let node = sent.process.node();
         if node == 0 {
             self.peers_sent
                 .extend(message.number.map(|number| (number, sent.at)));
@@ -166,7 +166,7 @@ impl Invariant for KeptSafely {
 
 /// The sender's incarnation, if it has no lease and its guard keeps the source address.
 fn unleased_sender(guards: &Guards, sent: &Sent<'_>) -> Option<call::Incarnation> {
-    let node = sent.answered_by.node();
+    let node = sent.process.node();
     let cluster = sent
         .nodes
         .iter()
