@@ -16,7 +16,7 @@ const DISK: u64 = 96 << 20;
 
 /// An unroutable number; its refusal is written to disk too.
 const UNROUTABLE: &str = "+31209999999";
-const TAKES_NO_MORE: &str = "the disk takes no more";
+const NOT_WRITABLE: &str = "the disk is full or not writable";
 
 /// The status and body of `/readyz`.
 fn readiness(node: &Node) -> (u16, String) {
@@ -66,7 +66,7 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
         node.log_tail()
     );
     small_disk::fill(&node);
-    assert_refuses(&node, &caller, TAKES_NO_MORE, TAKES_NO_MORE);
+    assert_refuses(&node, &caller, NOT_WRITABLE, NOT_WRITABLE);
     small_disk::empty(&node);
     node.wait_ready();
 
@@ -74,8 +74,8 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
     assert_refuses(
         &node,
         &caller,
-        "nearly all files are open that may be",
-        "nearly all files are open that may be",
+        "near the open file limit",
+        "near the open file limit",
     );
     drop(few);
     node.wait_ready();
@@ -84,8 +84,8 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
     assert_refuses(
         &node,
         &caller,
-        "memory is nearly gone",
-        "memory is nearly gone",
+        "near the memory limit",
+        "near the memory limit",
     );
     drop(little);
     node.wait_ready();
@@ -135,7 +135,7 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     small_disk::freeze(&node, true);
     // The stall is detected only once a write is attempted.
     invite(&other, node.sip(), UNROUTABLE);
-    assert_refuses(&node, &caller, "the disk does not answer", TAKES_NO_MORE);
+    assert_refuses(&node, &caller, "the disk does not answer", NOT_WRITABLE);
     small_disk::freeze(&node, false);
     node.wait_ready();
     let report = calls.hang_up();
@@ -144,7 +144,7 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     let _calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::damage(&node);
     invite(&other, node.sip(), UNROUTABLE);
-    assert_refuses(&node, &caller, "the disk is read-only", TAKES_NO_MORE);
+    assert_refuses(&node, &caller, "the disk is read-only", NOT_WRITABLE);
     assert!(
         node.calls().is_some_and(|calls| calls.len() >= 5),
         "they go on: {}",

@@ -115,7 +115,7 @@ impl Overload {
         self.site.metrics.shed(why);
         tracing::debug!(?why, "a new call is refused");
         refusals::note(&self.site, incoming, Rule::Shed, why.label());
-        let bytes = self.answer(incoming, why.lacks());
+        let bytes = self.answer(incoming, why.exhausted_resource());
         self.note(incoming);
         self.responder.refuse(incoming, 503, bytes);
     }
@@ -143,8 +143,8 @@ impl Overload {
     }
 
     /// Builds a 503, with a reason if the cause is not mere load.
-    fn answer(&self, incoming: &Incoming<'_>, lacks: Option<&'static str>) -> Bytes {
-        match self.site.readiness.removal_reason().or(lacks) {
+    fn answer(&self, incoming: &Incoming<'_>, exhausted: Option<&'static str>) -> Bytes {
+        match self.site.readiness.removal_reason().or(exhausted) {
             Some(text) => self.responder.lacking(incoming, text),
             None => self.responder.overloaded(incoming),
         }

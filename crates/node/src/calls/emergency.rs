@@ -204,7 +204,7 @@ impl EmergencyCalls {
         if has_room {
             unrecorded.calls.insert(id, Journal::new(home));
             add(&self.site.metrics.solo);
-            tracing::warn!(call = %id, "no majority can be reached: an emergency call goes on without one");
+            tracing::warn!(call = %id, "no quorum: an emergency call is routed anyway, and its CDR is written when the quorum returns");
         }
         has_room
     }

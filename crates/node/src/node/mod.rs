@@ -221,7 +221,7 @@ impl NodeHandle {
         }
         let exhausted = parts.site.metrics.system.out();
         exhausted
-            .and_then(ShedReason::lacks)
+            .and_then(ShedReason::exhausted_resource)
             .unwrap_or("the node starts")
     }
 

@@ -48,11 +48,11 @@ impl ShedReason {
     }
 
     /// A description of the exhausted system resource; `None` if the cause is only load.
-    pub(crate) const fn lacks(self) -> Option<&'static str> {
+    pub(crate) const fn exhausted_resource(self) -> Option<&'static str> {
         match self {
-            ShedReason::Disk => Some("the disk takes no more"),
-            ShedReason::Files => Some("nearly all files are open that may be"),
-            ShedReason::Memory => Some("memory is nearly gone"),
+            ShedReason::Disk => Some("the disk is full or not writable"),
+            ShedReason::Files => Some("near the open file limit"),
+            ShedReason::Memory => Some("near the memory limit"),
             _ => None,
         }
     }
