@@ -134,7 +134,7 @@ impl Cluster {
         let listeners = Listeners::new(sink);
         let Recovered {
             log,
-            place,
+            snapshot,
             proposer,
             projection,
             replica,
@@ -152,7 +152,7 @@ impl Cluster {
             seams: seams.clone(),
             rng,
             replicated: replica.clone(),
-            place,
+            snapshot,
         };
         let raft = Raft::start(params, replica.clone(), &config.peers, waiting.clone()).await?;
         let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, listeners);

@@ -13,7 +13,9 @@ use crate::command::{Booted, Outcome, Refused};
 use crate::config::Config;
 use crate::log::Log;
 use crate::projection::{Projection, Series};
-use crate::raft::{OpenError, Place, RaftError, find_snapshot, read_divergence, read_older_copy};
+use crate::raft::{
+    OpenError, RaftError, RecoveredSnapshot, find_snapshot, read_divergence, read_older_copy,
+};
 use crate::replica::proposer::Proposer;
 use crate::replica::{Applied, Replica};
 use crate::seams::Seams;
@@ -22,7 +24,7 @@ use crate::state::State;
 /// The parts that a process recovers from disk before it joins the cluster.
 pub(super) struct Recovered {
     pub(super) log: Log,
-    pub(super) place: Place,
+    pub(super) snapshot: RecoveredSnapshot,
     pub(super) proposer: Proposer,
     pub(super) projection: Arc<Projection>,
     pub(super) replica: Arc<Replica>,
@@ -51,7 +53,7 @@ pub(super) async fn recover(
     )
     .await
     .map_err(RaftError::Log)?;
-    let (state, place) = find_snapshot(&*disk, State::from_snapshot)?;
+    let (state, snapshot) = find_snapshot(&*disk, State::from_snapshot)?;
     let projection = Projection::open(disk.clone(), config.cdr_file_len).await?;
     let audit_files = Projection::open_series(Series::Audit, disk, config.cdr_file_len).await?;
     let proposer = Proposer::new(clock.clone(), config.pace, config.node);
@@ -67,7 +69,7 @@ pub(super) async fn recover(
     ));
     Ok(Recovered {
         log,
-        place,
+        snapshot,
         proposer,
         projection,
         replica,

@@ -66,7 +66,7 @@ struct Segment {
 
 /// The location of an entry's payload.
 #[derive(Clone, Copy)]
-struct Place {
+struct EntryLocation {
     at: Position,
     segment: u64,
     offset: u64,
@@ -108,8 +108,8 @@ struct Inner {
     is_flush_pending: bool,
     /// A buffer whose memory is used again.
     spare: Vec<u8>,
-    places: VecDeque<Place>,
-    /// The number of entries at the back of `places` that are still in `filling`.
+    locations: VecDeque<EntryLocation>,
+    /// The number of entries at the back of `locations` that are still in `filling`.
     unplaced: usize,
     /// Entries below this index are on disk; those below the second will be, once the write in progress is done.
     durable: u64,
@@ -157,7 +157,11 @@ impl Log {
     /// The last entry, or the last purged one.
     pub fn last(&self) -> Option<Position> {
         let inner = self.shared.lock();
-        inner.places.back().map(|place| place.at).or(inner.purged)
+        inner
+            .locations
+            .back()
+            .map(|location| location.at)
+            .or(inner.purged)
     }
 
     /// Entries below this index can be read back from disk.
@@ -195,9 +199,9 @@ impl Log {
         fill(&mut Appender(&mut inner));
         let can_wait = inner.is_deferred
             || inner
-                .places
+                .locations
                 .back()
-                .is_some_and(|place| place.at.index < inner.settled);
+                .is_some_and(|location| location.at.index < inner.settled);
         if can_wait
             && !matches!(inner.health, LogHealth::Failed(_))
             && inner.filling.len() < DEFERRED_MAX
@@ -254,37 +258,41 @@ impl Log {
     /// # Errors
     /// A segment can't be read, or is shorter than it was.
     pub fn read(&self, first: u64, last: u64) -> io::Result<Vec<(Position, Vec<u8>)>> {
-        let places: Vec<Place> = {
+        let locations: Vec<EntryLocation> = {
             let inner = self.shared.lock();
-            let from = inner.places.partition_point(|place| place.at.index < first);
-            let inside = inner.places.iter().skip(from);
+            let from = inner
+                .locations
+                .partition_point(|location| location.at.index < first);
+            let inside = inner.locations.iter().skip(from);
             inside
-                .take_while(|place| place.at.index <= last && place.at.index < inner.durable)
+                .take_while(|location| {
+                    location.at.index <= last && location.at.index < inner.durable
+                })
                 .copied()
                 .collect()
         };
-        let mut entries = Vec::with_capacity(places.len());
+        let mut entries = Vec::with_capacity(locations.len());
         // Reads block the caller and miss the page cache, so read adjacent entries in one call.
         for together in
-            places.chunk_by(|one, next| one.segment == next.segment && one.offset < next.offset)
+            locations.chunk_by(|one, next| one.segment == next.segment && one.offset < next.offset)
         {
             let (Some(first), Some(last)) = (together.first(), together.last()) else {
                 continue;
             };
-            let within = |place: &Place| {
-                let start = (place.offset - first.offset) as usize;
-                start..start + place.len as usize
+            let within = |location: &EntryLocation| {
+                let start = (location.offset - first.offset) as usize;
+                start..start + location.len as usize
             };
             let bytes = self.shared.disk.read(
                 &recover::segment_name(first.segment),
                 first.offset,
                 within(last).end,
             )?;
-            for place in together {
+            for location in together {
                 entries.push((
-                    place.at,
+                    location.at,
                     bytes
-                        .get(within(place))
+                        .get(within(location))
                         .ok_or(io::ErrorKind::UnexpectedEof)?
                         .to_vec(),
                 ));
@@ -310,8 +318,8 @@ impl Appender<'_> {
     pub fn push(&mut self, at: Position, fill: impl FnOnce(&mut Vec<u8>)) {
         let inner = &mut *self.0;
         let range = push_entry(&mut inner.filling, at, fill);
-        // Its place is final when the group gets one; until then the offset is relative to the group.
-        inner.places.push_back(Place {
+        // Its location is final when the group gets one; until then the offset is relative to the group.
+        inner.locations.push_back(EntryLocation {
             at,
             segment: 0,
             offset: range.start as u64,
@@ -324,11 +332,11 @@ impl Appender<'_> {
 impl Inner {
     fn truncate(&mut self, from: u64) {
         while self
-            .places
+            .locations
             .back()
-            .is_some_and(|place| place.at.index >= from)
+            .is_some_and(|location| location.at.index >= from)
         {
-            self.places.pop_back();
+            self.locations.pop_back();
             self.unplaced = self.unplaced.saturating_sub(1);
         }
         self.durable = self.durable.min(from);
@@ -338,16 +346,16 @@ impl Inner {
     fn purge(&mut self, at: Position) {
         self.purged = self.purged.max(Some(at));
         while self
-            .places
+            .locations
             .front()
-            .is_some_and(|place| place.at.index <= at.index)
+            .is_some_and(|location| location.at.index <= at.index)
         {
-            self.places.pop_front();
+            self.locations.pop_front();
         }
-        self.unplaced = self.unplaced.min(self.places.len());
+        self.unplaced = self.unplaced.min(self.locations.len());
     }
 
-    /// Gives the filled group its place and completes its bytes. The write of a fresh segment's header comes
+    /// Gives the filled group its location and completes its bytes. The write of a fresh segment's header comes
     /// before it.
     fn take_group(&mut self, segment_len: u64) -> (Option<DiskOp>, DiskOp) {
         let spare = std::mem::take(&mut self.spare);
@@ -376,13 +384,13 @@ impl Inner {
         seal_group(&mut bytes, self.salt, self.segment, self.next_group);
         self.next_group += 1;
         self.end += bytes.len() as u64;
-        let placed = self.places.len() - self.unplaced;
-        for place in self.places.iter_mut().skip(placed) {
-            place.segment = self.segment;
-            place.offset += at;
+        let placed = self.locations.len() - self.unplaced;
+        for location in self.locations.iter_mut().skip(placed) {
+            location.segment = self.segment;
+            location.offset += at;
         }
         self.unplaced = 0;
-        let last = self.places.back().map(|place| place.at.index);
+        let last = self.locations.back().map(|location| location.at.index);
         self.written = last.map_or(self.written, |last| last + 1);
         if let Some(segment) = self.segments.back_mut() {
             segment.last = segment.last.max(last);

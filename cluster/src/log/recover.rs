@@ -9,7 +9,7 @@ use futures::channel::oneshot;
 use thiserror::Error;
 
 use super::format::{BLOCK, GROUP_HEADER, Record, Scan, ScanError, begin_group, read_header, scan};
-use super::{Inner, Log, LogHealth, Next, Place, Segment, Shared, SyncMetrics};
+use super::{EntryLocation, Inner, Log, LogHealth, Next, Segment, Shared, SyncMetrics};
 
 /// Operator instructions for a disk that can't be trusted.
 pub(crate) const LOST_DISK_ADVICE: &str = "Treat this disk as lost. In a cluster: run `banyan node remove ID --force` at another \
@@ -83,7 +83,7 @@ impl Log {
             settled: 0,
             is_flush_pending: false,
             spare: Vec::new(),
-            places: VecDeque::new(),
+            locations: VecDeque::new(),
             unplaced: 0,
             durable: 0,
             written: 0,
@@ -130,7 +130,10 @@ impl Log {
             inner.next = Next::Ready;
         }
         check_gap(&inner)?;
-        inner.durable = inner.places.back().map_or(0, |place| place.at.index + 1);
+        inner.durable = inner
+            .locations
+            .back()
+            .map_or(0, |location| location.at.index + 1);
         inner.written = inner.durable;
         let syncs = Arc::new(SyncMetrics::default());
         Ok(Log {
@@ -256,7 +259,7 @@ fn replay(
         inner.segment = *number;
         inner.end = end;
         inner.next_group = next_group;
-        let last = inner.places.back().map(|place| place.at.index);
+        let last = inner.locations.back().map(|location| location.at.index);
         inner.segments.push_back(Segment {
             number: *number,
             last,
@@ -279,8 +282,8 @@ fn used_len(bytes: &[u8], from: usize) -> usize {
 fn check_gap(inner: &Inner) -> Result<(), LogError> {
     let expected = inner.purged.map_or(0, |purged| purged.index + 1)..;
     match expected
-        .zip(&inner.places)
-        .find(|(index, place)| place.at.index != *index)
+        .zip(&inner.locations)
+        .find(|(index, location)| location.at.index != *index)
     {
         Some((index, _)) => Err(LogError::Gap { index }),
         None => Ok(()),
@@ -293,7 +296,7 @@ impl Inner {
             Record::Entry(at, payload) => {
                 self.truncate(at.index);
                 if self.purged.is_none_or(|purged| purged.index < at.index) {
-                    self.places.push_back(Place {
+                    self.locations.push_back(EntryLocation {
                         at,
                         segment,
                         offset,

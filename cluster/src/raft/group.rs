@@ -26,7 +26,7 @@ use super::runtime::Ambient;
 use super::snapshot_transfer::Inbox;
 use super::store::Store;
 use super::types::{self, Callback, Entry, TypeConfig};
-use super::{Leader, Place, Received, Stopped};
+use super::{Leader, Received, RecoveredSnapshot, Stopped};
 use crate::command::{Batch, Stamped};
 use crate::log::Log;
 use crate::model::shard::{FrozenCalls, FrozenRange, ShardId};
@@ -54,7 +54,7 @@ pub(crate) struct GroupParams {
     pub(crate) seams: Seams,
     pub(crate) rng: machine::Rng,
     pub(crate) replicated: Arc<dyn Replicated>,
-    pub(crate) place: Place,
+    pub(crate) snapshot: RecoveredSnapshot,
 }
 
 impl Group {
@@ -72,7 +72,7 @@ impl Group {
             seams,
             rng,
             replicated,
-            place,
+            snapshot,
         } = params;
         let Seams {
             clock,
@@ -91,7 +91,7 @@ impl Group {
             response_timeout: detect,
         };
         let inbox = Inbox::new(disk.clone(), replicated.clone(), spawn);
-        let machine = Machine::new(replicated, exchange.clone(), disk, place.0);
+        let machine = Machine::new(replicated, exchange.clone(), disk, snapshot.0);
         let started = openraft::Raft::new(node.0, config, network, store, machine);
         let raft = ambient
             .scope(started)

@@ -99,10 +99,10 @@ impl Stopped {
 pub(crate) fn find_snapshot<S: Default>(
     disk: &dyn Disk,
     unpack: Unpack<S>,
-) -> Result<(S, Place), UnusableSnapshot> {
+) -> Result<(S, RecoveredSnapshot), UnusableSnapshot> {
     Ok(match newest(disk, unpack)? {
-        Some((state, label, file)) => (state, Place(Some((label, file)))),
-        None => (S::default(), Place(None)),
+        Some((state, label, file)) => (state, RecoveredSnapshot(Some((label, file)))),
+        None => (S::default(), RecoveredSnapshot(None)),
     })
 }
 
@@ -172,10 +172,10 @@ impl Raft {
             ref log,
             ref seams,
             ref mut rng,
-            ref place,
+            ref snapshot,
             ..
         } = params;
-        let is_empty = log.last().is_none() && log.vote().is_none() && place.0.is_none();
+        let is_empty = log.last().is_none() && log.vote().is_none() && snapshot.0.is_none();
         if let Some(links) = &seams.frames {
             // Use the configured peers until the log provides the members.
             let others: Vec<_> = peers
@@ -485,7 +485,7 @@ fn config(detect: Duration) -> Config {
 }
 
 /// The recovered snapshot's position in the log.
-pub(crate) struct Place(Option<(machine::Label, machine::SnapshotFile)>);
+pub(crate) struct RecoveredSnapshot(Option<(machine::Label, machine::SnapshotFile)>);
 
 /// After this timeout, the remaining nodes elect a leader by themselves.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
