@@ -157,6 +157,10 @@ pub(crate) async fn pay(
         Some(Err(error @ cluster::Refused::UnknownTenant(_))) => {
             Err(Problem::not_found(error.to_string()))
         }
+        Some(Err(error @ cluster::Refused::OtherCurrency { .. })) => {
+            let detail = format!("{error}: pay in that currency, or first bring the balance to 0");
+            Err(Problem::conflict(detail))
+        }
         Some(Err(error)) => Err(Problem::conflict(error.to_string())),
         None => Err(fenced()),
     }

@@ -192,6 +192,6 @@ fn add_cdr_hint(client: &Client, args: &TraceArgs, failure: Failure) -> Failure 
         .unwrap_or_default();
     Failure::General(format!(
         "{text}\nits record says that it ended at {ended} with {status}, {reason}; a larger `bytes` in [trace] of \
-         the node files keeps messages for longer"
+         the node files keeps messages for longer, and `trace.file` keeps them across a restart"
     ))
 }

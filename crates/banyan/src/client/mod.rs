@@ -51,7 +51,7 @@ impl Client {
         Client {
             agent: config.build().into(),
             endpoints,
-            token: cluster.token.clone(),
+            token: cluster.token.clone().filter(|token| !token.is_empty()),
         }
     }
 

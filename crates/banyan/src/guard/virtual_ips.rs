@@ -99,8 +99,15 @@ impl VirtualIps {
             None => Ok(ips),
             Some((address, why)) => {
                 let interface = ips.interface(*address).unwrap_or_default();
+                // The guard reports its errors as text.
+                let no_device = io::Error::from(rustix::io::Errno::NODEV).to_string();
+                let advice = if why.contains(&no_device) {
+                    "set `home.interface` to an interface of this machine"
+                } else {
+                    "this needs CAP_NET_ADMIN"
+                };
                 Err(io::Error::other(format!(
-                    "{address} on {interface}: {why} (this needs CAP_NET_ADMIN)"
+                    "{address} on {interface}: {why} ({advice})"
                 )))
             }
         }

@@ -176,10 +176,14 @@ pub(crate) fn check_homes(file: usize, node: &NodeFile, tree: &Node, problems: &
         let is_same =
             |other: &&Home| other.address.addr() == home.address.addr() || other.name == home.name;
         if let Some(other) = before.iter().find(is_same) {
-            let message = format!(
-                "home `{}` and home `{}` are the same",
-                home.name, other.name
-            );
+            let message = if home.name == other.name {
+                format!("home `{}` is defined twice: remove one", home.name)
+            } else {
+                format!(
+                    "home `{}` and home `{}` are the same",
+                    home.name, other.name
+                )
+            };
             problems.error(file, &table.span, message, None);
         }
         if home.address.prefix_len() != home.address.max_prefix_len() {

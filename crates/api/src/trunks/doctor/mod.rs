@@ -288,7 +288,7 @@ impl OwnAddresses {
         }
     }
 
-    /// The traffic that the PBX's firewall must allow.
+    /// The traffic that the peer's firewall must allow.
     fn firewall(&self, trunk: &Trunk) -> Finding {
         let OwnAddresses { signalling, media } = self;
         let rtp = match trunk.media.mode {
@@ -297,7 +297,7 @@ impl OwnAddresses {
             }
             _ => format!("RTP from and to {media}"),
         };
-        let found = "what the PBX's firewall must allow".to_owned();
+        let found = "what the peer's firewall must allow".to_owned();
         let advice =
             format!("SIP from and to {signalling}; {rtp}; and it must not rewrite SIP (ALG off)");
         Finding::new("firewall", Outcome::Todo, found, advice)

@@ -106,7 +106,8 @@ async fn probe(
                 "options",
                 Outcome::Failed,
                 found,
-                "see its name above, or `sip.listen` of the node files",
+                "see its name above, or `sip.listen` of the node files; if only a home has that transport, \
+                 run `doctor` on the node that holds the home",
             )
         }
         Some(status) => Finding::new(
@@ -117,7 +118,7 @@ async fn probe(
         ),
         None => {
             let advice = format!(
-                "check that the PBX runs and listens there; its firewall must allow SIP from {}",
+                "check that the peer runs and listens there; its firewall must allow SIP from {}",
                 ours.signalling
             );
             Finding::new(
