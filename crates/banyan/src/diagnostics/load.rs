@@ -122,6 +122,9 @@ pub fn run(command: &LoadCommand) -> Result {
         }
         LoadFormat::Table => crate::output::print_text(&table(&report)),
     }
+    for hint in hints(&report, command.transport) {
+        eprintln!("{hint}");
+    }
     if report.is_good() {
         Ok(())
     } else {
@@ -179,6 +182,27 @@ fn run_on_network(
         )),
         other => Failure::Usage(other.to_string()),
     })
+}
+
+/// The next steps after failures whose reason does not name the cause.
+fn hints(report: &Report, transport: LoadTransport) -> Vec<&'static str> {
+    let has_reason = |text: &str| report.failed.keys().any(|reason| reason.contains(text));
+    let mut hints = Vec::new();
+    if has_reason("SDP without audio") {
+        hints
+            .push("`banyan load` has no SRTP: set `media.srtp = \"off\"` on its trunk and gateway");
+    }
+    if matches!(transport, LoadTransport::Tls) && has_reason("no answer to INVITE") {
+        hints.push("the TLS handshake may have failed: check that the node's certificate has the name in --target, and that its CA is trusted");
+    }
+    if report
+        .failed
+        .keys()
+        .any(|reason| reason.parse::<u16>().is_ok())
+    {
+        hints.push("`banyan get cdrs` and `banyan get refused` show why the node refused calls");
+    }
+    hints
 }
 
 fn listening(args: &LoadArgs) -> String {
@@ -324,6 +348,34 @@ fn table(report: &Report) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_without_a_plain_cause_has_a_hint() {
+        let check = |reason: &str, transport, expected: Option<&str>| {
+            let report = Report {
+                failed: [(reason.to_owned(), 1)].into(),
+                ..Report::default()
+            };
+            let hints = hints(&report, transport);
+            assert_eq!(hints.len(), usize::from(expected.is_some()), "{reason}");
+            assert!(
+                expected.is_none_or(|word| hints[0].contains(word)),
+                "{hints:?}"
+            );
+        };
+        check(
+            "callee: SDP without audio",
+            LoadTransport::Tls,
+            Some("media.srtp"),
+        );
+        check(
+            "no answer to INVITE",
+            LoadTransport::Tls,
+            Some("certificate"),
+        );
+        check("no answer to INVITE", LoadTransport::Udp, None);
+        check("403", LoadTransport::Udp, Some("get refused"));
+    }
 
     #[derive(clap::Parser)]
     struct Line {
