@@ -26,7 +26,7 @@ pub enum DecodeError {
     Version(u8),
     /// The bytes are no value of this version, or one that is too large.
     #[error("the data is malformed or too large")]
-    Nonsense,
+    Malformed,
     /// Bytes are left over.
     #[error("{0} bytes are left over")]
     Trailing(usize),
@@ -117,7 +117,7 @@ fn decode_within<T: DeserializeOwned>(
 ) -> Result<(T, usize), DecodeError> {
     match bincode::borrow_decode_from_slice_with_context(bytes, CONFIG, bytes_max) {
         Ok((Bounded(value), used)) => Ok((value, used)),
-        Err(_) => Err(DecodeError::Nonsense),
+        Err(_) => Err(DecodeError::Malformed),
     }
 }
 
@@ -159,7 +159,7 @@ mod tests {
         let nested = |depth: usize| [[3, 1].repeat(depth), vec![2, 1]].concat();
         assert_eq!(
             decode_section::<trunk::FlowValue>(&nested(500_000)),
-            Err(DecodeError::Nonsense)
+            Err(DecodeError::Malformed)
         );
         assert!(decode_section::<trunk::FlowValue>(&nested(20)).is_ok());
     }

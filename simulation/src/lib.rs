@@ -56,7 +56,7 @@ pub use names::Names;
 pub use network::{Handler, Hop, Latency, MemoryNetwork, Tap, Wire};
 pub use packet_faults::PacketFault;
 pub use plan::{Cut, Plan};
-pub use process::{Process, Process as Life};
+pub use process::Process;
 pub use relay::MemoryRelay;
 pub use run::{Figures, Run};
 pub use time::{NodeClock, VirtualClock, VirtualSpawn};

@@ -166,7 +166,7 @@ impl Members {
     }
 
     /// The present, last or next process of a node.
-    pub fn life(&self, node: u64) -> Option<&Arc<Process>> {
+    pub fn process(&self, node: u64) -> Option<&Arc<Process>> {
         self.machines.get(&node).map(|machine| &machine.process)
     }
 

@@ -27,7 +27,7 @@ pub struct BillingWatch {
 
 impl BillingWatch {
     /// Proposes what has changed, if this node leads. Blocks: call it every few seconds, on a blocking thread.
-    pub fn look(&mut self, cluster: &Cluster, now: WallTime) {
+    pub fn check(&mut self, cluster: &Cluster, now: WallTime) {
         let (resources, has_billing) =
             cluster.read(|state| (state.resources().clone(), state.version().has_billing()));
         if !has_billing || cluster.leads().is_none() || !cluster.may_send() {

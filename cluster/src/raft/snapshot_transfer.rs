@@ -194,7 +194,7 @@ impl Inbox {
         let (sender, receiver) = oneshot::channel();
         let into = self.into.clone();
         let disk = self.disk.clone();
-        self.spawn.aside(Box::new(move || {
+        self.spawn.spawn_blocking(Box::new(move || {
             let _ = sender.send(unpack(&into, &*disk, FILE));
         }));
         let unpacked = receiver.await.ok()?;

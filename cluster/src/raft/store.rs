@@ -298,7 +298,7 @@ pub(super) fn decode(bytes: &[u8]) -> io::Result<Payload> {
         Some((&MEMBERSHIP, rest)) => Ok(EntryPayload::Membership(
             codec::decode(rest).map_err(invalid)?,
         )),
-        _ => Err(invalid(codec::DecodeError::Nonsense)),
+        _ => Err(invalid(codec::DecodeError::Malformed)),
     }
 }
 

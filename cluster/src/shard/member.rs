@@ -74,7 +74,7 @@ impl Member {
         );
         let log = log.await.map_err(RaftError::Log)?;
         log.syncs().count_in(&main.syncs);
-        let (state, place) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
+        let (state, snapshot) = find_snapshot(&*seams.disk, ShardState::from_snapshot)?;
         // There are no heartbeats to repeat a lost commit notification.
         let proposer = main.proposer.sibling(Pace {
             resend: config.detect / 2,
@@ -99,7 +99,7 @@ impl Member {
             seams: seams.clone(),
             rng,
             replicated: copy.clone(),
-            place,
+            snapshot,
         };
         let group = Group::start_without_heartbeats(params)
             .await

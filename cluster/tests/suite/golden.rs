@@ -725,7 +725,7 @@ fn a_command_that_is_not_known_is_an_error_and_never_skipped() {
     let at = out.len() - 2;
     assert_eq!(out[at], 13);
     out[at] = 17;
-    assert_eq!(decode_entry(&out), Err(DecodeError::Nonsense));
+    assert_eq!(decode_entry(&out), Err(DecodeError::Malformed));
     // Behind one that is known it spoils the whole batch.
     let mut out = Vec::new();
     encode_entry(
@@ -734,7 +734,7 @@ fn a_command_that_is_not_known_is_an_error_and_never_skipped() {
     );
     let at = out.len() - 2;
     out[at] = 17;
-    assert_eq!(decode_entry(&out), Err(DecodeError::Nonsense));
+    assert_eq!(decode_entry(&out), Err(DecodeError::Malformed));
 }
 
 #[test]
@@ -857,7 +857,7 @@ fn what_is_not_an_entry_is_refused() {
         decode_entry(&[
             2, 4, 1, 2, 3, 0, 253, 255, 255, 255, 255, 255, 255, 255, 255
         ]),
-        Err(DecodeError::Nonsense)
+        Err(DecodeError::Malformed)
     );
 }
 

@@ -114,11 +114,11 @@ fn an_optional_field_may_be_absent_and_an_unknown_number_is_an_error() {
     assert_eq!(numbered(change(Change::End(Box::new(end)))), stored);
     assert_eq!(
         read(&[1, 5, 6, 7, 2, 7, 5, 1, 200, 2, 1, b'r', 3, 1, 4, 16, 99, 0]),
-        Err(DecodeError::Nonsense)
+        Err(DecodeError::Malformed)
     );
     assert_eq!(
         read(&[1, 5, 6, 7, 2, 7, 3, 1, 200, 2, 1, b'r', 3, 1]),
-        Err(DecodeError::Nonsense),
+        Err(DecodeError::Malformed),
         "no time"
     );
 }

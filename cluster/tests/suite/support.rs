@@ -69,7 +69,7 @@ impl Task for OneTask {
 
 impl Spawn for Tasks {
     /// Delays the work by `ASIDE_MS`, which a test sets to model reading a large snapshot.
-    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         match ASIDE_MS.get() {
             0 => work(),
             ms => {

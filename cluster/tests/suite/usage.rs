@@ -146,7 +146,7 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
 async fn look(nodes: &Nodes, at: i64) -> Vec<String> {
     pause(1_000).await;
     for cluster in nodes.all().chain(nodes.all()) {
-        BillingWatch::default().look(cluster, WallTime(at));
+        BillingWatch::default().check(cluster, WallTime(at));
     }
     pause(1_000).await;
     nodes.agree().await;

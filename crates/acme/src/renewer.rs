@@ -326,7 +326,7 @@ impl Renewer {
         let Issued { chain, key } = issued;
         let leaf = CertificateDer::from_pem_slice(chain.as_bytes())
             .map_err(|error| OrderError::Unusable(error.into()))?;
-        let ends = transport::certificate_ends(&leaf).ok_or(OrderError::NoExpiry)?;
+        let ends = transport::certificate_expiry(&leaf).ok_or(OrderError::NoExpiry)?;
         shared
             .take(now, chain, self.node.seal(OWNER, KEY, &key), ends)
             .map_err(|error| OrderError::Unusable(error.into()))

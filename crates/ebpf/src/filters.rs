@@ -204,7 +204,7 @@ struct TcFilter {
 impl TcFilter {
     fn at_ingress(index: u32) -> io::Result<Vec<TcFilter>> {
         let request = [0, index, 0, CLSACT_INGRESS, 0].map(u32::to_ne_bytes);
-        let answers = Netlink::route()?.ask(RTM_GETTFILTER, DUMP, request.as_flattened())?;
+        let answers = Netlink::route()?.request(RTM_GETTFILTER, DUMP, request.as_flattened())?;
         Ok(answers
             .iter()
             .filter_map(|body| TcFilter::read(body))

@@ -24,6 +24,7 @@ use aya::maps::{Array, HashMap, MapData};
 use aya::programs::SchedClassifier;
 use machine::Instant;
 use media::{Offload, Position};
+use thiserror::Error;
 
 pub use filters::FilterId;
 use filters::Filters;
@@ -64,21 +65,53 @@ pub struct Lease {
     pub needs_process: bool,
 }
 
+/// Why the kernel can't forward media.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum LoadError {
+    /// The capabilities of the process can't be read.
+    #[error("{0}")]
+    Capabilities(io::Error),
+    /// The process lacks a capability.
+    #[error("the process needs CAP_BPF and CAP_NET_ADMIN")]
+    NotPermitted,
+    /// The kernel rejects the program or one of its maps.
+    #[error(
+        "the kernel refuses the eBPF program ({cause}); it needs Linux 5.11 or later, outside a user namespace"
+    )]
+    Refused {
+        /// The first line of the innermost error.
+        cause: String,
+    },
+    /// The object file lacks a map.
+    #[error("relay.o lacks a map")]
+    MissingMap,
+    /// The object file lacks the program.
+    #[error("relay.o lacks its program")]
+    MissingProgram,
+    /// The netlink socket for routes can't be opened.
+    #[error("routes can't be read: {0}")]
+    Routes(io::Error),
+    /// The NAT rules can't be read, or their thread can't be started.
+    #[error("the host's NAT rules can't be watched: {0}")]
+    Watcher(io::Error),
+}
+
 impl Forwarder {
     /// Loads the program. It is attached from [`Forwarder::start`] on. If `is_forced`, it also forwards on loopback
     /// and past NAT. Forwarded packets get `traffic_class` as their TOS octet or Traffic Class.
     ///
     /// # Errors
     /// The reason why the kernel can't forward, with its remedy.
-    pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, String> {
+    pub fn load(id: FilterId, is_forced: bool, traffic_class: u8) -> Result<Forwarder, LoadError> {
         use rustix::thread::CapabilitySet as Set;
         let capabilities = rustix::thread::capabilities(None)
-            .map_err(|error| error.to_string())?
+            .map_err(|errno| LoadError::Capabilities(errno.into()))?
             .effective;
         if !capabilities.contains(Set::NET_ADMIN)
             || !capabilities.intersects(Set::BPF | Set::SYS_ADMIN)
         {
-            return Err("the process needs CAP_BPF and CAP_NET_ADMIN".to_owned());
+            return Err(LoadError::NotPermitted);
         }
         let refused = |error: &dyn std::error::Error| {
             // A verifier's log follows the first line.
@@ -86,30 +119,27 @@ impl Forwarder {
                 .last()
                 .map(ToString::to_string);
             let cause = cause.unwrap_or_default();
-            format!(
-                "the kernel refuses the eBPF program ({}); it needs Linux 5.11 or later, outside a user namespace",
-                cause.lines().next().unwrap_or_default()
-            )
+            LoadError::Refused {
+                cause: cause.lines().next().unwrap_or_default().to_owned(),
+            }
         };
         let mut loaded = aya::EbpfLoader::new()
             .btf(None)
             .load(OBJECT)
             .map_err(|error| refused(&error))?;
-        let mut map = |name| loaded.take_map(name).ok_or("relay.o lacks a map");
+        let mut map = |name| loaded.take_map(name).ok_or(LoadError::MissingMap);
         let passed = map("passed")?.try_into().map_err(|error| refused(&error))?;
         let rules = map("rules")?.try_into();
         let leases = map("leases")?.try_into();
         let rules = rules.map_err(|error| refused(&error))?;
         let leases = leases.map_err(|error| refused(&error))?;
         program(&mut loaded)
-            .ok_or("relay.o lacks its program")?
+            .ok_or(LoadError::MissingProgram)?
             .load()
             .map_err(|error| refused(&error))?;
-        let routes = Routes::open(is_forced, traffic_class)
-            .map_err(|error| format!("routes can't be read: {error}"))?;
+        let routes = Routes::open(is_forced, traffic_class).map_err(LoadError::Routes)?;
         let filters = Arc::new(Mutex::new(Filters::new(id, loaded)));
-        let (watcher, host) = Watcher::start(Arc::clone(&filters))
-            .map_err(|error| format!("the host's NAT rules can't be watched: {error}"))?;
+        let (watcher, host) = Watcher::start(Arc::clone(&filters)).map_err(LoadError::Watcher)?;
         Ok(Forwarder {
             filters,
             routes,

@@ -33,7 +33,7 @@ impl Interface {
     }
 
     pub fn all() -> io::Result<Vec<Interface>> {
-        let answers = Netlink::route()?.ask(RTM_GETLINK, DUMP, &[0; 16])?;
+        let answers = Netlink::route()?.request(RTM_GETLINK, DUMP, &[0; 16])?;
         Ok(answers
             .iter()
             .filter_map(|message| Interface::read(message))
@@ -104,7 +104,7 @@ impl Routes {
         ];
         attribute(&mut body, RTA_DST, &octets(peer));
         attribute(&mut body, RTA_SRC, &octets(local));
-        let route = self.netlink.ask(RTM_GETROUTE, 0, &body).ok()?.pop()?;
+        let route = self.netlink.request(RTM_GETROUTE, 0, &body).ok()?.pop()?;
         let (&[_, _, _, _, _, _, _, kind, ..], rest) = route.split_first_chunk::<12>()?;
         let index = u32::from_ne_bytes(*find(rest, RTA_OIF)?.first_chunk()?);
         (matches!(kind, RTN_UNICAST | RTN_LOCAL) && find(rest, RTA_ENCAP).is_none())
@@ -120,7 +120,7 @@ impl Routes {
         } = self;
         let read = || {
             let body = [[0; 4], index.to_ne_bytes(), [0; 4], [0; 4]];
-            let mut answers = netlink.ask(RTM_GETLINK, 0, body.as_flattened()).ok()?;
+            let mut answers = netlink.request(RTM_GETLINK, 0, body.as_flattened()).ok()?;
             let found = Interface::read(&answers.pop()?)?;
             let is_usable =
                 found.kind == ARPHRD_ETHER || (found.kind == ARPHRD_LOOPBACK && *allows_loopback);

@@ -90,7 +90,7 @@ impl Reader {
         let policies = self
             .xfrm
             .as_mut()
-            .and_then(|xfrm| xfrm.ask(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]).ok());
+            .and_then(|xfrm| xfrm.request(XFRM_MSG_GETPOLICY, DUMP, &[0; 64]).ok());
         Host {
             has_ipsec: policies.is_some_and(|all| !all.is_empty()),
             nat: self.nat.ruleset().clone(),

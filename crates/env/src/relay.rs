@@ -250,7 +250,7 @@ pub struct SideFigures {
     /// Packets dropped as malformed.
     pub invalid: u64,
     /// Packets dropped because of an unexpected source address.
-    pub strange: u64,
+    pub unknown_source: u64,
     /// Packets dropped because their tag was wrong.
     pub forged: u64,
     /// Secured packets dropped because they had come before, or came too late.

@@ -22,7 +22,7 @@ pub trait Spawn: Send + Sync + 'static {
     /// Waits until `at` on the node's clock.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
     /// Runs work that may take seconds, without holding up the tasks. In virtual time it takes none, and is done at once.
-    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         work();
     }
     /// Total run time of the tasks so far. In virtual time, work takes none.

@@ -51,7 +51,7 @@ pub use status::keys::{CertificateExpiry, KeyReport, SecretReport};
 pub use status::reachability::is_probe;
 pub use status::report::{Report, Reports};
 pub use status::traces::TraceReply;
-pub use trunks::services::Examined;
+pub use trunks::services::ProbeResult;
 pub use world::clock::SystemClock;
 pub use world::{World, disk};
 
@@ -91,13 +91,13 @@ pub trait Documents: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct Page {
     /// The URL.
-    pub address: String,
+    pub url: String,
     /// The timeout.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The maximum size of the body.
     pub bytes_max: u64,
     /// Whether the URL comes from the operator rather than from a caller.
-    pub is_ours: bool,
+    pub is_trusted: bool,
 }
 
 /// Locks a mutex and ignores poisoning: every critical section in this crate leaves its data consistent.

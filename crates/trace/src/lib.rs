@@ -16,7 +16,7 @@
 //! let mut search = Search::new([b"one".to_vec()]);
 //! let mut piece = Vec::new();
 //! let span = ring.copy(0, 4096, &mut piece).ok_or("something is kept")?;
-//! search.look(span.start, &piece);
+//! search.scan(span.start, &piece);
 //! assert_eq!(search.end().messages().count(), 1);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -45,4 +45,4 @@ pub use picker::{Known, Passed, Picker};
 pub use record::{Head, MessageDirection, Records, push_record};
 pub use reserve::Reserve;
 pub use ring::Ring;
-pub use search::{Found, Search, is_of_a_call, names_of, spellings};
+pub use search::{Found, Search, belongs_to_call, names_of, search_names};

@@ -88,7 +88,7 @@ impl Search {
     }
 
     /// Looks through a piece of memory whose first byte has this position.
-    pub fn look(&mut self, position: u64, piece: &[u8]) {
+    pub fn scan(&mut self, position: u64, piece: &[u8]) {
         if !self.may_match(piece) {
             return;
         }
@@ -179,7 +179,7 @@ impl Search {
     }
 
     /// Starts another pass. Returns whether this one has found new names to search for.
-    pub fn again(&mut self) -> bool {
+    pub fn next_pass(&mut self) -> bool {
         self.numbers.clear();
         for (_, name) in std::mem::take(&mut self.legs) {
             self.follow(name);
@@ -249,7 +249,7 @@ impl Found {
 
 /// The names that a query may mean: a call's id (case-insensitive), the id of the call that it forwards, a Call-ID, or
 /// the number of a caller or callee.
-pub fn spellings(name: &str) -> Vec<Vec<u8>> {
+pub fn search_names(name: &str) -> Vec<Vec<u8>> {
     let name = name.trim();
     let id = CallId::from_hex(name.as_bytes());
     let ids = id
@@ -314,7 +314,7 @@ pub fn names_of(message: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Whether a message is one of a call, or may be. Probes, registrations and noise would push calls out of memory.
-pub fn is_of_a_call(message: &[u8]) -> bool {
+pub fn belongs_to_call(message: &[u8]) -> bool {
     const NON_CALL_METHODS: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
     if !message.starts_with(b"SIP/2.0 ") {
         let line = message
@@ -392,15 +392,15 @@ mod tests {
             };
             ring.push(&head, message.as_bytes());
         }
-        let mut search = Search::new(spellings(name));
+        let mut search = Search::new(search_names(name));
         loop {
             let mut from = 0;
             let mut piece = Vec::new();
             while let Some(span) = ring.copy(from, 500, &mut piece) {
-                search.look(span.start, &piece);
+                search.scan(span.start, &piece);
                 from = span.end;
             }
-            if !search.again() {
+            if !search.next_pass() {
                 return search.end();
             }
         }
@@ -532,7 +532,7 @@ mod tests {
             ("GET / HTTP/1.1\r\n".to_owned(), false),
             (String::new(), false),
         ] {
-            assert_eq!(is_of_a_call(message.as_bytes()), expected, "{message}");
+            assert_eq!(belongs_to_call(message.as_bytes()), expected, "{message}");
         }
     }
 }

@@ -17,7 +17,7 @@ use machine::museum::planted;
 use rustls::pki_types::CertificateDer;
 use sip::{Frame, FrameError, Framer};
 
-use crate::streams::{ClosedBy, OpenConnection, Peer, Shared, Standing};
+use crate::streams::{ClosedBy, OpenConnection, Peer, Shared, SourceStatus};
 use crate::tls::{ClientCertificate, Names, Verified, is_alert};
 use crate::{Counters, StreamLimits, lock};
 
@@ -412,7 +412,7 @@ impl Connection {
             match reader.framer.next() {
                 Some(Ok(Frame::Message(message))) => {
                     messages += 1;
-                    known |= shared.sink.message(self.peer(), message) == Standing::Known;
+                    known |= shared.sink.message(self.peer(), message) == SourceStatus::Known;
                 }
                 Some(Ok(Frame::Ping)) if planted("empty-lines-end-a-stream") => {
                     break Err(Close::Unframeable);

@@ -27,11 +27,11 @@ mod tls;
 pub use counters::Counters;
 pub use datagram::{BATCH_FULL, receive};
 pub use limits::StreamLimits;
-pub use outbox::{MaySend, Outbox, Witness};
-pub use streams::{ClosedBy, OpenConnection, Peer, Sink, Standing, Streams};
+pub use outbox::{MaySend, Outbox, SendObserver};
+pub use streams::{ClosedBy, OpenConnection, Peer, Sink, SourceStatus, Streams};
 pub use tls::{
     Authorities, ClientCertificate, Connected, Handshake, Tls, TlsError, TlsFiles, TlsNetwork,
-    Validity, certificate_ends,
+    Validity, certificate_expiry,
 };
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

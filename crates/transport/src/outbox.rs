@@ -20,18 +20,18 @@ pub struct Outbox {
     waker: AtomicWaker,
     counters: Arc<Counters>,
     may_send: MaySend,
-    witness: Option<Arc<dyn Witness>>,
+    observer: Option<Arc<dyn SendObserver>>,
 }
 
 /// Whether the node may send from a local address now.
 pub type MaySend = Box<dyn Fn(SocketAddr) -> bool + Send + Sync>;
 
 /// Observes the datagrams that were sent.
-pub trait Witness: Send + Sync {
+pub trait SendObserver: Send + Sync {
     /// The current time, read before sending: another thread may read the response before the system call returns.
     fn now(&self) -> u64;
     /// These datagrams were sent from `local` at the time `at`.
-    fn saw(&self, at: u64, local: SocketAddr, datagrams: &[Outgoing]);
+    fn on_sent(&self, at: u64, local: SocketAddr, datagrams: &[Outgoing]);
 }
 
 struct SocketQueue {
@@ -68,14 +68,14 @@ impl Outbox {
             waker: AtomicWaker::new(),
             counters,
             may_send,
-            witness: None,
+            observer: None,
         }
     }
 
     /// Sets the observer of sent datagrams.
     #[must_use]
-    pub fn seen_by(self, witness: Option<Arc<dyn Witness>>) -> Outbox {
-        Outbox { witness, ..self }
+    pub fn with_observer(self, observer: Option<Arc<dyn SendObserver>>) -> Outbox {
+        Outbox { observer, ..self }
     }
 
     /// Adds the socket for its local address. Datagrams are queued until it is opened, since the address may not be
@@ -201,14 +201,14 @@ impl Outbox {
     }
 
     fn transmit(&self, entry: &SocketQueue, datagrams: &[Outgoing]) -> usize {
-        let witness = self
-            .witness
+        let observer = self
+            .observer
             .as_ref()
-            .map(|witness| (witness, witness.now()));
+            .map(|observer| (observer, observer.now()));
         let accepted = entry.socket.send(datagrams);
         Counters::add(&self.counters.datagrams_out, accepted);
-        if let Some((witness, at)) = witness {
-            witness.saw(
+        if let Some((observer, at)) = observer {
+            observer.on_sent(
                 at,
                 entry.local,
                 datagrams.get(..accepted).unwrap_or(datagrams),

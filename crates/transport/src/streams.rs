@@ -42,7 +42,7 @@ impl Peer {
 
 /// Whether the source of a message is a configured peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum SourceStatus {
     /// A trunk or gateway admits it.
     Known,
     /// No trunk or gateway admits it.
@@ -71,10 +71,10 @@ pub struct OpenConnection {
 
 /// The receiver of messages.
 pub trait Sink: Send + Sync + 'static {
-    /// The standing of a connecting peer before its TLS handshake; `None` refuses the handshake.
-    fn standing_of(&self, peer: Peer) -> Option<Standing> {
+    /// The status of a connecting peer before its TLS handshake; `None` refuses the handshake.
+    fn source_status(&self, peer: Peer) -> Option<SourceStatus> {
         let _ = peer;
-        Some(Standing::Unknown)
+        Some(SourceStatus::Unknown)
     }
     /// Whether a connecting peer is asked for a certificate that not every peer needs.
     fn asks_certificate(&self, peer: Peer) -> bool {
@@ -93,7 +93,7 @@ pub trait Sink: Send + Sync + 'static {
         Vec::new()
     }
     /// A complete message was received.
-    fn message(&self, peer: Peer, message: Bytes) -> Standing;
+    fn message(&self, peer: Peer, message: Bytes) -> SourceStatus;
     /// The next message on this connection can't be framed; `head` is its header section. The connection is closed once
     /// the data queued by then has been sent.
     fn unframeable(&self, peer: Peer, error: ParseError, head: Bytes);
@@ -437,12 +437,12 @@ impl Shared {
             Counters::count(&self.counters.evicted);
             None
         };
-        let Some(standing) = self.sink.standing_of(peer) else {
+        let Some(status) = self.sink.source_status(peer) else {
             return refused();
         };
         let per_second = self.limits.handshakes_per_second;
-        while !lock(&self.handshakes).take(self.clock.now(), per_second, standing) {
-            if standing == Standing::Unknown {
+        while !lock(&self.handshakes).take(self.clock.now(), per_second, status) {
+            if status == SourceStatus::Unknown {
                 return refused();
             }
             self.spawn

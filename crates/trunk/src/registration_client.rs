@@ -77,7 +77,7 @@ pub enum Input {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a REGISTER. An expiry of 0 removes the binding.
-    Ask {
+    SendRegister {
         /// The requested expiry, in seconds.
         expires_s: u32,
         /// Whether it answers the last challenge.
@@ -132,7 +132,8 @@ impl RegistrationClient {
     fn send_register(&mut self, state: State, expires_s: u32, answers: bool) {
         self.state = state;
         self.due = None;
-        self.outputs.push_back(Output::Ask { expires_s, answers });
+        self.outputs
+            .push_back(Output::SendRegister { expires_s, answers });
     }
 
     fn granted(&mut self, now: Instant, seconds: u32) {
@@ -314,7 +315,7 @@ mod tests {
     }
 
     fn ask(expires_s: u32, answers: bool) -> Output {
-        Output::Ask { expires_s, answers }
+        Output::SendRegister { expires_s, answers }
     }
 
     /// One that has asked, at time 0.

@@ -52,7 +52,7 @@ impl Conditions {
                     .all(|(_, home)| home.floating().is_none() || home.holder.is_some());
                 state.homes().map(|(_, home)| home.epoch.0).sum()
             });
-            let process_number = members.life(id).map_or(0, |process| process.number());
+            let process_number = members.process(id).map_or(0, |process| process.number());
             cluster.push((
                 id,
                 process_number,

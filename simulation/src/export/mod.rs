@@ -63,7 +63,10 @@ impl Export {
 
     fn start(&mut self, members: &Members, node: &NodeHandle) {
         let id = node.cluster().node().0;
-        let (process, clock) = members.life(id).zip(members.clock(id)).expect("a member");
+        let (process, clock) = members
+            .process(id)
+            .zip(members.clock(id))
+            .expect("a member");
         if self
             .started
             .get(&id)

@@ -349,7 +349,7 @@ fn halt(injector: &mut Injector<'_>, index: usize, nodes: Vec<u64>) {
     for node in &nodes {
         let Some(process) = injector
             .members
-            .life(*node)
+            .process(*node)
             .filter(|process| !process.is_over())
         else {
             continue;
@@ -367,7 +367,7 @@ fn end_pause(injector: &mut Injector<'_>, kind: Kind, nodes: Vec<u64>, number: u
         // If another pause of the same process is still on, the first to end ends both.
         let process = injector
             .members
-            .life(node)
+            .process(node)
             .filter(|process| process.number() == number && process.is_halted());
         if let Some(process) = process
             && process.resume() > 0

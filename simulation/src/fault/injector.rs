@@ -175,7 +175,7 @@ impl<'a> Injector<'a> {
             } => {
                 if self
                     .members
-                    .life(node)
+                    .process(node)
                     .is_some_and(|process| process.number() == process_number)
                 {
                     let what = format!("node {node} does not start: {error}");
@@ -193,7 +193,7 @@ impl<'a> Injector<'a> {
             } => {
                 if self
                     .members
-                    .life(node)
+                    .process(node)
                     .is_some_and(|process| process.number() == process_number && !process.is_over())
                 {
                     self.members.kill(self.world, node);
@@ -245,7 +245,7 @@ impl<'a> Injector<'a> {
         };
         let process_number = self
             .members
-            .life(node)
+            .process(node)
             .map_or(0, |process| process.number());
         self.pending.push(Box::pin(async move {
             Done::Started {
@@ -283,7 +283,7 @@ impl<'a> Injector<'a> {
         let Some(handle) = self.members.handle(node).cloned() else {
             return;
         };
-        let Some(process) = self.members.life(node).cloned() else {
+        let Some(process) = self.members.process(node).cloned() else {
             return;
         };
         self.stopping.insert((node, process.number()));
@@ -347,7 +347,7 @@ impl<'a> Injector<'a> {
             .unwrap_or_default();
         drained.retain(|id| {
             self.members
-                .life(id.0)
+                .process(id.0)
                 .is_none_or(|process| !self.stopping.contains(&(id.0, process.number())))
         });
         for node in drained {
@@ -367,7 +367,7 @@ impl<'a> Injector<'a> {
                     disk.fail_next(lane, None);
                 }
             }
-            if let Some(process) = self.members.life(node) {
+            if let Some(process) = self.members.process(node) {
                 process.resume();
             }
             self.start(node);

@@ -199,7 +199,7 @@ impl Injector<'_> {
             id != node
                 && self
                     .members
-                    .life(id)
+                    .process(id)
                     .is_some_and(|process| !process.is_halted())
         });
         let contacted = match others.len() as u64 {

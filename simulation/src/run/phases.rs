@@ -165,7 +165,7 @@ async fn unreturned_quota(injector: &mut Injector<'_>) -> Option<String> {
 /// The number of tasks of each node.
 fn tasks(injector: &Injector<'_>) -> Vec<usize> {
     let ids = injector.members.ids().into_iter();
-    ids.filter_map(|id| injector.members.life(id))
+    ids.filter_map(|id| injector.members.process(id))
         .map(|process| process.tasks())
         .collect()
 }

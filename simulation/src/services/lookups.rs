@@ -49,8 +49,8 @@ impl Pages {
 impl Documents for NodeServices {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
         let pages = &self.services.pages;
-        lock(&pages.fetched).push(page.address.clone());
-        pages.request(&page.address, page.patience, page.bytes_max)
+        lock(&pages.fetched).push(page.url.clone());
+        pages.request(&page.url, page.timeout, page.bytes_max)
     }
 
     fn post(&self, question: call::LookupRequest) -> BoxFuture<'static, Result<Vec<u8>, String>> {

@@ -10,7 +10,7 @@ use peer::{
     Agent, Destination, Endpoint, Event, Flow, Local, Mix, NoMedia, Outcome, Output, Transport,
     Violation,
 };
-use simulation::{Life, MemDisk, World, interpose};
+use simulation::{MemDisk, Process, World, interpose};
 use trunk::{Gateway, Name, Resource, SipTarget, Trunk};
 
 const NODE: &str = "10.0.0.1:5060";
@@ -98,7 +98,7 @@ async fn peer(
 async fn start(world: &mut World) -> NodeHandle {
     let disk = MemDisk::default();
     let node = Node::start(
-        world.node(&Life::new(1, 1), &disk, None, &config()),
+        world.node(&Process::new(1, 1), &disk, None, &config()),
         config(),
     )
     .await

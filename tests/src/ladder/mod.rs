@@ -220,7 +220,7 @@ impl Ladder {
             .expect("the node is down");
         let handle = self.runtime.block_on(starting).expect("its disk is whole");
         self.with(|stage| {
-            let life = stage.members.life(node).map_or(0, |life| life.number());
+            let life = stage.members.process(node).map_or(0, |life| life.number());
             stage.members.started(node, life, handle);
         });
     }
@@ -240,7 +240,7 @@ impl Ladder {
         let started = self.runtime.block_on(futures::future::join_all(starting));
         for (node, handle) in (1..=3).zip(started) {
             self.with(|stage| {
-                let life = stage.members.life(node).map_or(0, |life| life.number());
+                let life = stage.members.process(node).map_or(0, |life| life.number());
                 stage
                     .members
                     .started(node, life, handle.expect("its disk is whole"));

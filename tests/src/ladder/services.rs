@@ -52,7 +52,7 @@ impl Ladder {
     /// Stops a node's process while `meanwhile` runs, as SIGSTOP does.
     pub fn while_halted(&self, node: u64, meanwhile: impl FnOnce()) {
         let life = self
-            .with(|stage| stage.members.life(node).cloned())
+            .with(|stage| stage.members.process(node).cloned())
             .expect("there is such a node");
         life.halt();
         meanwhile();

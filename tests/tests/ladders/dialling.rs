@@ -101,7 +101,7 @@ fn alerts(ladder: &Ladder) -> Value {
     ladder.wait(Duration::from_secs(1));
     for node in 1..=3 {
         ladder.at(node, |node| {
-            BillingWatch::default().look(node.cluster(), node.wall())
+            BillingWatch::default().check(node.cluster(), node.wall())
         });
     }
     ladder.wait(Duration::from_secs(2));

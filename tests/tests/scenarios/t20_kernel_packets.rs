@@ -113,6 +113,7 @@ impl Bench {
         let relay = net.on("node", || {
             let forwarder = if has_kernel {
                 Forwarder::load(FilterId::of(way.to), false, TRAFFIC_CLASS)
+                    .map_err(|error| error.to_string())
             } else {
                 Err(String::new())
             };
@@ -241,7 +242,8 @@ fn play(is_ipv6: bool, has_kernel: bool) -> (Vec<(SocketAddr, Vec<u8>)>, SideFig
         let (frame, is_handled) = draw(&mut rng, bench.way, &mut stream);
         bench.send(&frame);
         handled += u64::from(is_handled);
-        let is_done = |side: &SideFigures| side.packets + side.invalid + side.strange > handled;
+        let is_done =
+            |side: &SideFigures| side.packets + side.invalid + side.unknown_source > handled;
         let figures = wait::for_some(|| (0..200).map(|_| bench.figures()).find(is_done))
             .expect("it is counted");
         if figures.relayed > received.len() as u64 {
@@ -275,7 +277,7 @@ fn t20_both_paths_send_and_count_the_same_packets() {
             "{ours:?} {theirs:?}"
         );
         assert!(
-            by_rule > 200 && theirs.lost > 0 && theirs.invalid > 0 && theirs.strange > 0,
+            by_rule > 200 && theirs.lost > 0 && theirs.invalid > 0 && theirs.unknown_source > 0,
             "{by_rule} {theirs:?}"
         );
     }

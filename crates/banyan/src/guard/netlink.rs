@@ -29,7 +29,7 @@ impl Netlink {
         let mut text = name.as_bytes().to_vec();
         text.push(0);
         attribute(&mut body, IFLA_IFNAME, &text);
-        let response = self.0.ask(RTM_GETLINK, 0, &body)?;
+        let response = self.0.request(RTM_GETLINK, 0, &body)?;
         let response = response.first().ok_or(io::ErrorKind::NotFound)?;
         let index = response
             .get(4..8)
@@ -58,7 +58,7 @@ impl Netlink {
         }
         attribute(&mut body, IFA_CACHEINFO, &lifetime);
         self.0
-            .ask(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body)?;
+            .request(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, &body)?;
         Ok(())
     }
 
@@ -70,7 +70,7 @@ impl Netlink {
     ) -> io::Result<()> {
         match self
             .0
-            .ask(RTM_DELADDR, 0, &address_body(interface, address))
+            .request(RTM_DELADDR, 0, &address_body(interface, address))
         {
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => Ok(()),
             result => result.map(drop),

@@ -70,10 +70,10 @@ pub(super) fn watch_stir(node: NodeHandle, web: Arc<dyn Documents>) -> Latest {
 
 async fn fetch(web: &dyn Documents, url: &str) -> Result<Vec<u8>, String> {
     let page = Page {
-        address: url.to_owned(),
-        patience: FETCH_TIMEOUT,
+        url: url.to_owned(),
+        timeout: FETCH_TIMEOUT,
         bytes_max: BYTES_MAX,
-        is_ours: true,
+        is_trusted: true,
     };
     web.fetch(page)
         .await?

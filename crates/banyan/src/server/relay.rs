@@ -37,7 +37,8 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
             Err("media.kernel = \"auto\" does not attach to loopback".to_owned())
         }
         _ if config.sound.is_some() => Err("trace.sound_bytes needs every packet".to_owned()),
-        _ => Forwarder::load(id, mode == KernelPath::On, file.media.dscp.traffic_class()),
+        _ => Forwarder::load(id, mode == KernelPath::On, file.media.dscp.traffic_class())
+            .map_err(|error| error.to_string()),
     };
     if forwarder.is_err() {
         Forwarder::remove_filters(id);

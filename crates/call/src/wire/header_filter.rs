@@ -165,7 +165,7 @@ fn is_ours(header: &Header<'_>) -> bool {
 pub(crate) fn allows_header(settings: Option<&Settings>, name: &str) -> bool {
     settings.is_none_or(|settings| {
         let names_tenant = settings.access.account_header.as_deref();
-        settings.headers.lets(name)
+        settings.headers.allows(name)
             && !names_tenant.is_some_and(|header| trunk::is_same_header(header, name))
     })
 }

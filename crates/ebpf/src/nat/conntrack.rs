@@ -47,7 +47,7 @@ impl Conntrack {
         let mut body = vec![family(local), 0, 0, 0];
         attribute(&mut body, CTA_TUPLE_ORIG | NESTED, &tuple);
 
-        let entry = match self.0.ask(IPCTNL_MSG_CT_GET, 0, &body) {
+        let entry = match self.0.request(IPCTNL_MSG_CT_GET, 0, &body) {
             Ok(mut answers) => answers.pop().unwrap_or_default(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Tracking::Absent),
             Err(error) => return Err(error),

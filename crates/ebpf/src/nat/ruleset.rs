@@ -63,7 +63,7 @@ impl RulesetReader {
         if generation == self.generation {
             return Ok(Duration::ZERO);
         }
-        let all = netlink.ask(NFT_MSG_GETRULE, DUMP, &ALL_FAMILIES)?;
+        let all = netlink.request(NFT_MSG_GETRULE, DUMP, &ALL_FAMILIES)?;
         self.ruleset.rules = all.iter().filter_map(|body| NatRule::read(body)).collect();
         self.generation = generation;
         Ok(PAUSE_PER_RULE.saturating_mul(u32::try_from(all.len()).unwrap_or(u32::MAX)))
@@ -72,7 +72,7 @@ impl RulesetReader {
 
 fn generation(netlink: &mut Netlink) -> io::Result<u32> {
     let answer = netlink
-        .ask(NFT_MSG_GETGEN, 0, &ALL_FAMILIES)?
+        .request(NFT_MSG_GETGEN, 0, &ALL_FAMILIES)?
         .pop()
         .unwrap_or_default();
     let attributes = answer.get(ALL_FAMILIES.len()..).unwrap_or_default();

@@ -62,7 +62,7 @@ impl Statistics {
     pub const fn dropped(&mut self, reason: DropReason) {
         match reason {
             DropReason::Invalid => self.counters.invalid += 1,
-            DropReason::UnknownSource => self.counters.strange += 1,
+            DropReason::UnknownSource => self.counters.unknown_source += 1,
             DropReason::Forged => self.counters.forged += 1,
             DropReason::Replayed => self.counters.replayed += 1,
             DropReason::Unsent => self.counters.unsent += 1,

@@ -246,7 +246,7 @@ fn other_sources_and_invalid_packets_are_not_latched() {
     assert_eq!(stream.rtcp(Egress, "203.0.113.9:61001"), Err(UnknownSource));
     assert_eq!(stream.rtp(Ingress, "192.0.2.1:4000"), to("10.0.0.5:5000"));
     assert_eq!(stream.events(), []);
-    assert_eq!(stream.0.figures().egress.strange, 2);
+    assert_eq!(stream.0.figures().egress.unknown_source, 2);
     assert_eq!(stream.0.figures().egress.invalid, 2);
 }
 

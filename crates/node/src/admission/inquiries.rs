@@ -143,10 +143,10 @@ impl Inquiries {
             let page = fetch(
                 &self.site,
                 Page {
-                    address: address.clone(),
-                    patience: timeout,
+                    url: address.clone(),
+                    timeout,
                     bytes_max: NAME_BYTES,
-                    is_ours: true,
+                    is_trusted: true,
                 },
             );
             page.map(|body| Ok(body?.as_deref().and_then(name_in).map(Arc::from)))

@@ -106,10 +106,10 @@ pub(crate) fn fetch_foreign(
     bytes_max: u64,
 ) -> BoxFuture<'static, Answer<Vec<u8>>> {
     let page = Page {
-        address: url.to_owned(),
-        patience: FETCH_TIMEOUT,
+        url: url.to_owned(),
+        timeout: FETCH_TIMEOUT,
         bytes_max,
-        is_ours: false,
+        is_trusted: false,
     };
     fetch(site, page)
         .map(|body| body?.ok_or_else(|| "there is none".into()))

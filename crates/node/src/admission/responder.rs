@@ -8,7 +8,7 @@ use call::reject::LocalResponse;
 use call::{CachedResponse, Flow, PeerSource, route};
 use sip::Method;
 use sip::verdict::{self, Extensions, Rules, Verdict};
-use transport::Standing;
+use transport::SourceStatus;
 use trunk::Transport;
 use trunk::settings::{Access, Nat, UnsupportedMethod};
 
@@ -174,19 +174,19 @@ impl Responder {
     }
 
     /// Resends the cached response if this message is a retransmission.
-    pub(crate) fn replay(&self, incoming: &Incoming<'_>) -> Standing {
+    pub(crate) fn replay(&self, incoming: &Incoming<'_>) -> SourceStatus {
         let key = route::transaction_key(&incoming.context.secret, &incoming.message);
         let found = key.and_then(|key| self.responses.get(key));
         match found {
             Some((flow, bytes)) => {
                 self.transport.send(flow, bytes);
-                Standing::Known
+                SourceStatus::Known
             }
             None => {
                 if !incoming.message.is_request() {
                     self.site.metrics.dropped(Drop::Unmatched);
                 }
-                Standing::Unknown
+                SourceStatus::Unknown
             }
         }
     }

@@ -271,10 +271,10 @@ fn find(directory: &Path, names: Vec<Vec<u8>>) -> Found {
             // A file that was deleted meanwhile counts as empty.
             let bytes = fs::read(&file.path).unwrap_or_default();
             if let Some(records) = bytes.strip_prefix(MAGIC) {
-                search.look(number << 40, records);
+                search.scan(number << 40, records);
             }
         }
-        if !search.again() {
+        if !search.next_pass() {
             return search.end();
         }
     }

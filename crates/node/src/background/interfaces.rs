@@ -152,7 +152,9 @@ impl Watch {
     }
 
     fn find_addresses(&mut self) -> io::Result<()> {
-        let answers = self.netlink.ask(RTM_GETADDR, DUMP, &[0; ADDRESS_HEAD])?;
+        let answers = self
+            .netlink
+            .request(RTM_GETADDR, DUMP, &[0; ADDRESS_HEAD])?;
         for index in self.link_indexes.values_mut() {
             *index = None;
         }
@@ -197,7 +199,7 @@ fn link(netlink: &mut Netlink, index: u32, name: Option<&str>) -> io::Result<Opt
         IFLA_EXT_MASK,
         &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(),
     );
-    match netlink.ask(RTM_GETLINK, 0, &request) {
+    match netlink.request(RTM_GETLINK, 0, &request) {
         Ok(answers) => {
             let link = answers.first().and_then(|answer| read_link(answer));
             link.map(Some)

@@ -55,7 +55,7 @@ pub fn maintain(node: &NodeHandle, retention: Retention) -> io::Result<Maintenan
             }
             let began = clock.now();
             if began >= watch_at {
-                watch.look(&cluster, site.wall());
+                watch.check(&cluster, site.wall());
                 watch_at = after_pause(began);
             }
         }

@@ -1,47 +1,12 @@
-//! Acts on the events that calls report, and logs and counts them.
-
-use std::time::Duration;
+//! Logs and counts the events that calls report.
 
 use call::{CallId, Event};
 
-use crate::calls::{Calls, tenant_shares};
 use crate::lock;
 use crate::observe::metrics::{Metrics, add};
 
-/// The upper bound on a host's Retry-After.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
-
-impl Calls {
-    /// Handles an event of a call.
-    pub(crate) fn handle_event(&self, id: CallId, event: Event) {
-        match event {
-            Event::Answered => tenant_shares::end_setup(self, id),
-            Event::Ended(_) | Event::Refused(_) => {
-                tenant_shares::end_setup(self, id);
-                let evicted = lock(&self.table).linger(id);
-                // The evicted call's peer never sent its ACK, and newer calls need the room.
-                if let Some(evicted) = evicted {
-                    self.abandon(evicted);
-                }
-            }
-            Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
-            Event::ContactSilent { host, is_probed } => {
-                self.common.silent_contacts.insert(host, is_probed)
-            }
-            Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
-            Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
-            Event::RetryAfterReceived(host, seconds) => {
-                let pause = Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX);
-                self.common.overloaded.note(host, pause);
-            }
-            _ => {}
-        }
-        log_event(&self.site.metrics, id, event);
-    }
-}
-
 /// Logs and counts an event of a call.
-fn log_event(metrics: &Metrics, id: CallId, event: Event) {
+pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
     match event {
         Event::Admitted => {
             add(&metrics.admitted);

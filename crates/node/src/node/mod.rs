@@ -27,7 +27,7 @@ use crate::site::random::Random;
 use crate::site::readiness::Readiness;
 use crate::site::replica::{Opened, Replica};
 use crate::status::traces::TraceReply;
-use crate::trunks::services::Examined;
+use crate::trunks::services::ProbeResult;
 use crate::{Metrics, NodeConfig, Refused, StartError, World};
 
 /// Starts nodes.
@@ -401,7 +401,7 @@ impl NodeHandle {
     }
 
     /// Checks a target now: resolves its name and sends it OPTIONS. `party`: the trunk whose tenant has named it.
-    pub async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
+    pub async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> ProbeResult {
         self.parts.trunks.examine(target, party).await
     }
 

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use env::{Clock, Outgoing};
 use syscall::SharedMemory;
 use tokio::sync::Semaphore;
-use trace::{Found, Head, MessageDirection, Records, Reserve, Ring, Search, is_of_a_call};
-use transport::{Standing, Witness};
+use trace::{Found, Head, MessageDirection, Records, Reserve, Ring, Search, belongs_to_call};
+use transport::{SendObserver, SourceStatus};
 use trunk::Transport;
 
 use crate::lock;
@@ -113,15 +113,15 @@ impl TraceBuffer {
         self.clock.wall_us()
     }
 
-    /// Stores a message that was received at this time from a source of this standing.
+    /// Stores a message that was received at this time from a source of this status.
     pub(crate) fn record_received(
         &self,
         at_us: u64,
         ends: (Transport, SocketAddr, SocketAddr),
         message: &[u8],
-        by: Standing,
+        by: SourceStatus,
     ) {
-        let ring = if by == Standing::Known {
+        let ring = if by == SourceStatus::Known {
             &self.calls
         } else {
             &self.unknown_sources
@@ -150,7 +150,7 @@ impl TraceBuffer {
     fn store(&self, ring: &Mutex<Ring<Memory>>, head: Head, message: &[u8]) {
         let archive = self.archive.get().filter(|archive| archive.is_on());
         let is_wanted = self.has_capacity || archive.is_some() || self.collector.get().is_some();
-        if !is_wanted || !is_of_a_call(message) {
+        if !is_wanted || !belongs_to_call(message) {
             return;
         }
         lock(ring).push(&head, message);
@@ -191,19 +191,19 @@ impl TraceBuffer {
         let mut piece = Vec::with_capacity(PIECE);
         let displaced = self.displaced();
         loop {
-            search.look(0, &displaced);
+            search.scan(0, &displaced);
             for (ring, first) in [(&self.calls, 1 << 62), (&self.unknown_sources, 1 << 63)] {
                 let mut from = 0;
                 loop {
                     // The lock is released on this line, so a new message waits for one copy at most.
                     let span = lock(ring).copy(from, PIECE, &mut piece);
                     let Some(span) = span else { break };
-                    search.look(first + span.start, &piece);
+                    search.scan(first + span.start, &piece);
                     from = span.end;
                     tokio::task::yield_now().await;
                 }
             }
-            if !search.again() {
+            if !search.next_pass() {
                 return search.end();
             }
         }
@@ -234,12 +234,12 @@ impl TraceBuffer {
     }
 }
 
-impl Witness for TraceBuffer {
+impl SendObserver for TraceBuffer {
     fn now(&self) -> u64 {
         TraceBuffer::now(self)
     }
 
-    fn saw(&self, at_us: u64, local: SocketAddr, datagrams: &[Outgoing]) {
+    fn on_sent(&self, at_us: u64, local: SocketAddr, datagrams: &[Outgoing]) {
         for datagram in datagrams {
             self.store(
                 &self.calls,

@@ -287,7 +287,12 @@ fn an_unknown_source_is_dropped() {
         .expect("send");
     assert_eq!(receive(&world.callee.rtp).0, rtp(1));
     assert_eq!(
-        world.relay.figures(ID).expect("installed").ingress.strange,
+        world
+            .relay
+            .figures(ID)
+            .expect("installed")
+            .ingress
+            .unknown_source,
         1
     );
 }

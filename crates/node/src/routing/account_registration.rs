@@ -9,7 +9,7 @@ use call::{CachedResponse, Flow, reject, route};
 use cluster::{Binding, Command, Outcome, Register, Registered};
 use machine::ClusterTime;
 use sip::{Name, OwnedMessage};
-use transport::Standing;
+use transport::SourceStatus;
 use trunk::{Party, Reject, Share};
 
 use crate::admission::authenticator::{Admission, Authenticator, Identification, is_address_of};
@@ -65,7 +65,7 @@ impl AccountRegistrations {
 
     /// Handles a REGISTER.
     pub(crate) fn register(self: &Arc<AccountRegistrations>, incoming: &Incoming<'_>) {
-        if self.responder.replay(incoming) == Standing::Known {
+        if self.responder.replay(incoming) == SourceStatus::Known {
             return;
         }
         if self.lease.is_cut_off() {

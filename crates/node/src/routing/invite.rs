@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use call::{Arrival, Findings, Input, InviteKey, PartyAssertion, Proof, route};
 use machine::museum::planted;
-use transport::Standing;
+use transport::SourceStatus;
 use trunk::{Name, Party, Transport, Trunk};
 
 use crate::admission::authenticator::{Admission, Authenticator, Identification, may_be_emergency};
@@ -158,7 +158,7 @@ impl Invites {
             return false;
         }
         let Some(call) = self.calls.by_key(key) else {
-            return self.responder.replay(incoming) == Standing::Known
+            return self.responder.replay(incoming) == SourceStatus::Known
                 || self.forwarding.forward_retransmission(Some(*key), incoming);
         };
         let may_refuse =

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use call::{CallId, Context, Flow, Input, route};
 use sip::{Framing, Message, Method, ParseError};
-use transport::{ClientCertificate, ClosedBy, Peer, Sink, Standing};
+use transport::{ClientCertificate, ClosedBy, Peer, Sink, SourceStatus};
 
 use crate::calls::actor::call::Msg;
 use crate::lock;
@@ -37,20 +37,20 @@ impl StreamSink {
 impl Sink for StreamSink {
     /// A source that no trunk or gateway admits may connect where there is room, since a peer of a call need not be admitted.
     /// So may a banned one: its request may be an emergency call.
-    fn standing_of(&self, peer: Peer) -> Option<Standing> {
+    fn source_status(&self, peer: Peer) -> Option<SourceStatus> {
         let switch = self.switch()?;
         let context = switch.homes.at(peer.local)?.context();
         let flow = flow(peer);
         if is_named(&context, &flow) {
-            return Some(Standing::Known);
+            return Some(SourceStatus::Known);
         }
         if switch.authenticator.is_banned(peer.remote.ip()) {
-            return Some(Standing::Unknown);
+            return Some(SourceStatus::Unknown);
         }
         Some(if is_known(&context, &flow) {
-            Standing::Known
+            SourceStatus::Known
         } else {
-            Standing::Unknown
+            SourceStatus::Unknown
         })
     }
 
@@ -81,12 +81,12 @@ impl Sink for StreamSink {
         }
     }
 
-    fn message(&self, peer: Peer, message: Bytes) -> Standing {
+    fn message(&self, peer: Peer, message: Bytes) -> SourceStatus {
         let Some(switch) = self.switch() else {
-            return Standing::Unknown;
+            return SourceStatus::Unknown;
         };
         let Some(home) = switch.homes.at(peer.local) else {
-            return Standing::Unknown;
+            return SourceStatus::Unknown;
         };
         switch.received(&home, flow(peer), &message, Framing::Stream)
     }

@@ -11,7 +11,7 @@ use call::{CallId, Context, Flow, Input, NodeId, route};
 use machine::museum::planted;
 use sip::verdict::{self, Rules, Verdict};
 use sip::{Framing, Message, Method, OwnedMessage, ParseError};
-use transport::Standing;
+use transport::SourceStatus;
 use trunk::Transport;
 
 use crate::admission::authenticator::{Authenticator, Identification};
@@ -136,23 +136,18 @@ impl Switch {
         flow: Flow,
         bytes: &[u8],
         framing: Framing,
-    ) -> Standing {
+    ) -> SourceStatus {
         let Some(trace_buffer) = &self.site.trace_buffer else {
             return self.route(home, flow, bytes, framing);
         };
         // The timestamp must precede that of an immediate response.
         let at = trace_buffer.now();
-        let standing = self.route(home, flow, bytes, framing);
-        trace_buffer.record_received(
-            at,
-            (flow.transport, flow.local, flow.remote),
-            bytes,
-            standing,
-        );
-        standing
+        let status = self.route(home, flow, bytes, framing);
+        trace_buffer.record_received(at, (flow.transport, flow.local, flow.remote), bytes, status);
+        status
     }
 
-    fn route(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> Standing {
+    fn route(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> SourceStatus {
         let context = home.context();
         match Message::parse(bytes, framing) {
             Ok(message) => {
@@ -180,7 +175,7 @@ impl Switch {
         bytes: &[u8],
         error: ParseError,
         context: &Arc<Context>,
-    ) -> Standing {
+    ) -> SourceStatus {
         let is_named = is_named(context, &flow);
         let (rule, why) = if is_named {
             (Rule::Malformed, error.to_string())
@@ -196,7 +191,7 @@ impl Switch {
         );
         if !is_named {
             self.site.metrics.dropped(Drop::UnknownSource);
-            return Standing::Unknown;
+            return SourceStatus::Unknown;
         }
         let reading = verdict::unreadable(bytes, error);
         match (reading.message, reading.verdict) {
@@ -213,36 +208,36 @@ impl Switch {
             }
             _ => self.site.metrics.dropped(Drop::Malformed),
         }
-        Standing::Known
+        SourceStatus::Known
     }
 
-    fn response(&self, incoming: &Incoming<'_>) -> Standing {
+    fn response(&self, incoming: &Incoming<'_>) -> SourceStatus {
         add(&self.site.metrics.responses_in);
         if verdict::response(&incoming.message) != Verdict::Accept {
             self.site.metrics.dropped(Drop::Malformed);
-            return Standing::Unknown;
+            return SourceStatus::Unknown;
         }
         self.transport.forget_request(&incoming.message);
         if let Some(request) = route::client_request(&incoming.context.secret, &incoming.message)
             && self.requests.answered(request, incoming)
         {
-            return Standing::Known;
+            return SourceStatus::Known;
         }
         let call = route::response(&incoming.message);
         self.protect_connection(incoming, call);
         match call.filter(|call| self.calls.has(*call)) {
             Some(call) => {
                 incoming.deliver(&self.calls, call);
-                Standing::Known
+                SourceStatus::Known
             }
             None if call.is_some_and(|call| self.forwarding.forward_response(call, incoming)) => {
-                Standing::Known
+                SourceStatus::Known
             }
             None => self.responder.replay(incoming),
         }
     }
 
-    fn request(&self, incoming: &Incoming<'_>) -> Standing {
+    fn request(&self, incoming: &Incoming<'_>) -> SourceStatus {
         add(&self.site.metrics.requests_in);
         let message = &incoming.message;
         let tagged = message.to().ok().is_some_and(|to| to.tag().is_some());
@@ -253,7 +248,7 @@ impl Switch {
             return self.unknown_source(incoming);
         }
         if !self.responder.accepts(incoming, &self.rules) {
-            return Standing::Known;
+            return SourceStatus::Known;
         }
         match message.method() {
             Some(Method::Invite) => self.invites.receive(incoming),
@@ -263,7 +258,7 @@ impl Switch {
             Some(Method::Ack) | None => self.site.metrics.dropped(Drop::Unmatched),
             Some(method) => self.out_of_dialog(incoming, method),
         }
-        Standing::Known
+        SourceStatus::Known
     }
 
     /// An emergency call can continue on another connection than that of its INVITE, as after a takeover.
@@ -280,7 +275,7 @@ impl Switch {
     }
 
     /// A request with a tag in To: for the call that the tag names.
-    fn in_dialog(&self, incoming: &Incoming<'_>) -> Standing {
+    fn in_dialog(&self, incoming: &Incoming<'_>) -> SourceStatus {
         let message = &incoming.message;
         let call = route::request(message);
         self.protect_connection(incoming, call);
@@ -296,18 +291,18 @@ impl Switch {
             self.transport.follow_dialog(call, incoming.flow, message);
             incoming.deliver(&self.calls, call);
         }
-        Standing::Known
+        SourceStatus::Known
     }
 
     /// Handles an in-dialog request whose call does not run on this node.
-    fn unmatched_in_dialog(&self, incoming: &Incoming<'_>, call: Option<CallId>) -> Standing {
+    fn unmatched_in_dialog(&self, incoming: &Incoming<'_>, call: Option<CallId>) -> SourceStatus {
         let message = &incoming.message;
         let is_ack = message.method() == Some(Method::Ack);
         if call.is_some_and(|call| self.forwarding.forward(call, incoming)) {
-            return Standing::Known;
+            return SourceStatus::Known;
         }
-        if self.responder.replay(incoming) == Standing::Known {
-            return Standing::Known;
+        if self.responder.replay(incoming) == SourceStatus::Known {
+            return SourceStatus::Known;
         }
         let is_options = message.method() == Some(Method::Options);
         // A callee reached through a redirect or DNS may have an address that no gateway admits.
@@ -323,9 +318,9 @@ impl Switch {
         if is_ack {
             self.site.metrics.dropped(Drop::Unmatched);
             return if known {
-                Standing::Known
+                SourceStatus::Known
             } else {
-                Standing::Unknown
+                SourceStatus::Unknown
             };
         }
         if !known {
@@ -338,7 +333,7 @@ impl Switch {
             // RFC 3261 §12.2.2: no such dialog.
             self.responder.refuse_with_status(incoming, 481);
         }
-        Standing::Known
+        SourceStatus::Known
     }
 
     /// Whether the source is known: a trunk or gateway names it, an account is registered there, or it has
@@ -351,7 +346,7 @@ impl Switch {
     }
 
     /// Handles a request from a source that no party admits.
-    fn unknown_source(&self, incoming: &Incoming<'_>) -> Standing {
+    fn unknown_source(&self, incoming: &Incoming<'_>) -> SourceStatus {
         refusals::note(&self.site, incoming, Rule::UnknownSource, "");
         let mut rejects = self.site.config.reject_unknown_sources;
         if planted("stranger-answered") {
@@ -362,14 +357,14 @@ impl Switch {
         } else {
             self.site.metrics.dropped(Drop::UnknownSource);
         }
-        Standing::Unknown
+        SourceStatus::Unknown
     }
 
     fn cancel(&self, incoming: &Incoming<'_>) {
         let key = route::invite_key(&incoming.context.secret, &incoming.message);
         match key.and_then(|key| self.calls.by_key(&key)) {
             Some(call) => incoming.deliver(&self.calls, call),
-            None if self.responder.replay(incoming) == Standing::Known => {}
+            None if self.responder.replay(incoming) == SourceStatus::Known => {}
             None if self.forwarding.forward_retransmission(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
             None => self.responder.refuse_with_status(incoming, 481),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use call::{CallId, Flow, NodeId, PeerSource, route};
 use sip::{Framing, Message};
-use transport::{Counters, Outbox, Peer, Streams, Witness};
+use transport::{Counters, Outbox, Peer, SendObserver, Streams};
 use trunk::Transport;
 use trunk::settings::Nat;
 
@@ -66,11 +66,11 @@ impl TransportLayer {
         let outbox = || {
             let lease = lease.clone();
             let may_send = move |local: SocketAddr| lease.may_send_from(local);
-            let witness = site
+            let observer = site
                 .trace_buffer
                 .clone()
-                .map(|trace_buffer| trace_buffer as Arc<dyn Witness>);
-            Arc::new(Outbox::new(counters.clone(), Box::new(may_send)).seen_by(witness))
+                .map(|trace_buffer| trace_buffer as Arc<dyn SendObserver>);
+            Arc::new(Outbox::new(counters.clone(), Box::new(may_send)).with_observer(observer))
         };
         let main_outbox = outbox();
         let worker_outboxes = site.world.threads.iter().map(|_| outbox()).collect();

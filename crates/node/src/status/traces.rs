@@ -14,7 +14,7 @@ use call::{CallId, NodeId};
 use cluster::{LiveCalls, State};
 use futures::future::select;
 use tokio::sync::Notify;
-use trace::{Found, names_of, spellings};
+use trace::{Found, names_of, search_names};
 
 use crate::lock;
 use crate::site::Site;
@@ -73,7 +73,7 @@ impl Traces {
             .cluster
             .read(|state| state.nodes().map(|(id, _)| id).collect());
         nodes.insert(own);
-        let mut names: BTreeSet<Vec<u8>> = spellings(name).into_iter().collect();
+        let mut names: BTreeSet<Vec<u8>> = search_names(name).into_iter().collect();
         names.extend(other_name(
             &self.site.cluster.read(State::live),
             name.trim(),

@@ -55,7 +55,7 @@ impl Owners {
                 .collect()
         });
         if gateway_changes + trunk_changes + number_changes > BULK {
-            spawn.aside(Box::new(move || drop(old)));
+            spawn.spawn_blocking(Box::new(move || drop(old)));
         }
     }
 

@@ -55,7 +55,7 @@ impl Probe {
             site.random.generator(),
         );
         if watched.returned_at.is_some() {
-            prober.hurry(site.now());
+            prober.accelerate(site.now());
         }
         let mut this = Probe {
             watched,
@@ -143,7 +143,7 @@ impl Probe {
         let timeouts = self.timeouts;
         let target = &watched.target;
         let turn = match output {
-            Output::Ask => {
+            Output::SendOptions => {
                 let party = ops.party().clone();
                 return self.run(ops, async move {
                     tokio::select! {

@@ -173,7 +173,7 @@ impl Session {
                 };
             }
             match self.client.poll_output() {
-                Some(Output::Ask { expires_s, answers }) => {
+                Some(Output::SendRegister { expires_s, answers }) => {
                     if expires_s > 0 && !answers {
                         self.origin.begin_attempt(self.site.now());
                     }

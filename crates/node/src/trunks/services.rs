@@ -38,7 +38,7 @@ pub(crate) struct Services {
 
 /// The result of an on-demand check of a target.
 #[derive(Debug, Default)]
-pub struct Examined {
+pub struct ProbeResult {
     /// Its addresses. Empty if the name does not resolve, or if no socket of this node can reach them.
     pub hosts: Vec<SocketAddr>,
     /// The status of its response to OPTIONS; `None` without a response.
@@ -258,7 +258,7 @@ impl Services {
     }
 
     /// Resolves a target and sends it OPTIONS now, whichever node probes it.
-    pub(super) async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> Examined {
+    pub(super) async fn examine(&self, target: &SipTarget, party: Option<&Party>) -> ProbeResult {
         let usable = self
             .homes
             .all()
@@ -266,7 +266,7 @@ impl Services {
             .filter(|home| !home.awaits_address());
         let Some(home) = usable.min_by_key(|home| home.name.as_str() == self.site.config.name)
         else {
-            return Examined::default();
+            return ProbeResult::default();
         };
         let own = self.own_home_beside(&home);
         let context = home.context();
@@ -285,7 +285,7 @@ impl Services {
             status = self.first_response(self.options(&home, party, target, 0), from_own, OWN_AFTER) => status,
             () = self.site.sleep(EXAMINE_TIMEOUT) => Ok(None),
         };
-        Examined {
+        ProbeResult {
             hosts: flows.iter().map(|flow| flow.remote).collect(),
             status: status.unwrap_or_default(),
             barred: status.err(),

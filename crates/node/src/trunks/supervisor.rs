@@ -20,7 +20,7 @@ use super::actor::{Assignment, Msg, PartyActor, State};
 use super::owners::Owners;
 use super::placement::{self, Placement};
 use super::probe::Probe;
-use super::services::{Examined, Services};
+use super::services::{ProbeResult, Services};
 use crate::lock;
 use crate::observe::metrics::{add, sub};
 use crate::sip::silent_contacts::SilentContacts;
@@ -114,7 +114,7 @@ impl Trunks {
         &self,
         target: &SipTarget,
         party: Option<&trunk::Party>,
-    ) -> Examined {
+    ) -> ProbeResult {
         self.services.examine(target, party).await
     }
 

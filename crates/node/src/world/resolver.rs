@@ -76,7 +76,7 @@ impl Resolver {
         deadline: Instant,
     ) -> BoxFuture<'static, Records> {
         let mut state = lock(&self.state);
-        let stale = match state.names.look(self.clock.now(), &question) {
+        let stale = match state.names.lookup(self.clock.now(), &question) {
             Cached::Usable(records) => {
                 // Without records, it may be that no server has ever answered.
                 if records != Records::default() {
@@ -117,7 +117,7 @@ impl Resolver {
     pub(crate) fn keep_stale(&self, question: &Question, records: Records) {
         let now = self.clock.now();
         let mut state = lock(&self.state);
-        if !matches!(state.names.look(now, question), Cached::Usable(known) if known != Records::default())
+        if !matches!(state.names.lookup(now, question), Cached::Usable(known) if known != Records::default())
         {
             state.names.insert_stale(now, question, records);
         }

@@ -52,7 +52,7 @@ impl Spawn for TokioSpawn {
         Box::pin(tokio::time::sleep_until(self.clock.to_tokio(at)))
     }
 
-    fn aside(&self, work: Box<dyn FnOnce() + Send>) {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         drop(self.runtime.spawn_blocking(work));
     }
 

@@ -67,8 +67,8 @@ impl Web {
     }
 
     fn agent(&self, page: &Page) -> Agent {
-        let is_named = self.is_listed(&page.address);
-        if page.is_ours || is_named {
+        let is_named = self.is_listed(&page.url);
+        if page.is_trusted || is_named {
             self.unrestricted.clone()
         } else {
             self.public.clone()
@@ -137,9 +137,9 @@ enum HttpError {
 
 fn get(agent: &Agent, page: &Page) -> Result<Option<Vec<u8>>, HttpError> {
     let request = agent
-        .get(&page.address)
+        .get(&page.url)
         .config()
-        .timeout_global(Some(page.patience))
+        .timeout_global(Some(page.timeout))
         .build();
     let mut response = request.call()?;
     let status = response.status();

@@ -30,7 +30,7 @@ pub(crate) use names::Names;
 pub use network::TlsNetwork;
 use stream::TlsStream;
 
-pub use validity::{Validity, expires as certificate_ends};
+pub use validity::{Validity, expires as certificate_expiry};
 
 use crate::lock;
 

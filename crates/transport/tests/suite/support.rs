@@ -13,7 +13,7 @@ use machine::{Instant, WallTime};
 use sip::ParseError;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf};
 use tokio::sync::{mpsc, oneshot};
-use transport::{ClosedBy, Counters, Peer, Sink, Standing, StreamLimits, Streams, Tls};
+use transport::{ClosedBy, Counters, Peer, Sink, SourceStatus, StreamLimits, Streams, Tls};
 
 /// An address.
 pub fn at(text: &str) -> SocketAddr {
@@ -191,11 +191,11 @@ impl Sink for Notes {
         peer.remote == at(ASKED)
     }
 
-    fn message(&self, peer: Peer, message: Bytes) -> Standing {
+    fn message(&self, peer: Peer, message: Bytes) -> SourceStatus {
         self.sender
             .send(SinkEvent::Message(peer, message.to_vec()))
             .expect("the test listens");
-        Standing::Known
+        SourceStatus::Known
     }
 
     fn unframeable(&self, peer: Peer, _: ParseError, _: Bytes) {

@@ -349,8 +349,8 @@ fn is_among<'a>(target: &TargetSpec, list: impl IntoIterator<Item = &'a TargetSp
 /// A target without the secrets that a URL may have.
 fn redacted(target: &TargetSpec) -> String {
     match target.plain() {
-        TargetSpec::Stream(url) => format!("stream:{}", url.shown()),
-        TargetSpec::Lookup(url) => format!("lookup:{}", url.shown()),
+        TargetSpec::Stream(url) => format!("stream:{}", url.redacted()),
+        TargetSpec::Lookup(url) => format!("lookup:{}", url.redacted()),
         _ => target.to_string(),
     }
 }

@@ -59,7 +59,7 @@ const RECHECK: Duration = Duration::from_secs(30);
 
 impl Names {
     /// Looks a question up. If a query is due, the caller must send it.
-    pub fn look(&mut self, now: Instant, question: &Question) -> Cached {
+    pub fn lookup(&mut self, now: Instant, question: &Question) -> Cached {
         let Some(known) = self.known.get_mut(question) else {
             return Cached::Unknown;
         };
@@ -172,10 +172,10 @@ mod tests {
     fn a_response_is_cached_for_its_ttl() {
         let mut names = Names::default();
         let a = question("a");
-        assert_eq!(names.look(at(0), &a), Cached::Unknown);
+        assert_eq!(names.lookup(at(0), &a), Cached::Unknown);
         assert_eq!(names.insert(at(0), &a, response(1, 60)), records(1));
-        assert_eq!(names.look(at(59_999), &a), Cached::Usable(records(1)));
-        assert_eq!(names.look(at(60_000), &a), Cached::Expired(records(1)));
+        assert_eq!(names.lookup(at(59_999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.lookup(at(60_000), &a), Cached::Expired(records(1)));
         assert_eq!(names.insert(at(60_000), &a, response(2, 60)), records(2));
         // Negative responses are cached too (RFC 2308).
         let b = question("b");
@@ -185,11 +185,11 @@ mod tests {
             Answer::Resolved(Records::default(), Duration::from_secs(5)),
         );
         assert_eq!(
-            names.look(at(4_000), &b),
+            names.lookup(at(4_000), &b),
             Cached::Usable(Records::default())
         );
         assert_eq!(
-            names.look(at(5_000), &b),
+            names.lookup(at(5_000), &b),
             Cached::Expired(Records::default())
         );
     }
@@ -199,10 +199,13 @@ mod tests {
         let mut names = Names::default();
         let a = question("a");
         names.insert(at(0), &a, response(1, 0));
-        assert_eq!(names.look(at(999), &a), Cached::Usable(records(1)));
-        assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
+        assert_eq!(names.lookup(at(999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.lookup(at(1_000), &a), Cached::Expired(records(1)));
         names.insert(at(0), &a, response(1, 1_000_000));
-        assert_eq!(names.look(at(86_400_000), &a), Cached::Expired(records(1)));
+        assert_eq!(
+            names.lookup(at(86_400_000), &a),
+            Cached::Expired(records(1))
+        );
     }
 
     #[test]
@@ -210,17 +213,17 @@ mod tests {
         let mut names = Names::default();
         let a = question("a");
         names.insert(at(0), &a, response(1, 1));
-        assert_eq!(names.look(at(1_000), &a), Cached::Expired(records(1)));
+        assert_eq!(names.lookup(at(1_000), &a), Cached::Expired(records(1)));
         // One lookup sends the query; concurrent lookups do not wait.
-        assert_eq!(names.look(at(1_500), &a), Cached::Usable(records(1)));
+        assert_eq!(names.lookup(at(1_500), &a), Cached::Usable(records(1)));
         assert_eq!(names.insert(at(2_000), &a, Answer::Failed), records(1));
-        assert_eq!(names.look(at(6_999), &a), Cached::Usable(records(1)));
-        assert_eq!(names.look(at(7_000), &a), Cached::Failing(records(1)));
+        assert_eq!(names.lookup(at(6_999), &a), Cached::Usable(records(1)));
+        assert_eq!(names.lookup(at(7_000), &a), Cached::Failing(records(1)));
         assert_eq!(names.insert(at(7_000), &a, response(2, 1)), records(2));
         // A name that never resolved has no records, and is queried again soon.
         let b = question("b");
         assert_eq!(names.insert(at(0), &b, Answer::Failed), Records::default());
-        assert_eq!(names.look(at(1_000), &b), Cached::Unknown);
+        assert_eq!(names.lookup(at(1_000), &b), Cached::Unknown);
     }
 
     /// RFC 8767 §5.
@@ -230,8 +233,8 @@ mod tests {
         let a = question("a");
         names.insert(at(0), &a, response(1, 1));
         names.insert(at(3_000), &a, Answer::Failed);
-        assert_eq!(names.look(at(32_999), &a), Cached::Failing(records(1)));
-        assert_eq!(names.look(at(38_000), &a), Cached::Expired(records(1)));
+        assert_eq!(names.lookup(at(32_999), &a), Cached::Failing(records(1)));
+        assert_eq!(names.lookup(at(38_000), &a), Cached::Expired(records(1)));
     }
 
     #[test]
@@ -241,9 +244,9 @@ mod tests {
             names.insert(at(n as u64), &question(&n.to_string()), response(1, 60));
         }
         assert_eq!(names.known.len(), NAMES_MAX);
-        assert_eq!(names.look(at(1), &question("5")), Cached::Unknown);
+        assert_eq!(names.lookup(at(1), &question("5")), Cached::Unknown);
         assert_eq!(
-            names.look(at(1), &question("100")),
+            names.lookup(at(1), &question("100")),
             Cached::Usable(records(1))
         );
     }

@@ -37,7 +37,7 @@ pub enum Input {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send an OPTIONS; one that has no answer yet has failed.
-    Ask,
+    SendOptions,
     /// It is up again.
     Up,
     /// It is down: its last failure had this status, 408 for silence.
@@ -62,7 +62,7 @@ impl Prober {
     }
 
     /// A target that is down has shown that it is back, as by a REGISTER. It is probed without the interval.
-    pub fn hurry(&mut self, now: Instant) {
+    pub fn accelerate(&mut self, now: Instant) {
         if self.is_down {
             self.is_accelerated = true;
             self.due = now;
@@ -114,7 +114,7 @@ impl Machine for Prober {
         }
         self.is_pending = false;
         if std::mem::take(&mut self.is_accelerated) && matches!(input, Input::Answered(_)) {
-            self.hurry(now);
+            self.accelerate(now);
         }
     }
 
@@ -133,7 +133,7 @@ impl Machine for Prober {
         } else {
             now + self.probe.interval
         };
-        self.outputs.push_back(Output::Ask);
+        self.outputs.push_back(Output::SendOptions);
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -171,7 +171,7 @@ mod tests {
     fn round(prober: &mut Prober, input: Input) -> Vec<Output> {
         let due = prober.poll_timeout().expect("it asks again");
         prober.handle_timeout(due);
-        assert_eq!(drain(prober), [Output::Ask]);
+        assert_eq!(drain(prober), [Output::SendOptions]);
         assert_eq!(prober.poll_timeout(), Some(due + INTERVAL));
         prober.handle(due, input);
         drain(prober)
@@ -197,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn a_hurried_prober_skips_the_intervals_until_the_target_is_up() {
+    fn an_accelerated_prober_skips_the_intervals_until_the_target_is_up() {
         let mut prober = start(probe(3, 2), true);
-        prober.hurry(Instant::ZERO);
+        prober.accelerate(Instant::ZERO);
         assert_eq!(round(&mut prober, OK), []);
         assert_eq!(prober.poll_timeout(), Some(Instant::ZERO));
         assert_eq!(round(&mut prober, OK), [Output::Up]);
@@ -244,9 +244,12 @@ mod tests {
         let due = prober.poll_timeout().unwrap();
         prober.handle_timeout(due);
         prober.handle_timeout(due + INTERVAL);
-        assert_eq!(drain(&mut prober), [Output::Ask, Output::Ask]);
+        assert_eq!(
+            drain(&mut prober),
+            [Output::SendOptions, Output::SendOptions]
+        );
         prober.handle_timeout(due + INTERVAL * 2);
-        assert_eq!(drain(&mut prober), [Output::Down(408), Output::Ask]);
+        assert_eq!(drain(&mut prober), [Output::Down(408), Output::SendOptions]);
         // Before it is due nothing happens.
         prober.handle_timeout(due + INTERVAL * 2 + Duration::from_secs(1));
         assert_eq!(drain(&mut prober), []);

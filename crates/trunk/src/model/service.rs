@@ -76,7 +76,7 @@ impl ServiceUrl {
     }
 
     /// The URL for records and logs, without the user and the query, which may be secret.
-    pub fn shown(&self) -> String {
+    pub fn redacted(&self) -> String {
         let (scheme, host, rest) = self.parts();
         format!(
             "{scheme}://{host}{}",
@@ -105,7 +105,7 @@ impl fmt::Display for ServiceUrl {
 
 impl fmt::Debug for ServiceUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.shown())
+        f.write_str(&self.redacted())
     }
 }
 

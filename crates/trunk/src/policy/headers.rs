@@ -8,11 +8,11 @@ use crate::settings::Headers;
 impl Headers {
     /// Whether a received header field may pass. `name` may be compact, and may end in blanks (I-38).
     pub fn passes(&self, name: &str) -> bool {
-        !is_hidden(name) && self.lets(name)
+        !is_hidden(name) && self.allows(name)
     }
 
     /// Whether these settings allow a header field that the table passes.
-    pub fn lets(&self, name: &str) -> bool {
+    pub fn allows(&self, name: &str) -> bool {
         let name = full_name(name);
         let is_named = |listed: &String| listed.eq_ignore_ascii_case(name);
         // Drop a peer's value of a field that we add, or it would be mistaken for ours.

@@ -363,7 +363,7 @@ impl<'a> Expansion<'a> {
         takes_slot: bool,
     ) {
         self.add_application(
-            format!("{scheme}:{}", url.shown()),
+            format!("{scheme}:{}", url.redacted()),
             Some(Box::new(url.clone())),
             list,
             takes_slot,

@@ -629,7 +629,7 @@ impl CallActor {
         let me = me.clone();
         let attempt = lookup.attempt;
         let site = &self.calls.site;
-        let url = lookup.url.shown();
+        let url = lookup.url.redacted();
         let has_shares = site.cluster.resources().has_shares();
         let permit = self.calls.common.lookups.take(&lookup, has_shares);
         let web = site.world.documents.as_ref();

@@ -37,10 +37,10 @@ struct FakeDocuments {
 impl Documents for FakeDocuments {
     fn fetch(&self, page: Page) -> BoxFuture<'static, Result<Option<Vec<u8>>, String>> {
         Box::pin(async move {
-            if page.address.contains("slow") {
+            if page.url.contains("slow") {
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
-            let name = if page.address.contains("/other") {
+            let name = if page.url.contains("/other") {
                 "JOHN ROE"
             } else {
                 "JANE DOE"

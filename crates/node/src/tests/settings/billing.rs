@@ -30,7 +30,7 @@ fn alerts() -> Table {
                     &format!("{setting}name = 'acme'\ncredit = '5'\n"),
                     async |bench, _| {
                         let cluster = bench.node.cluster();
-                        BillingWatch::default().look(cluster, bench.node.wall());
+                        BillingWatch::default().check(cluster, bench.node.wall());
                         cluster.proposer().ask(cluster::Command::Tick).await;
                         cluster.read(|state| {
                             state

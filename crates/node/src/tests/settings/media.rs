@@ -344,7 +344,7 @@ fn probe() -> Table {
                 {
                     prober.handle_timeout(at);
                     asked += std::iter::from_fn(|| prober.poll_output())
-                        .filter(|output| *output == Output::Ask)
+                        .filter(|output| *output == Output::SendOptions)
                         .count();
                     prober.handle(at, Input::Answered(200));
                 }
@@ -382,7 +382,7 @@ fn turns(subject: &Subject, is_down: bool, input: Input) -> String {
         let at = prober.poll_timeout().expect("it is asked again");
         prober.handle_timeout(at);
         prober.handle(at, input);
-        if std::iter::from_fn(|| prober.poll_output()).any(|output| output != Output::Ask) {
+        if std::iter::from_fn(|| prober.poll_output()).any(|output| output != Output::SendOptions) {
             return format!("after {asked}");
         }
     }
