@@ -49,6 +49,9 @@ impl Net {
             let port = port(host);
             let address = format!("{}/24", net.address(host));
             ip(&["netns", "add", &space]);
+            // A namespace inherits this from the machine, where a container engine turns it on.
+            let no_forwarding = "echo 0 > /proc/sys/net/ipv4/ip_forward";
+            ip(&["netns", "exec", &space, "sh", "-c", no_forwarding]);
             ip(&[
                 "link", "add", "eth0", "netns", &space, "type", "veth", "peer", &port, "netns",
                 &bridge,
