@@ -1,8 +1,18 @@
 # The compose file as a user starts it: three containers, five calls through a floating address, and the end of the container
-# that holds it. $1: a folder with a copy of deploy/compose. PODMAN_RUN_ARGS: what podman needs on this machine.
+# that holds it. $1: a folder with a copy of deploy/compose. Run it in a network namespace of its own: podman turns on
+# forwarding and adds firewall rules.
 
 cd "$1"
-compose() { python3 -m podman_compose --project-name banyan-try --podman-run-args="${PODMAN_RUN_ARGS-}" "$@"; }
+ip link set lo up
+# crun refuses a machine with both versions of cgroups, and podman's default limits may exceed ours.
+cat > containers.conf << END
+[containers]
+default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
+[engine]
+runtime = "runc"
+END
+export CONTAINERS_CONF="$PWD/containers.conf"
+compose() { python3 -m podman_compose --project-name banyan-try "$@"; }
 banyan() { node=$1; shift; podman exec "banyan-try_node-${node}_1" banyan "$@"; }
 trap 'compose down --volumes --timeout 1 > /dev/null 2>&1' EXIT
 
@@ -16,8 +26,7 @@ done
 podman cp resources.toml banyan-try_node-1_1:/data/
 banyan 1 apply -f /data/resources.toml
 
-# shellcheck disable=SC2086
-podman run --rm ${PODMAN_RUN_ARGS-} --network banyan-try_sip --ip 198.51.100.31 "$(podman inspect --format '{{.Image}}' banyan-try_node-1_1)" \
+podman run --rm --network banyan-try_sip --ip 198.51.100.31 "$(podman inspect --format '{{.Image}}' banyan-try_node-1_1)" \
     load --target 198.51.100.21:5060 --listen 198.51.100.31:5080 --calls 5 --rate 5 --hold 10 --from +31201234567 --to +31201234567 > load &
 until [ "$(banyan 1 calls -o json | grep --count '"answered"')" = 5 ]; do sleep 0.2; done
 holder=$(banyan 1 get homes floating-1 -o json | sed -n 's/.*"holder": *\([0-9]\).*/\1/p')

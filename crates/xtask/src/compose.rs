@@ -13,12 +13,9 @@ pub fn check() -> Result<(), Failure> {
         .args(["-c", PREPARE, "sh"])
         .args([&made, &folder])
         .run()?;
-    Run::new("sh")
-        .args([
-            "-eu".into(),
-            shell::root().join("tests/install/compose.sh"),
-            folder,
-        ])
+    Run::new("unshare")
+        .args(["--net", "sh", "-eu"])
+        .args([shell::root().join("tests/install/compose.sh"), folder])
         .env("PYTHONPATH", shell::target().join("tools/compose"))
         .run()
 }

@@ -221,6 +221,8 @@ pub fn fresh_systems() -> Result<(), Failure> {
 pub fn containers() -> Result<(), Failure> {
     ensure(&[
         ("podman", "podman"),
+        ("runc", "runc"),
+        ("ip", "iproute2"),
         ("openssl", "openssl"),
         ("pip3", "python3-pip"),
     ])?;
