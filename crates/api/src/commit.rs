@@ -37,7 +37,7 @@ pub(crate) async fn await_large_commit<T>(
             (before, after) if before == after && !node.cluster().may_send() => {
                 return Err(Problem::unavailable(
                     "no majority of the voters can be reached in the middle of a large change; no part of it is applied \
-                     alone: send it again when a majority is back",
+                     alone: send it again when a majority is back. `banyan node status` shows which voters are missing",
                 ));
             }
             // A staged change is making progress, so keep waiting.
@@ -50,7 +50,8 @@ pub(crate) async fn await_large_commit<T>(
 fn undecided() -> Problem {
     Problem::new(
         Code::Undecided,
-        "no majority of the voters can be reached, so nothing is decided; the request may still take effect when a majority is back",
+        "no majority of the voters can be reached, so nothing is decided; the request may still take effect when a majority is back. \
+         `banyan node status` shows which voters are missing",
     )
 }
 

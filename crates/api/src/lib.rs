@@ -23,6 +23,6 @@ mod trunks;
 mod uploads;
 mod view;
 
-pub use server::https::Https;
+pub use server::https::{HandshakeFailure, Https};
 pub use server::in_memory::InMemory;
 pub use server::{BACKUP_MAX, BODY_MAX, Bound, Options, ServeError, Server, bind};

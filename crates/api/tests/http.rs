@@ -244,11 +244,9 @@ async fn a_file_is_applied_atomically_listed_and_deleted_in_order() {
         .request("DELETE", "/v1/trunks/office", "text/plain", "")
         .await;
     assert_eq!(refused.status, 409);
-    assert!(
-        refused.json()["detail"]
-            .as_str()
-            .is_some_and(|text| text.contains("+31201234567"))
-    );
+    assert!(refused.json()["detail"].as_str().is_some_and(
+        |text| text.contains("+31201234567") && text.contains("first remove each reference")
+    ));
     for path in [
         "/v1/numbers/%2B31201234567",
         "/v1/trunks/office",

@@ -19,6 +19,7 @@ mod schema;
 mod syntax;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use trunk::{Flow, Kind, Mistake, Name, Resource, Resources};
 
@@ -49,6 +50,7 @@ use checks::{cluster, emergency, flows, names, routes, weak_passwords, without_e
 use load::omitted::Omitted;
 use load::{Loaded, load};
 use syntax::problem::Problems;
+use syntax::tree::{Node, Value};
 
 /// A commented node file, as `banyan config init` writes it.
 pub const NODE_TEMPLATE: &str = include_str!("../node.toml");
@@ -292,6 +294,28 @@ pub fn read_node(source: &Source) -> Result<(NodeFile, Vec<Problem>), Vec<Proble
 
 /// An error about something that a node file names, such as a certificate, located at its key.
 pub fn problem_at(source: &Source, keys: &[&str], message: String) -> Option<Problem> {
+    locate(source, message, |tree| Some(tree.span_at(keys, None)))
+}
+
+/// As [`problem_at`], for a key of one of several tables of the same name, such as the second `[[home]]`.
+pub fn problem_in_list(
+    source: &Source,
+    table: &str,
+    position: usize,
+    key: &str,
+    message: String,
+) -> Option<Problem> {
+    locate(source, message, |tree| match &tree.get(table)?.value {
+        Value::List(tables) => Some(tables.get(position)?.span_at(&[key], None)),
+        _ => None,
+    })
+}
+
+fn locate(
+    source: &Source,
+    message: String,
+    span: impl FnOnce(&Node) -> Option<Range<usize>>,
+) -> Option<Problem> {
     let sources = std::slice::from_ref(source);
     let loaded = load(
         sources,
@@ -301,7 +325,7 @@ pub fn problem_at(source: &Source, keys: &[&str], message: String) -> Option<Pro
     );
     let (file, _, tree) = loaded.nodes.first()?;
     let mut problems = Problems::new(sources);
-    problems.error(*file, &tree.span_at(keys, None), message, None);
+    problems.error(*file, &span(tree)?, message, None);
     problems.finish().pop()
 }
 

@@ -44,7 +44,7 @@ pub use site::health::{Aspect, Problem, Severity};
 pub use site::networks::{HomeConfig, HomeNetwork, InterfaceConfig, Published};
 pub use site::overload_limits::OverloadLimits;
 pub use site::passwords::PasswordCheck;
-pub use site::start_error::StartError;
+pub use site::start_error::{StartError, bind_advice};
 pub use status::clocks::Clocks;
 pub use status::hooks::HookReport;
 pub use status::keys::{CertificateExpiry, KeyReport, SecretReport};

@@ -28,7 +28,7 @@ pub enum MemberError {
     /// The command could not be committed.
     #[error(
         "no majority of the voters can be reached, so the command is not committed; it still takes effect if a majority \
-         comes back"
+         comes back. `banyan node status` shows which voters are missing"
     )]
     NoQuorum,
     /// This node has been fenced off.

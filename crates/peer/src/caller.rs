@@ -679,7 +679,7 @@ impl Machine for Caller {
     fn handle_timeout(&mut self, now: Instant) {
         let call = self.session.call;
         if tick(&mut self.invite, now, call, &mut self.session.outputs) {
-            self.end(now, Outcome::TimedOut("answer to INVITE"));
+            self.end(now, Outcome::INVITE_TIMED_OUT);
         }
         if tick(&mut self.cancel, now, call, &mut self.session.outputs) {
             self.end(now, Outcome::TimedOut("answer to CANCEL"));

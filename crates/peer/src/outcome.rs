@@ -34,6 +34,9 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// The caller's INVITE got no response.
+    pub const INVITE_TIMED_OUT: Outcome = Outcome::TimedOut("answer to INVITE");
+
     /// Whether the call went as planned.
     pub const fn is_good(&self) -> bool {
         matches!(

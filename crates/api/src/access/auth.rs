@@ -110,7 +110,8 @@ impl Authenticator {
         if let Some(token) = known {
             if let Some(end) = token.ends_at.filter(|end| *end <= node.wall()) {
                 return Err(Problem::unauthorized(format!(
-                    "the token {} expired at {}: create a new one (`banyan token create`)",
+                    "the token {} expired at {}: create a new one (`banyan token create`) with a valid token, such as \
+                     the one in the node's http.token_file, or ask an administrator",
                     token.name,
                     end.to_rfc3339()
                 )));
@@ -135,7 +136,10 @@ impl Authenticator {
         if self.token.is_some() || is_ours || (given.is_some() && has_tokens) {
             return Err(Problem::unauthorized(match given {
                 None => "send Authorization: Bearer TOKEN",
-                Some(_) => "unknown or revoked token: create a new one (`banyan token create`)",
+                Some(_) => {
+                    "unknown or revoked token: use the one in the node's http.token_file, or ask an administrator \
+                     for a new one"
+                }
             }));
         }
         // Without a token we listen on loopback only. A web page must not reach the API through a local browser.

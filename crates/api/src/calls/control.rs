@@ -162,7 +162,7 @@ pub(crate) async fn recording(
     let tenant = client.tenant.clone().or(owner);
     let action = match (action.as_str(), format.as_deref()) {
         ("start", _) if node.config().recordings.is_none() => {
-            return Err(Problem::conflict("the node file has no [recording]"));
+            return Err(Problem::conflict(crate::recordings::NO_STORAGE));
         }
         ("start", None | Some("wav")) => Action::Record(RecordingFormat::Wav, tenant),
         ("start", Some("opus")) => Action::Record(RecordingFormat::Opus, tenant),

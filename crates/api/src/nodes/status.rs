@@ -225,7 +225,10 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
     } else if !is_alive {
         format!("node {own} was evicted and is rejoining")
     } else if seen < voters {
-        format!("{seen} of {voters} voters answer")
+        format!(
+            "{seen} of {voters} voters answer; start each missing node or check its network. If one is lost for good, \
+             run `banyan node remove ID --force`"
+        )
     } else {
         "all voters answer".to_owned()
     };

@@ -114,7 +114,8 @@ fn check_not_required(Locator { node, client, .. }: &Locator) -> Result<(), Prob
 fn check_ended(Locator { node, .. }: &Locator, id: &str) -> Result<(), Problem> {
     if !node.cluster().may_send() {
         return Err(Problem::unavailable(
-            "no majority of the voters can be reached, so a deletion could not be audited: try again later",
+            "no majority of the voters can be reached, so a deletion could not be audited: try again later. \
+             `banyan node status` shows which voters are missing",
         ));
     }
     if CallId::from_hex(id.as_bytes()).is_some() && !node.has_call_ended(id) {

@@ -159,7 +159,10 @@ impl Locator {
 }
 
 pub(super) fn no_recording() -> Problem {
-    Problem::not_found("the call has no recording, or that is still being assembled")
+    Problem::not_found(
+        "the call has no recording, or its file is still being assembled: try again shortly after the call has ended. \
+         If there is still none, check `recording.file` of its trunk, and recording.keep_days of the node file",
+    )
 }
 
 /// The call's id, if the text is the name of one of its files.

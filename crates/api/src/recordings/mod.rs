@@ -11,6 +11,10 @@ use node::NodeHandle;
 use trunk::Resource;
 use trunk::settings::RecordingFormat;
 
+/// Why a node can neither record a call nor find a recording.
+pub(crate) const NO_STORAGE: &str = "the node file has no [recording], so this node has no storage for recordings: add \
+    that table with `directory` or `s3` on every node, and restart each";
+
 /// A warning if one of these resources records to files, and this node has no storage for them.
 pub(crate) fn missing_storage_warning(node: &NodeHandle, resources: &[Resource]) -> Option<String> {
     if node.config().recordings.is_some() {

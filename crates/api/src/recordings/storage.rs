@@ -20,7 +20,7 @@ impl Storage {
         let recordings = node.config().recordings.clone();
         recordings
             .map(Storage)
-            .ok_or_else(|| Problem::not_found("the node file has no [recording]"))
+            .ok_or_else(|| Problem::not_found(super::NO_STORAGE))
     }
 
     /// Whether its last probe has failed.

@@ -349,7 +349,11 @@ async fn commit_in_parts(
             }))
             .await;
             let outcome = order.map_err(|_| {
-                Problem::new(Code::Undecided, "no majority of the voters can be reached, and a part may have been applied: send it again")
+                Problem::new(
+                    Code::Undecided,
+                    "no majority of the voters can be reached, and a part may have been applied: send it again. \
+                     `banyan node status` shows which voters are missing",
+                )
             })?;
             outcome
                 .ok_or_else(fenced)?

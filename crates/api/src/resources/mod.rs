@@ -130,7 +130,7 @@ pub(crate) async fn delete(
         };
         outcome.map_err(|error| match error {
             DeleteError::Unknown { .. } => Problem::not_found(error.to_string()),
-            _ => Problem::conflict(error.to_string()),
+            _ => deletion_conflict(&error),
         })?;
         client
             .audit(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
@@ -148,6 +148,16 @@ pub(crate) async fn delete(
         }));
     }
     Err(busy())
+}
+
+/// 409: a resource can't be deleted. The next step is added here, because the error is part of the stored format.
+fn deletion_conflict(error: &DeleteError) -> Problem {
+    match error {
+        DeleteError::Named { .. } => Problem::conflict(format!(
+            "{error}, so it can't be deleted: first remove each reference, or delete the resource that has it"
+        )),
+        _ => Problem::conflict(error.to_string()),
+    }
 }
 
 pub(crate) fn parse_kind(kind: &str) -> Result<Kind, Problem> {

@@ -74,7 +74,7 @@ pub(crate) async fn delete(
                 .await?
                 .ok_or_else(fenced)?
             {
-                Ok(outcome) => outcome.map_err(|error| Problem::conflict(error.to_string()))?,
+                Ok(outcome) => outcome.map_err(|error| super::deletion_conflict(&error))?,
                 Err(Refused::Stale) => continue,
                 Err(other) => return Err(Problem::conflict(other.to_string())),
             }

@@ -1,5 +1,6 @@
 //! HTTP under TLS, with the node's own certificate.
 
+use std::io;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::ServerConfig;
@@ -35,6 +36,28 @@ impl Https {
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
             .into()
+    }
+}
+
+/// Why a client's TLS handshake with a node has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HandshakeFailure {
+    /// The response is not TLS, as from a node without `http.tls`.
+    NotTls,
+    /// The node's certificate is not accepted.
+    Certificate,
+}
+
+impl HandshakeFailure {
+    /// The failure that rustls has wrapped in an I/O error, if it is one of these.
+    pub fn of(error: &io::Error) -> Option<HandshakeFailure> {
+        match error.get_ref()?.downcast_ref::<rustls::Error>()? {
+            rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType) => {
+                Some(HandshakeFailure::NotTls)
+            }
+            rustls::Error::InvalidCertificate(_) => Some(HandshakeFailure::Certificate),
+            _ => None,
+        }
     }
 }
 

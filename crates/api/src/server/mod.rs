@@ -58,7 +58,7 @@ pub enum ServeError {
     #[error("http.listen {0} is not loopback: set http.token_file, or listen on 127.0.0.1")]
     TokenNeeded(SocketAddr),
     /// The port is taken, or the address is not ours.
-    #[error("cannot listen on http://{at}: {error}; is another process using it?")]
+    #[error("cannot listen on http://{at}: {error}; {}", node::bind_advice(.error, "http.listen"))]
     Listen {
         /// The listen address.
         at: SocketAddr,
@@ -256,7 +256,8 @@ fn starting(path: &str, reason: &str) -> Response {
 }
 
 /// The usual reasons why a node with a log is slow to start.
-const STARTING: &str = "the node is starting; it waits for a majority of the cluster's voters, or for `banyan node join`";
+const STARTING: &str = "the node is starting; it waits for a majority of the cluster's voters, or for `banyan node join`. \
+    Its log says why other nodes can't be reached, such as another secret in cluster.secret_file";
 
 fn app(node: NodeHandle, authenticator: Arc<Authenticator>, budget: uploads::Budget) -> Router {
     route::router(&node, authenticator, budget)

@@ -156,6 +156,7 @@ async fn a_wrong_revoked_or_expired_token_is_refused_with_its_cause() {
         let response = request(wrong).await;
         assert_eq!(response.status, 401);
         assert!(detail(&response).contains("unknown or revoked token"));
+        assert!(detail(&response).contains("http.token_file"));
     }
     let brief = json!({"name": "brief", "role": "read", "expires": "50ms"}).to_string();
     let brief = api

@@ -28,8 +28,7 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
         .read_to_vec();
     let bytes = bytes
         .map_err(|error| Failure::Unreachable(format!("the response is incomplete: {error}")))?;
-    write(path, &bytes)
-        .map_err(|error| Failure::General(format!("cannot write {}: {error}", path.display())))?;
+    write(path, &bytes).map_err(|error| Failure::cannot_write(path, &error))?;
     let file = path.display().to_string();
     let bytes = bytes.len();
     let mut text = format!("{file}: {bytes} bytes");

@@ -168,8 +168,7 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
 }
 
 fn download(client: &Client, path: &str, target: &Path, report: Report) -> Result {
-    let unwritable =
-        |error: io::Error| Failure::General(format!("cannot write {}: {error}", target.display()));
+    let unwritable = |error: io::Error| Failure::cannot_write(target, &error);
     // The rename would replace a device such as /dev/null.
     if target.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(Failure::Usage(format!(

@@ -164,7 +164,7 @@ fn write(args: &TraceArgs, bytes: &[u8]) -> Result {
         let _ = io::stdout().lock().write_all(bytes);
         return Ok(());
     };
-    fs::write(file, bytes).map_err(|error| Failure::General(format!("{}: {error}", file.display())))
+    fs::write(file, bytes).map_err(|error| Failure::cannot_write(file, &error))
 }
 
 /// A call whose messages are gone may still have its record.

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use api::HandshakeFailure;
 use ureq::http::Response;
 use ureq::{Agent, Body, Error, Timeout};
 
@@ -140,10 +141,9 @@ fn is_unsent(error: &Error) -> bool {
     match error {
         Error::Io(error) => {
             // ureq passes on the errors of the resolver and of the handshake as I/O errors.
-            let text = error.to_string();
             error.kind() == ErrorKind::ConnectionRefused
-                || text.contains("failed to lookup address")
-                || text.contains("invalid peer certificate")
+                || error.to_string().contains("failed to lookup address")
+                || HandshakeFailure::of(error) == Some(HandshakeFailure::Certificate)
         }
         Error::Timeout(Timeout::Resolve | Timeout::Connect) => true,
         Error::HostNotFound | Error::ConnectionFailed | Error::BadUri(_) | Error::Http(_) => true,

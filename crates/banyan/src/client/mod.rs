@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::HandshakeFailure;
 use indicatif::{ProgressBar, ProgressFinish};
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -353,6 +354,10 @@ impl Client {
             401 if self.token.is_none() => Err(Failure::General(
                 "the cluster requires a token: set --token or BANYAN_TOKEN".to_owned(),
             )),
+            401 => Err(Failure::General(format!(
+                "{}. Set the token with --token or BANYAN_TOKEN",
+                describe(status, &body)
+            ))),
             _ => Err(refusal(status, &body)),
         }
     }
@@ -378,14 +383,52 @@ fn unreachable(failures: &[FailedAttempt]) -> Failure {
         .map(|attempt| format!("{}: {}", attempt.url, attempt.error))
         .collect();
     let causes = causes.join("; ");
-    let advice = if failures.iter().any(|attempt| attempt.may_have_written) {
-        "The node may have carried out the request: check before you repeat it"
-    } else if causes.contains("ertificate") {
-        "Name the CA of its certificate with --endpoint-ca or BANYAN_ENDPOINT_CA"
-    } else {
-        "Is the server running? Set its address with --endpoint or BANYAN_ENDPOINT"
+    let advice = match failures.iter().find(|attempt| attempt.may_have_written) {
+        Some(attempt) if handshake_failure(attempt).is_none() => {
+            "The node may have carried out the request: check before you repeat it".to_owned()
+        }
+        _ => failures
+            .iter()
+            .find_map(endpoint_advice)
+            .unwrap_or_else(|| {
+                "Is the server running? Set its address with --endpoint or BANYAN_ENDPOINT"
+                    .to_owned()
+            }),
     };
     Failure::Unreachable(format!("cannot reach {causes}. {advice}"))
+}
+
+/// The next step, if the error shows that the endpoint is written wrongly or is not trusted.
+fn endpoint_advice(attempt: &FailedAttempt) -> Option<String> {
+    let (scheme, address) = attempt.url.split_once("://").unwrap_or(("", &attempt.url));
+    let is_http = scheme.eq_ignore_ascii_case("http");
+    if !is_http && !scheme.eq_ignore_ascii_case("https") {
+        return Some(format!(
+            "An endpoint starts with http:// or https://: write http://{address} in --endpoint or BANYAN_ENDPOINT"
+        ));
+    }
+    if is_http && matches!(attempt.error, ureq::Error::Protocol(_)) {
+        return Some(format!(
+            "That port does not answer in plain HTTP: if the node has http.tls, write https://{address} in --endpoint \
+             or BANYAN_ENDPOINT"
+        ));
+    }
+    Some(match handshake_failure(attempt)? {
+        HandshakeFailure::NotTls => format!(
+            "That port does not use TLS: write http://{address} in --endpoint or BANYAN_ENDPOINT, or set http.tls in \
+             the node file"
+        ),
+        HandshakeFailure::Certificate => {
+            "Name the CA of its certificate with --endpoint-ca or BANYAN_ENDPOINT_CA".to_owned()
+        }
+    })
+}
+
+fn handshake_failure(attempt: &FailedAttempt) -> Option<HandshakeFailure> {
+    match &attempt.error {
+        ureq::Error::Io(error) => HandshakeFailure::of(error),
+        _ => None,
+    }
 }
 
 /// The system's CA certificates, and those in the user's file.
@@ -537,7 +580,7 @@ const RESPONSE_BYTES_MAX: u64 = 16 << 30;
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead, Write};
+    use std::io::{BufRead, Read, Write};
     use std::net::TcpListener;
 
     use super::*;
@@ -592,5 +635,86 @@ mod tests {
         assert_eq!(delete(&[wait, wait, wait, wait, done]), (1, 1));
         assert_eq!(delete(&["429 X\r\nRetry-After: 3600", done]), (1, 1));
         assert_eq!(delete(&["503 X\r\nRetry-After: 0", done]), (3, 1));
+    }
+
+    /// A client that ignores the proxy variables of the environment.
+    fn client(endpoint: &str) -> Client {
+        let config = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None);
+        Client {
+            agent: config.build().into(),
+            endpoints: Endpoints::new(&[endpoint.to_owned()]),
+            token: Some("wrong".to_owned()),
+        }
+    }
+
+    /// The address of a server that gives this response to the first bytes of each connection.
+    fn server(response: &'static [u8]) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it is bound").to_string();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().map_while(std::io::Result::ok) {
+                let _ = stream.read(&mut [0; 1]);
+                let _ = stream.write_all(response);
+                // Closing with unread bytes would reset the connection.
+                let _ = std::io::copy(&mut stream, &mut std::io::sink());
+            }
+        });
+        address
+    }
+
+    #[track_caller]
+    fn check(result: Result<Value>, code: u8, advice: &str) {
+        let failure = result.expect_err("the request fails");
+        assert_eq!(failure.code(), code, "{failure}");
+        assert!(failure.to_string().contains(advice), "{failure}");
+    }
+
+    const UNAUTHORIZED: &[u8] = b"HTTP/1.1 401 X\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+
+    #[test]
+    fn an_endpoint_with_a_missing_or_wrong_scheme_is_corrected() {
+        let plain = server(UNAUTHORIZED);
+        for endpoint in [plain.clone(), format!("https://{plain}")] {
+            let advice = format!("write http://{plain} in --endpoint");
+            check(client(&endpoint).get("/v1/trunks"), 3, &advice);
+            check(client(&endpoint).delete("/v1/trunks/a"), 3, &advice);
+        }
+        // A fatal alert, decode_error (RFC 8446 §6).
+        let secure = server(b"\x15\x03\x03\x00\x02\x02\x32");
+        let advice = format!("write https://{secure} in --endpoint");
+        check(
+            client(&format!("http://{secure}")).get("/v1/trunks"),
+            3,
+            &advice,
+        );
+    }
+
+    #[test]
+    fn a_refused_token_names_its_flag_and_variable() {
+        let client = client(&format!("http://{}", server(UNAUTHORIZED)));
+        check(client.get("/v1/trunks"), 1, "--token or BANYAN_TOKEN");
+    }
+
+    #[test]
+    fn an_empty_token_sends_no_authorization_header() {
+        for (token, expected) in [
+            (None, None),
+            (Some(""), None),
+            (Some("x"), Some("Bearer x")),
+        ] {
+            let client = Client::new(&ClusterArgs {
+                endpoint: Vec::new(),
+                token: token.map(str::to_owned),
+                endpoint_ca: None,
+            });
+            let request = client.with_token(client.agent.get("http://node.invalid/"));
+            let header = request
+                .headers_ref()
+                .expect("a valid request")
+                .get("authorization");
+            assert_eq!(header.map(|value| value.to_str().expect("ASCII")), expected);
+        }
     }
 }

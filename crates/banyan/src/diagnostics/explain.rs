@@ -13,7 +13,7 @@ use trunk::{Features, Identified, Party, Reject, RequestOrigin, Resources, Trunk
 
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::resources::files::read;
+use crate::resources::files::{read, read_config};
 
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
@@ -103,7 +103,7 @@ pub fn explain(args: &ExplainArgs) -> Result {
 }
 
 fn node_file(path: &Path) -> Result<NodeFile> {
-    config::read_node(&read(path)?)
+    config::read_node(&read_config(path)?)
         .map(|(node, _)| node)
         .map_err(|problems| {
             for problem in &problems {

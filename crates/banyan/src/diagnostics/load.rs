@@ -1,5 +1,6 @@
 //! `banyan load`: a caller and a callee in one process, with a different SIP parser from the node's.
 
+use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,10 +14,11 @@ use env::Network;
 use indicatif::{ProgressBar, ProgressStyle};
 use node::SystemClock;
 use peer::load::{LoadArgs, LoadError, Progress, Report, run_over};
-use peer::{Account, Mix, Transport};
+use peer::{Account, Mix, Outcome, Transport, Violation};
 use transport::{Tls, TlsNetwork};
 
 use crate::failure::{Failure, Result};
+use crate::keys::tls::FileError;
 
 /// The arguments of `banyan load`.
 #[derive(Debug, Clone, Args)]
@@ -106,15 +108,21 @@ const EXAMPLE: &str = "Example:\n  banyan load --target 127.0.0.1:5060 --listen 
 pub fn run(command: &LoadCommand) -> Result {
     let args = arguments(command)?;
     let progress = Arc::new(Progress::default());
+    let flags = match command.callee {
+        Some(_) => "--listen or --callee",
+        None => "--listen",
+    };
     let report = match command.transport {
         LoadTransport::Tls => {
             let tls = tls(command)?;
             let host = host(&command.target);
-            run_on_network(&args, &progress, &|network| {
+            run_on_network(&args, &progress, Some(flags), &|network| {
                 Arc::new(TlsNetwork::new(network, tls.clone(), host))
             })?
         }
-        LoadTransport::Udp | LoadTransport::Tcp => run_with_progress_bar(&args, &progress)?,
+        LoadTransport::Udp | LoadTransport::Tcp => {
+            run_on_network(&args, &progress, Some(flags), &|network| network)?
+        }
     };
     match command.output {
         LoadFormat::Json => {
@@ -137,12 +145,14 @@ pub fn run(command: &LoadCommand) -> Result {
 /// # Errors
 /// Bad usage, or a socket that the system refuses.
 pub fn run_with_progress_bar(args: &LoadArgs, progress: &Arc<Progress>) -> Result<Report> {
-    run_on_network(args, progress, &|network| network)
+    run_on_network(args, progress, None, &|network| network)
 }
 
+/// `flags` are those that have set our addresses, if the user chose them.
 fn run_on_network(
     args: &LoadArgs,
     progress: &Arc<Progress>,
+    flags: Option<&str>,
     wrap_network: &dyn Fn(Arc<dyn Network>) -> Arc<dyn Network>,
 ) -> Result<Report> {
     stop_on_interrupt(progress);
@@ -173,10 +183,7 @@ fn run_on_network(
     done.store(true, Ordering::Relaxed);
     let _ = watcher.join();
     result.map_err(|error| match error {
-        LoadError::Socket(error) => Failure::General(format!(
-            "cannot use {} ({error}); is another process there?",
-            listening(args)
-        )),
+        LoadError::Socket(error) => Failure::General(socket_failure(args, flags, &error)),
         LoadError::Unregistered(_) => Failure::General(format!(
             "{error}; check --target, --username and --password"
         )),
@@ -184,26 +191,53 @@ fn run_on_network(
     })
 }
 
+fn socket_failure(args: &LoadArgs, flags: Option<&str>, error: &io::Error) -> String {
+    let advice = match (error.kind(), flags) {
+        (io::ErrorKind::ConnectionRefused, Some(_)) => {
+            return format!(
+                "cannot reach {} ({error}); no process listens there: start the node, or correct --target",
+                args.target
+            );
+        }
+        (_, Some(flags)) => format!("; {}", node::bind_advice(error, flags)),
+        (io::ErrorKind::AddrInUse, None) => {
+            "; another process uses that port: stop that process".to_owned()
+        }
+        (_, None) => String::new(),
+    };
+    format!("cannot use {} ({error}){advice}", listening(args))
+}
+
 /// The next steps after failures whose reason does not name the cause.
 fn hints(report: &Report, transport: LoadTransport) -> Vec<&'static str> {
-    let has_reason = |text: &str| report.failed.keys().any(|reason| reason.contains(text));
     let mut hints = Vec::new();
-    if has_reason("SDP without audio") {
+    if report.has_failure(&Outcome::Broken(Violation::NoAudio)) {
         hints
             .push("`banyan load` has no SRTP: set `media.srtp = \"off\"` on its trunk and gateway");
     }
-    if matches!(transport, LoadTransport::Tls) && has_reason("no answer to INVITE") {
-        hints.push("the TLS handshake may have failed: check that the node's certificate has the name in --target, and that its CA is trusted");
+    if transport == LoadTransport::Tls && report.has_failure(&Outcome::INVITE_TIMED_OUT) {
+        hints.push(
+            "the TLS handshake may have failed: check that the node's certificate has the name in --target, and name \
+             its CA with --ca",
+        );
+    }
+    if report.refusals().any(|status| UNANSWERED.contains(&status)) {
+        hints.push(
+            "the callee did not answer (408) or could not be reached (480): check that the node sends calls for --to \
+             to the address in --listen or --callee, or to a carrier that answers; `banyan get cdrs` shows each call",
+        );
     }
     if report
-        .failed
-        .keys()
-        .any(|reason| reason.parse::<u16>().is_ok())
+        .refusals()
+        .any(|status| !UNANSWERED.contains(&status))
     {
-        hints.push("`banyan get cdrs` and `banyan get refused` show why the node refused calls");
+        hints.push("`banyan get cdrs` and `banyan get refused` show why the node or the callee refused calls");
     }
     hints
 }
+
+/// The statuses of a call that the node has admitted, but no target has answered.
+const UNANSWERED: [u16; 2] = [408, 480];
 
 fn listening(args: &LoadArgs) -> String {
     match args.callee_listen {
@@ -257,13 +291,16 @@ fn tls(command: &LoadCommand) -> Result<Tls> {
     let certificate = Some(certificate.clone());
     let key = Some(key.clone());
     let ca = command.ca.clone();
-    let files = crate::keys::tls::load(&TlsSection {
+    let section = TlsSection {
         certificate,
         key,
         ca,
         ..TlsSection::default()
+    };
+    let tls = crate::keys::tls::load(&section).and_then(|files| {
+        Tls::new(&files, Arc::new(SystemClock::start()))
+            .map_err(|error| FileError::new(&section, &error))
     });
-    let tls = files.and_then(|files| Ok(Tls::new(&files, Arc::new(SystemClock::start()))?));
     // Here the files come from flags, not from a node file.
     tls.map_err(|error| Failure::Usage(error.message.replace("sip.tls.", "--")))
 }
@@ -347,13 +384,16 @@ fn table(report: &Report) -> String {
 
 #[cfg(test)]
 mod tests {
+    use peer::Side;
+
     use super::*;
 
     #[test]
     fn a_failure_without_a_plain_cause_has_a_hint() {
-        let check = |reason: &str, transport, expected: Option<&str>| {
+        let check = |side, outcome: Outcome, transport, expected: Option<&str>| {
+            let reason = Report::reason(side, &outcome);
             let report = Report {
-                failed: [(reason.to_owned(), 1)].into(),
+                failed: [(reason.clone(), 1)].into(),
                 ..Report::default()
             };
             let hints = hints(&report, transport);
@@ -363,18 +403,50 @@ mod tests {
                 "{hints:?}"
             );
         };
+        let no_audio = Outcome::Broken(Violation::NoAudio);
         check(
-            "callee: SDP without audio",
+            Side::Callee,
+            no_audio,
             LoadTransport::Tls,
             Some("media.srtp"),
         );
-        check(
-            "no answer to INVITE",
-            LoadTransport::Tls,
-            Some("certificate"),
-        );
-        check("no answer to INVITE", LoadTransport::Udp, None);
-        check("403", LoadTransport::Udp, Some("get refused"));
+        for (outcome, transport, expected) in [
+            (Outcome::INVITE_TIMED_OUT, LoadTransport::Tls, Some("--ca")),
+            (Outcome::INVITE_TIMED_OUT, LoadTransport::Udp, None),
+            (
+                Outcome::Refused(403),
+                LoadTransport::Udp,
+                Some("get refused"),
+            ),
+            (
+                Outcome::Refused(408),
+                LoadTransport::Udp,
+                Some("did not answer"),
+            ),
+            (
+                Outcome::Refused(480),
+                LoadTransport::Udp,
+                Some("could not be reached"),
+            ),
+        ] {
+            check(Side::Caller, outcome, transport, expected);
+        }
+    }
+
+    #[test]
+    fn a_socket_error_names_the_flag_to_correct() {
+        let args = arguments(&parse("")).expect("valid");
+        for (kind, ending) in [
+            (
+                io::ErrorKind::AddrNotAvailable,
+                "add the address, or correct --listen",
+            ),
+            (io::ErrorKind::AddrInUse, "change the port in --listen"),
+            (io::ErrorKind::ConnectionRefused, "correct --target"),
+        ] {
+            let text = socket_failure(&args, Some("--listen"), &kind.into());
+            assert!(text.ends_with(ending), "{text}");
+        }
     }
 
     #[derive(clap::Parser)]

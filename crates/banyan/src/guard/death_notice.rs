@@ -63,7 +63,8 @@ pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
     let listener = TcpListener::bind(at).await;
     listener.map_err(|error| {
         Failure::General(format!(
-            "cannot listen for the guards of other nodes on tcp://{at}: {error}"
+            "cannot listen for the guards of other nodes on tcp://{at}: {error}; {}",
+            node::bind_advice(&error, "cluster.listen")
         ))
     })
 }

@@ -40,6 +40,11 @@ pub(crate) use runner::Program;
 pub(crate) use sockets::await_predecessor;
 pub(crate) use virtual_ips::{IpMethod, VirtualIps};
 
+/// Whether this machine is known to have no network interface of this name.
+pub(crate) fn lacks_interface(name: &str) -> bool {
+    Netlink::open().is_ok_and(|mut netlink| netlink.interface(name).is_err())
+}
+
 /// Runs `banyan guard`, until the server ends.
 ///
 /// # Errors

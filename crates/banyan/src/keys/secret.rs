@@ -39,8 +39,7 @@ pub fn new_secret(current: &Path, new: &Path, report: Report) -> Result {
     let mut random = [0; 32];
     env::Entropy::fill(&SystemEntropy, &mut random);
     let text = read("the secret", current)?.successor(&random);
-    create(new, &text)
-        .map_err(|error| Failure::General(format!("cannot create {}: {error}", new.display())))?;
+    create(new, &text).map_err(|error| Failure::cannot_write(new, &error))?;
     let fingerprint = read("the secret", new)?.fingerprint();
     let file = new.display().to_string();
     report.print(

@@ -52,7 +52,8 @@ impl Certificates {
         let own = own_certificate(files).map_err(|error| Failure::General(error.message))?;
         let issued = files.acme.as_ref().map(|_| own.clone());
         let read = read_files(files, own).map_err(|error| Failure::General(error.message))?;
-        let tls = Tls::new(&read, clock).map_err(|error| Failure::General(error.to_string()))?;
+        let tls = Tls::new(&read, clock)
+            .map_err(|error| Failure::General(FileError::new(files, &error).message))?;
         let https = api::Https::new(&read.certificate, &read.key);
         let https = https.map_err(|error| Failure::General(format!("sip.tls: {error}")))?;
         let in_use = Arc::new(Mutex::new(CertificateFile::of_sip(
@@ -123,13 +124,15 @@ impl Certificates {
     }
 
     fn replace(&self, read: &TlsFiles) -> std::result::Result<(), FileError> {
-        self.tls.replace(read)?;
+        self.tls
+            .replace(read)
+            .map_err(|error| FileError::new(&self.files, &error))?;
         *self.in_use.lock().unwrap_or_else(PoisonError::into_inner) =
             CertificateFile::of_sip(read, self.files.acme.is_some());
         // The same files were just taken.
         self.https
             .replace(&read.certificate, &read.key)
-            .map_err(|error| TlsError::from(error).into())
+            .map_err(|error| FileError::new(&self.files, &TlsError::from(error)))
     }
 }
 
@@ -143,11 +146,21 @@ pub struct FileError {
     pub message: String,
 }
 
-impl From<TlsError> for FileError {
-    fn from(error: TlsError) -> FileError {
+impl FileError {
+    /// An error in the contents of these files.
+    pub fn new(files: &TlsSection, error: &TlsError) -> FileError {
+        let message = match (error, &files.key, &files.certificate) {
+            (TlsError::Mismatch, Some(key), Some(certificate)) => format!(
+                "{error}: {} does not match the first certificate in {}; name the key that the certificate was issued \
+                 for, and put the certificate before those of its CAs",
+                key.display(),
+                certificate.display()
+            ),
+            _ => error.to_string(),
+        };
         FileError {
             key: error.key(),
-            message: error.to_string(),
+            message,
         }
     }
 }
@@ -165,7 +178,8 @@ pub fn check(files: &TlsSection) -> std::result::Result<Vec<CertificateFile>, Fi
             message: error.to_string(),
         })?;
     let read = load(files)?;
-    Tls::new(&read, Arc::new(SystemClock::start()))?;
+    Tls::new(&read, Arc::new(SystemClock::start()))
+        .map_err(|error| FileError::new(files, &error))?;
     Ok(CertificateFile::of_sip(&read, files.acme.is_some()))
 }
 
@@ -301,5 +315,22 @@ fn warn_if_world_readable(key: &Path) {
             key.display(),
             mode & 0o777
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_of_another_certificate_is_reported_with_both_paths() {
+        let files = TlsSection {
+            certificate: Some("new.pem".into()),
+            key: Some("old.key".into()),
+            ..TlsSection::default()
+        };
+        let message = FileError::new(&files, &TlsError::Mismatch).message;
+        let expected = "sip.tls.key is not the key of sip.tls.certificate: old.key does not match the first certificate in new.pem;";
+        assert!(message.starts_with(expected), "{message}");
     }
 }

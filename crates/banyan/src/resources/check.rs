@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use trunk::settings::PortRange;
 
 use crate::failure::{Failure, Result};
+use crate::guard::lacks_interface;
 use crate::keys::CertificateFile;
 use crate::output::print_text;
 use crate::output::report::Report;
-use crate::resources::files::{nothing_in, read};
+use crate::resources::files::{is_missing, nothing_in, read};
 use crate::server::node_config::{PORT_QUARANTINE, stir_authorities};
 
 /// `banyan check`.
@@ -33,6 +34,7 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
             problems.extend(prompts(&sources, &node.prompts()));
         }
         problems.extend(sources.iter().filter_map(authorities));
+        problems.extend(sources.iter().flat_map(missing_here));
     }
     if report.is_json() {
         report.print("", &checked_json(&checked));
@@ -177,4 +179,155 @@ fn authorities(source: &Source) -> Option<Problem> {
     let (node, _) = config::read_node(source).ok()?;
     let (key, why) = stir_authorities(&node).err()?;
     config::problem_at(source, &["sip", "stir", key], why)
+}
+
+/// Warnings about what a node file names and this machine lacks. They are not errors, because the file may be for another
+/// machine.
+fn missing_here(source: &Source) -> Vec<Problem> {
+    let Ok((node, _)) = config::read_node(source) else {
+        return Vec::new();
+    };
+    let mut problems = missing_files(source, &node);
+    problems.extend(missing_storage(source, &node));
+    problems.extend(missing_interfaces(source, &node));
+    problems
+}
+
+/// The files of `[sip.tls]` and `[sip.stir]` have checks of their own.
+fn missing_files(source: &Source, node: &NodeFile) -> Vec<Problem> {
+    let mut files = vec![("http.token_file", &node.http.token_file)];
+    if let Some(cluster) = &node.cluster {
+        files.extend([
+            ("cluster.secret_file", &cluster.secret_file),
+            (
+                "cluster.secondary_secret_file",
+                &cluster.secondary_secret_file,
+            ),
+            ("cluster.certificate", &cluster.certificate),
+            ("cluster.key", &cluster.key),
+            ("cluster.ca", &cluster.ca),
+        ]);
+    }
+    if let Some(recording) = &node.recording {
+        files.push(("recording.s3_key_file", &recording.s3_key_file));
+    }
+    if let Some(acme) = node.sip.tls.as_ref().and_then(|tls| tls.acme.as_ref()) {
+        files.push(("sip.tls.acme.ca", &acme.ca));
+    }
+    let check = |(setting, path): (&str, &Option<PathBuf>)| {
+        let path = path.as_deref().filter(|path| is_missing(path))?;
+        let keys: Vec<&str> = setting.split('.').collect();
+        let message = format!(
+            "{setting} {}: this machine has no such file",
+            path.display()
+        );
+        let problem = config::problem_at(source, &keys, message)?;
+        Some(local_warning(
+            problem,
+            "create the file or correct the path",
+        ))
+    };
+    files.into_iter().filter_map(check).collect()
+}
+
+/// A node creates `recording.directory` itself, but a missing parent suggests a storage that is not mounted.
+fn missing_storage(source: &Source, node: &NodeFile) -> Option<Problem> {
+    let directory = node.recording.as_ref()?.directory.as_ref()?;
+    let absolute = std::path::absolute(directory).ok()?;
+    let parent = absolute.parent().filter(|parent| is_missing(parent))?;
+    let message = format!(
+        "recording.directory {}: this machine has no folder {}",
+        directory.display(),
+        parent.display()
+    );
+    let problem = config::problem_at(source, &["recording", "directory"], message)?;
+    Some(local_warning(
+        problem,
+        "mount the storage, create the folder or correct the path",
+    ))
+}
+
+fn missing_interfaces(source: &Source, node: &NodeFile) -> Vec<Problem> {
+    let check = |table: &str, position: usize, key: &str, name: Option<&str>| {
+        let name = name.filter(|name| lacks_interface(name))?;
+        let message = format!("{table}.{key} {name}: this machine has no such network interface");
+        let problem = config::problem_in_list(source, table, position, key, message)?;
+        Some(local_warning(problem, "name one that `ip link` lists"))
+    };
+    let mut problems = Vec::new();
+    for (position, home) in node.homes.iter().enumerate() {
+        problems.extend(check(
+            "home",
+            position,
+            "interface",
+            home.interface.as_deref(),
+        ));
+    }
+    for (position, interface) in node.interfaces.iter().enumerate() {
+        problems.extend(check(
+            "interface",
+            position,
+            "device",
+            interface.device.as_deref(),
+        ));
+    }
+    problems
+}
+
+fn local_warning(problem: Problem, next_step: &str) -> Problem {
+    Problem {
+        severity: Severity::Warning,
+        hint: Some(format!(
+            "{next_step}, unless the node runs on another machine"
+        )),
+        ..problem
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warnings(folder: &Path, interface: &str) -> Vec<String> {
+        let folder = folder.display().to_string();
+        let text = format!(
+            "[node]\nid = 1\n\
+             [http]\ntoken_file = '{folder}/token'\n\
+             [cluster]\nlisten = '192.0.2.1:7000'\npeers = ['1@192.0.2.1:7000']\nsecret_file = '{folder}/secret'\n\
+             [recording]\ndirectory = '{folder}/share/recordings'\n\
+             [[home]]\nname = 'a'\naddress = '192.0.2.10/32'\ninterface = 'lo'\nmedia_ports = '30000-30999'\n\
+             [[home]]\nname = 'b'\naddress = '192.0.2.11/32'\ninterface = '{interface}'\nmedia_ports = '31000-31999'\n"
+        );
+        let source = Source {
+            path: "n.toml".to_owned(),
+            text,
+        };
+        config::read_node(&source).expect("a valid node file");
+        let problems = missing_here(&source);
+        problems
+            .iter()
+            .map(|problem| problem.to_string().replace(&folder, ""))
+            .collect()
+    }
+
+    #[test]
+    fn what_this_machine_lacks_is_a_warning_at_its_key() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let found = warnings(folder.path(), "no-such-one");
+        let expected = [
+            "n.toml:4:14: warning: http.token_file /token: this machine has no such file (",
+            "n.toml:8:15: warning: cluster.secret_file /secret: this machine has no such file (",
+            "n.toml:10:13: warning: recording.directory /share/recordings: this machine has no folder /share (",
+            "n.toml:19:13: warning: home.interface no-such-one: this machine has no such network interface (",
+        ];
+        assert_eq!(found.len(), expected.len(), "{found:#?}");
+        for (found, expected) in found.iter().zip(expected) {
+            assert!(found.starts_with(expected), "{found}");
+        }
+
+        std::fs::write(folder.path().join("token"), "x").expect("written");
+        std::fs::write(folder.path().join("secret"), "x").expect("written");
+        std::fs::create_dir(folder.path().join("share")).expect("created");
+        assert_eq!(warnings(folder.path(), "lo"), [""; 0]);
+    }
 }

@@ -31,6 +31,24 @@ pub fn read(path: &Path) -> Result<Source> {
     Ok(Source { path: name, text })
 }
 
+/// Reads the node file that `--config` names.
+pub fn read_config(path: &Path) -> Result<Source> {
+    read(path).map_err(|failure| {
+        if path == STANDARD_INPUT || !is_missing(path) {
+            return failure;
+        }
+        Failure::Usage(format!(
+            "{failure}; correct the path in --config, or create a node file with `banyan config init > {}`",
+            path.display()
+        ))
+    })
+}
+
+/// Whether a path is known not to exist. One in a folder that this user can't search may exist.
+pub(super) fn is_missing(path: &Path) -> bool {
+    matches!(path.try_exists(), Ok(false))
+}
+
 /// Reads a file, or standard input.
 pub fn bytes(path: &Path) -> Result<Vec<u8>> {
     let mut input = Vec::new();
@@ -73,3 +91,20 @@ pub(super) fn collect(path: &Path, into: &mut Vec<PathBuf>) -> Result {
 }
 
 const STANDARD_INPUT: &str = "-";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_node_file_names_the_command_that_makes_one() {
+        let failure = read_config(Path::new("nofile.toml")).expect_err("there is no such file");
+        assert_eq!(failure.code(), 2);
+        let text = failure.to_string();
+        assert!(text.starts_with("nofile.toml: "), "{text}");
+        assert!(
+            text.ends_with("`banyan config init > nofile.toml`"),
+            "{text}"
+        );
+    }
+}

@@ -87,9 +87,8 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             output::list("prompts", &items, options.output, COLUMNS)
         }
         PromptCommand::Get { name, file, tenant } => {
-            fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?).map_err(
-                |error| Failure::General(format!("cannot write {}: {error}", file.display())),
-            )
+            fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?)
+                .map_err(|error| Failure::cannot_write(file, &error))
         }
         PromptCommand::Delete { name, options } => output::item(
             "prompts",

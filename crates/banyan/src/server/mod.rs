@@ -27,7 +27,7 @@ use crate::failure::{Failure, Result};
 use crate::guard::{self, VirtualIps};
 use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
-use crate::resources::files::read;
+use crate::resources::files::read_config;
 use crate::server::signals::Signals;
 
 #[derive(Debug, Args)]
@@ -219,7 +219,7 @@ fn exit_at_once(why: &str) -> ! {
 
 /// Reads a node file, and prints its errors and warnings.
 pub fn load(path: &Path) -> Result<NodeFile> {
-    match config::read_node(&read(path)?) {
+    match config::read_node(&read_config(path)?) {
         Ok((file, warnings)) => {
             for warning in &warnings {
                 eprintln!("{warning}");

@@ -70,8 +70,12 @@ fn check_peers(
     let whole = tree.span_at(&["cluster", "peers"], None);
     let peers = &cluster.peers;
     if !peers.is_empty() && !peers.iter().any(|peer| peer.id == node.node.id) {
-        let message = format!("node {} is not among its own peers", node.node.id);
-        problems.error(file, &whole, message, None);
+        let id = node.node.id;
+        let message = format!("node {id} is not among its own peers");
+        let hint = format!(
+            "correct node.id, or add \"{id}@ADDRESS:PORT\" to cluster.peers; to join a running cluster, leave peers out"
+        );
+        problems.error(file, &whole, message, Some(hint));
     }
     if peers.len() == 2 {
         let message = "a cluster of two nodes loses its quorum when either fails".to_owned();

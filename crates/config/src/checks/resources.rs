@@ -45,7 +45,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                     .range((trunk.name.as_str(), "")..)
                     .next()
                     .is_some_and(|(owner, _)| *owner == trunk.name.as_str());
-                if has_undelivered {
+                if has_undelivered && !loaded.is_broken(item) {
                     check_has_targets(
                         item,
                         &trunk.settings.delivery.targets,
@@ -78,17 +78,11 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                 );
                 check_redirect_payer(item, &gateway.settings.redirect, problems);
                 media::check_info_dtmf(item, &gateway.settings, problems);
-                if gateway.targets.is_empty() && item.node.key_span_at(&["targets"]).is_some() {
-                    let span = item.node.span_at(&["targets"], None);
-                    problems.error(
-                        item.file,
-                        &span,
-                        "the gateway needs at least one target".to_owned(),
-                        None,
-                    );
-                }
+                check_gateway_has_targets(item, problems);
             }
-            Resource::Flow(flow) if flow.steps.is_empty() && flow.fallout.is_none() => {
+            Resource::Flow(flow)
+                if flow.steps.is_empty() && flow.fallout.is_none() && !loaded.is_broken(item) =>
+            {
                 let message = "a flow without steps refuses every call".to_owned();
                 problems.warning(
                     item.file,
@@ -112,6 +106,14 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     source_addresses::check_ambiguous_networks(loaded, problems);
     source_addresses::check_shadowed_trunks(loaded, problems);
     check_unrated_credit(loaded, problems);
+}
+
+fn check_gateway_has_targets(item: &Item, problems: &mut Problems<'_>) {
+    if item.node.has_empty_list("targets") {
+        let span = item.node.span_at(&["targets"], None);
+        let message = "the gateway needs at least one target".to_owned();
+        problems.error(item.file, &span, message, None);
+    }
 }
 
 /// FR15: CNAM databases have no names for some kinds of numbers.

@@ -62,7 +62,7 @@ fn check_gateways(
     gateways: &BTreeMap<&Name, &Gateway>,
     problems: &mut Problems<'_>,
 ) {
-    if route.gateways.is_empty() && item.node.key_span_at(&["gateways"]).is_some() {
+    if item.node.has_empty_list("gateways") {
         let span = item.node.span_at(&["gateways"], None);
         let hint = "to forbid these numbers, see destinations.deny_prefixes of trunks".to_owned();
         problems.error(

@@ -132,6 +132,15 @@ pub(crate) struct Loaded {
     pub(crate) broken: Vec<(Kind, String)>,
 }
 
+impl Loaded {
+    /// Whether a value of the resource was invalid, so that a default stands in its place.
+    pub(crate) fn is_broken(&self, item: &Item) -> bool {
+        self.broken
+            .iter()
+            .any(|(kind, name)| *kind == item.resource.kind() && name == item.resource.name())
+    }
+}
+
 /// Reads files. What can't be read is reported; the rest is returned.
 pub(crate) fn load(
     sources: &[Source],

@@ -83,14 +83,19 @@ const SYNONYMS: [(&str, &[&str]); 5] = [
 
 /// A word that is none of those that a key takes.
 pub(crate) fn unknown_keyword(word: &str, known: &[&str]) -> Diagnostic {
-    let all: Vec<String> = known.iter().map(|known| format!("`{known}`")).collect();
-    let list = match all.split_last() {
-        Some((last, rest)) if !rest.is_empty() => format!("{} or {last}", rest.join(", ")),
-        _ => all.join(""),
-    };
+    let list = alternatives(known);
     let hint = match nearest(word, known) {
         Some((best, true)) => format!("did you mean `{best}`?"),
         _ => String::new(),
     };
     Diagnostic::new(format!("`{}` is not {list}", clip(word)), &hint)
+}
+
+/// Keywords as a phrase: "`a`, `b` or `c`".
+pub(crate) fn alternatives(known: &[&str]) -> String {
+    let all: Vec<String> = known.iter().map(|known| format!("`{known}`")).collect();
+    match all.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} or {last}", rest.join(", ")),
+        _ => all.join(""),
+    }
 }

@@ -28,6 +28,11 @@ pub(crate) trait Textual: Sized {
 
     fn print(&self) -> String;
 
+    /// Reports a value that is not text.
+    fn report_wrong_type(node: &Node, reporter: &mut Reporter<'_, '_>) {
+        reporter.wrong_type(node, Self::WHAT, "in quotes");
+    }
+
     /// The accepted values, for the reference page.
     fn what() -> String {
         Self::WHAT
@@ -39,7 +44,7 @@ pub(crate) trait Textual: Sized {
 
 fn read_text<T: Textual>(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<T> {
     let Value::Text(text) = &node.value else {
-        reporter.wrong_type(node, T::WHAT, "in quotes");
+        T::report_wrong_type(node, reporter);
         return None;
     };
     match T::parse(text) {
@@ -108,6 +113,15 @@ impl<T: Word> Textual for Keyword<T> {
 
     fn print(&self) -> String {
         self.0.word().to_owned()
+    }
+
+    fn report_wrong_type(node: &Node, reporter: &mut Reporter<'_, '_>) {
+        let words: Vec<&str> = T::ALL.iter().map(|value| value.word()).collect();
+        reporter.wrong_type(
+            node,
+            &suggestion::alternatives(&words),
+            "write one of these words, in quotes",
+        );
     }
 }
 

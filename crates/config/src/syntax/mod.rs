@@ -1,5 +1,6 @@
 //! The text of files: encodings, TOML and JSON, their trees, and problems with their locations.
 
+mod incomplete;
 pub(crate) mod json;
 pub(crate) mod json_path;
 pub(crate) mod memory;

@@ -61,6 +61,8 @@ impl fmt::Display for Problem {
 pub(crate) struct Problems<'a> {
     sources: &'a [Source],
     found: Vec<(usize, usize, Problem)>,
+    /// The indices in `found` of the syntax errors about incomplete values, each with the offset of its value.
+    incomplete: Vec<(usize, usize)>,
     reserve: Reserve<'a>,
     is_out_of_memory: bool,
 }
@@ -77,6 +79,7 @@ impl<'a> Problems<'a> {
         Problems {
             sources,
             found: Vec::new(),
+            incomplete: Vec::new(),
             reserve,
             is_out_of_memory: false,
         }
@@ -99,6 +102,23 @@ impl<'a> Problems<'a> {
         hint: Option<String>,
     ) {
         self.add(Severity::Error, file, span, message, hint);
+    }
+
+    /// A syntax error about the value at `value_at`. Later problems of that value are left out of the result, because
+    /// they are about what the parser has guessed.
+    pub(crate) fn incomplete_value(
+        &mut self,
+        file: usize,
+        span: &Range<usize>,
+        value_at: usize,
+        message: String,
+        hint: Option<String>,
+    ) {
+        let index = self.found.len();
+        self.error(file, span, message, hint);
+        if self.found.len() > index {
+            self.incomplete.push((index, value_at));
+        }
     }
 
     pub(crate) fn warning(
@@ -146,6 +166,13 @@ impl<'a> Problems<'a> {
 
     /// Every problem, in the order of files and lines.
     pub(crate) fn finish(mut self) -> Vec<Problem> {
+        // From the last, so that the indices of the earlier ones stay valid.
+        for &(index, value_at) in self.incomplete.iter().rev() {
+            let file = self.found[index].0;
+            let mut later = self.found.split_off(index + 1);
+            later.retain(|(other, at, _)| (*other, *at) != (file, value_at));
+            self.found.append(&mut later);
+        }
         self.found.sort_by_key(|(file, at, _)| (*file, *at));
         self.found
             .into_iter()

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use ::toml::de::{DeArray, DeTable, DeValue};
 
+use crate::syntax::incomplete::Incomplete;
 use crate::syntax::memory;
 use crate::syntax::problem::{Problems, Severity};
 use crate::syntax::text::lookalike;
@@ -30,6 +31,12 @@ pub(crate) fn read(text: &str, file: usize, problems: &mut Problems<'_>) -> Node
             break;
         }
         let span = error.span().unwrap_or(0..0);
+        if let Some(value) = Incomplete::at(text, span.start) {
+            let hint = lookalike(text, span.start).or(Some(value.hint));
+            let end = value.span.end..value.span.end;
+            problems.incomplete_value(file, &end, value.span.start, value.message, hint);
+            continue;
+        }
         // The first line has the error; the rest repeats it for a terminal.
         let message = error
             .message()

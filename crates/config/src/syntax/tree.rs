@@ -67,6 +67,20 @@ impl Node {
         }
     }
 
+    /// The value of a key, if this is a table that has it.
+    pub(crate) fn get(&self, key: &str) -> Option<&Node> {
+        match &self.value {
+            Value::Table(table) => table.get(key).map(|entry| &entry.node),
+            _ => None,
+        }
+    }
+
+    /// Whether a key is written as `[]`. A list with an invalid item is read as empty too, but has its own error.
+    pub(crate) fn has_empty_list(&self, key: &str) -> bool {
+        self.get(key)
+            .is_some_and(|node| matches!(&node.value, Value::List(items) if items.is_empty()))
+    }
+
     /// The span of the value at a path of keys, or of the nearest table above it.
     pub(crate) fn span_at(&self, path: &[&str], item: Option<usize>) -> Range<usize> {
         let mut node = self;

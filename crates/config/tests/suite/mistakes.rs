@@ -958,3 +958,31 @@ fn rates_that_would_price_a_call_wrongly_are_reported() {
                     { prefix = '+31', per_minute = 0, effective_from = '2027-01-08' }, { prefix = '+53', blocked = true }";
     assert_problems(&tariff(distinct), &[]);
 }
+
+#[test]
+fn a_keyword_of_another_type_lists_the_keywords() {
+    assert_problems(
+        "[[trunk]]\nname = \"x\"\nrecording.file = true\n",
+        &[
+            "r.toml:3:18: expected `off`, `wav` or `opus`, found true or false (write one of these words, in quotes)",
+        ],
+    );
+}
+
+#[test]
+fn a_list_with_an_invalid_item_is_not_reported_as_empty() {
+    assert_problems(
+        "[[gateway]]\nname = \"g\"\ntargets = [\"carrier.example\"]\n",
+        &[
+            "r.toml:3:12: `carrier.example` is not a valid target (a target starts with `sip:` or `sips:`)",
+        ],
+    );
+    assert_problems(
+        "[[route]]\nname = \"r\"\ngateways = [5]\n",
+        &["r.toml:3:13: expected a name, found a number (in quotes)"],
+    );
+    assert_problems(
+        "[[trunk]]\nname = \"x\"\ndelivery.targets = [5]\n[[number]]\ne164 = \"+31201234567\"\ntrunk = \"x\"\n",
+        &["r.toml:3:21: expected a target, found a number (in quotes)"],
+    );
+}

@@ -79,7 +79,10 @@ fn node_file_mistakes_are_reported() {
     );
     assert_node_errors(
         "[node]\nid = 4\n[cluster]\nlisten = \"127.0.0.1:7000\"\npeers = [\"1@127.0.0.1:7000\"]\nsecret_file = \"k\"\n",
-        &["n.toml:5:9: node 4 is not among its own peers"],
+        &[
+            "n.toml:5:9: node 4 is not among its own peers (correct node.id, or add \"4@ADDRESS:PORT\" to cluster.peers; \
+             to join a running cluster, leave peers out)",
+        ],
     );
     assert_node_errors(
         "[node]\nid = 1\n[[home]]\nname = \"h\"\naddress = \"192.0.2.10/32\"\nnodes = [1]\n",
@@ -416,4 +419,39 @@ fn a_certificate_comes_from_files_or_from_acme() {
         &both,
         &["n.toml:4:15: certificate can't be combined with [sip.tls.acme] (one or the other)"],
     );
+}
+
+#[test]
+fn a_missing_value_is_one_error() {
+    for text in [
+        "[node]\nid = \n",
+        "[node]\nid = \r\n",
+        "[node]\nid = # one\n",
+        "[node]\nid = ",
+    ] {
+        assert_node_errors(
+            text,
+            &["n.toml:2:6: `id` has no value (write one after `=`, or delete the key)"],
+        );
+    }
+}
+
+#[test]
+fn a_missing_closing_quote_is_one_error() {
+    for (written, place, quote) in [
+        ("name = \"abc", "3:12", "\""),
+        ("name = \"a =", "3:12", "\""),
+        ("name = \"a\\\"b", "3:13", "\""),
+        ("name = \"abc\r", "3:12", "\""),
+        ("name = 'a#c", "3:12", "'"),
+        ("name = \"\"\"abc", "4:1", "\"\"\""),
+        ("[sip]\nlisten = [\"udp://192.0.2.1:5060]", "4:33", "\""),
+    ] {
+        assert_node_errors(
+            &format!("[node]\nid = 1\n{written}\n"),
+            &[&format!(
+                "n.toml:{place}: the closing quote is missing (end the text with `{quote}`)"
+            )],
+        );
+    }
 }

@@ -12,7 +12,7 @@ use trunk::Transport;
 #[non_exhaustive]
 pub enum StartError {
     /// A port is taken, or an address is not this machine's.
-    #[error("cannot listen on {transport}://{at}: {error}; is another process using it?")]
+    #[error("cannot listen on {transport}://{at}: {error}; {}", bind_advice(.error, SIP_SETTINGS))]
     Listen {
         /// Which transport.
         transport: Transport,
@@ -58,4 +58,62 @@ pub enum StartError {
     /// An actor could not be started.
     #[error("cannot start the root actor: {0}")]
     Actor(#[from] ractor::SpawnErr),
+}
+
+/// The cause of a failure to bind an address, and the next step. `setting` is the setting or flag that has the address.
+pub fn bind_advice(error: &io::Error, setting: &str) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrNotAvailable => {
+            format!(
+                "this machine does not have that IP address: add the address, or correct {setting}"
+            )
+        }
+        io::ErrorKind::AddrInUse => {
+            format!(
+                "another process uses that port: stop that process, or change the port in {setting}"
+            )
+        }
+        io::ErrorKind::PermissionDenied => {
+            format!(
+                "a port below 1024 needs CAP_NET_BIND_SERVICE: grant that, or change the port in {setting}"
+            )
+        }
+        _ => format!("check {setting}"),
+    }
+}
+
+/// The settings that SIP addresses come from.
+const SIP_SETTINGS: &str = "sip.listen (or its [[interface]] or [[home]])";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_to_listen_names_its_cause_and_the_setting() {
+        for (kind, cause) in [
+            (
+                io::ErrorKind::AddrNotAvailable,
+                "this machine does not have that IP address",
+            ),
+            (io::ErrorKind::AddrInUse, "another process uses that port"),
+            (io::ErrorKind::PermissionDenied, "CAP_NET_BIND_SERVICE"),
+            (io::ErrorKind::Other, "check"),
+        ] {
+            let error = StartError::Listen {
+                transport: Transport::Udp,
+                at: SocketAddr::from(([192, 0, 2, 77], 5060)),
+                error: kind.into(),
+            };
+            let text = error.to_string();
+            assert!(
+                text.starts_with("cannot listen on udp://192.0.2.77:5060: "),
+                "{text}"
+            );
+            assert!(
+                text.contains(cause) && text.contains("sip.listen"),
+                "{text}"
+            );
+        }
+    }
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::local::Side;
+use crate::outcome::Outcome;
+
 /// The result of a load run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
@@ -70,5 +73,25 @@ impl Report {
     /// The number of failed call ends.
     pub fn failures(&self) -> u64 {
         self.failed.values().sum()
+    }
+
+    /// Whether a caller or a callee has failed with this outcome.
+    pub fn has_failure(&self, outcome: &Outcome) -> bool {
+        [Side::Caller, Side::Callee]
+            .into_iter()
+            .any(|side| self.failed.contains_key(&Report::reason(side, outcome)))
+    }
+
+    /// The statuses with which callers were refused.
+    pub fn refusals(&self) -> impl Iterator<Item = u16> {
+        self.failed.keys().filter_map(|reason| reason.parse().ok())
+    }
+
+    /// The key of an outcome in [`Report::failed`].
+    pub fn reason(side: Side, outcome: &Outcome) -> String {
+        match side {
+            Side::Caller => outcome.to_string(),
+            Side::Callee => format!("callee: {outcome}"),
+        }
     }
 }

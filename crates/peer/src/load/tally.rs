@@ -115,13 +115,13 @@ impl Tally {
                 self.report.completed += u64::from(outcome == Outcome::Completed);
                 self.report.cancelled += u64::from(outcome == Outcome::Cancelled);
                 if !outcome.is_good() {
-                    self.fail(outcome.to_string());
+                    self.fail(Report::reason(Side::Caller, &outcome));
                 }
             }
             (Side::Callee, Event::Ended(outcome)) => {
                 self.received_ended += 1;
                 if !outcome.is_good() {
-                    self.fail(format!("callee: {outcome}"));
+                    self.fail(Report::reason(Side::Callee, &outcome));
                 }
             }
             (_, Event::Offered) => self.report.received += 1,
