@@ -273,9 +273,14 @@ impl Tenant {
         }
         let called = Number::find(message.uri()).or_else(|| Number::find(message.header("To")));
         let named = called.or_else(|| Number::find(message.text()));
-        let conversation = self.conversations.iter_mut().find(|conversation| {
-            named.is_some_and(|number| number.conversation == conversation.id())
-        });
+        let conversation = self
+            .conversations
+            .iter_mut()
+            .find(|conversation| match named {
+                Some(number) => number.conversation == conversation.id(),
+                // An emergency call names no conversation if it has the trunk's main number and the node's own offer.
+                None => is_new && message.user() == "112" && conversation.awaits_emergency_leg(),
+            });
         let agent = &mut self.shared.devices[device];
         match (device, conversation, called) {
             _ if message.status().is_some() || message.name() == "ACK" => {}

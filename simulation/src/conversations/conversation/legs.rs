@@ -130,6 +130,13 @@ impl Conversation {
             .ring(&mut cx.devices[device], invite, now + rings, status);
     }
 
+    /// Whether it has dialled the emergency number, and no carrier has been called yet.
+    pub fn awaits_emergency_leg(&self) -> bool {
+        self.has(Feature::Emergency)
+            && self.phase == Phase::Running
+            && self.legs.iter().all(|leg| leg.role != Role::Customer)
+    }
+
     /// The set-up fees of the carriers' legs so far.
     pub fn fees(&self) -> u64 {
         self.legs
