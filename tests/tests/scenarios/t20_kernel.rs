@@ -109,7 +109,12 @@ impl Lone {
     /// Places calls, and talks until the kernel forwards them all.
     pub fn offloaded(&self, count: usize) -> NumberedCalls {
         let mut calls = NumberedCalls::place(&self.net, self.sip(), count);
-        calls.talk_while(|| self.rules() != Some(count * 2));
+        // A packet that is still queued at a socket withdraws its rule, so the number holds only once all have arrived.
+        wait::until("the kernel has all rules", || {
+            calls.talk_while(|| self.rules() != Some(count * 2));
+            calls.await_all_since(0);
+            self.rules() == Some(count * 2)
+        });
         calls
     }
 
