@@ -162,7 +162,7 @@ impl MemDisk {
     }
 
     /// Sets the minimum and maximum duration of an operation; `None` restores the usual ones.
-    pub fn set_pace(&self, latency: Option<(Duration, Duration)>) {
+    pub fn set_latency(&self, latency: Option<(Duration, Duration)>) {
         self.lock().latency = latency.unwrap_or(LATENCY);
     }
 

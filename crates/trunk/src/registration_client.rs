@@ -431,7 +431,7 @@ mod tests {
         let mut registrar = asking();
         let mut now = 0;
         // Half of 2, 4, 8, … seconds at least, and never more than five minutes.
-        for (min, most) in [
+        for (min, max) in [
             (1, 2),
             (2, 4),
             (4, 8),
@@ -444,9 +444,9 @@ mod tests {
             let (outputs, wait) = after(&mut registrar, now, Input::Silent);
             let wait = wait.expect("it tries again");
             assert_eq!(outputs, [Output::Failed(408)]);
-            let range = Duration::from_secs(min)..Duration::from_secs(most);
+            let range = Duration::from_secs(min)..Duration::from_secs(max);
             assert!(range.contains(&wait), "{wait:?} is not in {range:?}");
-            now += most;
+            now += max;
             registrar.handle_timeout(at(now));
             assert_eq!(drain(&mut registrar), [ask(3_600, false)]);
         }

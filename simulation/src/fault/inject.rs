@@ -468,7 +468,7 @@ fn break_disk(injector: &mut Injector<'_>, index: usize, fault: &Fault, nodes: V
         disk.set_full(true);
         injector.before.insert(index, counts.refused);
     } else {
-        disk.set_pace(Some((Duration::from_millis(5), Duration::from_millis(80))));
+        disk.set_latency(Some((Duration::from_millis(5), Duration::from_millis(80))));
         injector.before.insert(index, counts.performed);
     }
     injector.affected.insert(index, nodes);
@@ -483,7 +483,7 @@ fn restore_disk(injector: &mut Injector<'_>, fault: &Fault, nodes: Vec<u64>, bef
         disk.set_full(false);
         counts.refused
     } else {
-        disk.set_pace(None);
+        disk.set_latency(None);
         counts.performed
     };
     injector

@@ -361,7 +361,7 @@ impl<'a> Injector<'a> {
         for node in self.members.ids() {
             if let Some(disk) = self.members.disk(node) {
                 disk.set_full(false);
-                disk.set_pace(None);
+                disk.set_latency(None);
                 disk.set_unreadable(false);
                 for lane in LANES {
                     disk.fail_next(lane, None);

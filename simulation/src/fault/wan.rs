@@ -75,7 +75,7 @@ pub(super) fn begin(injector: &mut Injector<'_>, fault: &Fault) {
         };
         injector.world.links.slow(a, b, latency);
     }
-    set_pace(
+    set_latency(
         injector,
         Some((Duration::from_millis(40), Duration::from_millis(100))),
     );
@@ -86,7 +86,7 @@ pub(super) fn end(injector: &mut Injector<'_>) {
     for (a, b) in pairs(injector) {
         injector.world.links.restore_latency(a, b);
     }
-    set_pace(injector, None);
+    set_latency(injector, None);
 }
 
 fn pairs(injector: &Injector<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
@@ -94,10 +94,10 @@ fn pairs(injector: &Injector<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
     (1..=nodes).flat_map(move |a| (a + 1..=nodes).map(move |b| (a, b)))
 }
 
-fn set_pace(injector: &Injector<'_>, pace: Option<(Duration, Duration)>) {
+fn set_latency(injector: &Injector<'_>, latency: Option<(Duration, Duration)>) {
     for node in 1..=injector.plan.nodes {
         if let Some(disk) = injector.members.disk(node) {
-            disk.set_pace(pace);
+            disk.set_latency(latency);
         }
     }
 }

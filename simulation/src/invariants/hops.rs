@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn i43_a_new_remote_target_applies_after_a_delay() {
         let mut remote = RemoteState::default();
-        let is_mid_dialog = Instant::ZERO + COMMITTED_WITHIN;
+        let later = Instant::ZERO + COMMITTED_WITHIN;
         remote.set_target(Instant::ZERO, "sip:b@10.0.2.1:5060");
         remote.set_target(Instant::ZERO, "sip:b@10.0.2.1:5066");
         let goes = |at, port: u16| {
@@ -301,6 +301,6 @@ mod tests {
                 .is_none()
         };
         assert!(goes(Instant::ZERO, 5060) && goes(Instant::ZERO, 5066));
-        assert!(goes(is_mid_dialog, 5066) && !goes(is_mid_dialog, 5060));
+        assert!(goes(later, 5066) && !goes(later, 5060));
     }
 }

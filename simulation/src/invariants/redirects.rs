@@ -459,17 +459,18 @@ impl Redirected {
                 Some((_, Party::Trunk { .. })) => false,
                 None => true,
             };
-            let lacks_forwarded_leg = redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
+            let lacks_forwarded_leg =
+                redirect.forwarded && cdr.linked.is_none() && !has_forwarded_leg;
             let trunk = &cdr.trunk;
             let gateway = &cdr.gateway;
             (trunk.as_ref() != Some(&owner) || !is_right_party || lacks_forwarded_leg).then(|| {
-                let lacks_forwarded_leg = if lacks_forwarded_leg {
+                let remark = if lacks_forwarded_leg {
                     ", and no trunk has forwarded it"
                 } else {
                     ""
                 };
                 format!(
-                    "CDR {number}, sent on by {}, is of {trunk:?} and {gateway:?}{lacks_forwarded_leg}",
+                    "CDR {number}, sent on by {}, is of {trunk:?} and {gateway:?}{remark}",
                     redirect.server
                 )
             })

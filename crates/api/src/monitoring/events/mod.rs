@@ -90,7 +90,7 @@ impl Events {
         tokio::spawn(self.clone().collect(node.clone(), detector, changes));
     }
 
-    /// Moves new events to the feed. Readers wait only for this, never while the detector reads the cluster's state.
+    /// Moves new events to the feed. Once it runs, readers wait only for this, not for the detector.
     fn publish(&self, detector: &mut Detector) {
         let events = detector.take_events();
         if let Some(feed) = &mut *self.lock() {
