@@ -140,7 +140,7 @@ impl Relayed {
         !matches!(self.rules, [None, None])
     }
 
-    fn has_rule(&mut self, side: RelaySide) -> bool {
+    pub(super) fn has_rule(&mut self, side: RelaySide) -> bool {
         self.rule(side).is_some()
     }
 
@@ -258,12 +258,17 @@ impl Relayed {
             if is_replaced {
                 self.withdraw(shared, side);
             }
-            if !self.has_rule(side) && self.session.steady(now, side).is_some() {
-                self.insert(shared, now, side);
-            }
+            self.insert_if_steady(shared, now, side);
         }
         if is_due || self.session.poll_timeout().is_none() {
             self.withdraw_outdated(shared);
+        }
+    }
+
+    /// Gives a side a rule, if it has none and its peer sends steadily.
+    pub(super) fn insert_if_steady(&mut self, shared: &Shared, now: Instant, side: RelaySide) {
+        if !self.has_rule(side) && self.session.steady(now, side).is_some() {
+            self.insert(shared, now, side);
         }
     }
 
@@ -337,7 +342,7 @@ impl DerefMut for Relayed {
     }
 }
 
-const SIDES: [RelaySide; 2] = [RelaySide::Ingress, RelaySide::Egress];
+pub(super) const SIDES: [RelaySide; 2] = [RelaySide::Ingress, RelaySide::Egress];
 /// The interval at which a rule's counters and route are read.
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 /// The lease of a kept floating address, which the node renews at least every 40 ms.

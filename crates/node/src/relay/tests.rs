@@ -14,6 +14,8 @@ use media::{Receiver, Sender};
 
 use super::SocketRelay;
 
+mod rules;
+
 const ID: RelayId = RelayId(7);
 
 /// Time that the test moves.

@@ -19,6 +19,7 @@ use rustix::event::{EventfdFlags, epoll, eventfd};
 use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
+use super::kernel::SIDES;
 use super::sockets::{SocketId, Sockets};
 use super::stream::Stream;
 use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback};
@@ -27,6 +28,8 @@ use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback
 const EVENTS_MAX: usize = 512;
 /// More than this many packets cannot wait on a socket.
 const BACKLOG_MAX: usize = 4096;
+/// The most packets that a new rule waits for in one sweep, so that a flood does not hold up the thread.
+const RULE_BACKLOG_MAX: usize = 64;
 /// The pause of a busy thread, which is the most delay that it adds.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The epoll key of the mailbox.
@@ -329,28 +332,61 @@ impl Worker {
                 continue;
             };
             let is_new = stream.take_new();
-            let steady = match lock(stream.session()).as_mut() {
+            let sides = match lock(stream.session()).as_mut() {
                 None => continue,
                 Some(session) => {
+                    let had_rules = SIDES.map(|side| (side, session.has_rule(side)));
                     session.sweep(&self.shared, now);
-                    let steady = [RelaySide::Ingress, RelaySide::Egress].map(|side| {
+                    let sides = had_rules.map(|(side, had_rule)| {
                         let peer = if is_new {
                             None
                         } else {
                             session.peer_to_connect(now, side)
                         };
-                        (side, peer)
+                        (side, peer, !had_rule && session.has_rule(side))
                     });
-                    if steady.iter().any(|(_, peer)| peer.is_some()) {
+                    if sides.iter().any(|(_, peer, _)| peer.is_some()) {
                         session.note_connected();
                     }
-                    steady
+                    sides
                 }
             };
-            for (side, peer) in steady {
+            for (side, peer, has_new_rule) in sides {
+                if has_new_rule {
+                    self.settle_rule(now, index, side, batch);
+                }
                 self.follow_peer(now, index, side, peer, batch);
             }
         }
+    }
+
+    /// Relays the packets that were queued before a new rule. The first of them withdraws it, so it is inserted again
+    /// as soon as the socket is empty. Otherwise a thread that is behind could never hand its load to the kernel.
+    fn settle_rule(&self, now: Instant, index: usize, side: RelaySide, batch: &mut Batch) {
+        if self.drain(now, index, side, RULE_BACKLOG_MAX, batch)
+            && let Some(Some(stream)) = self.streams.get(index)
+            && let Some(session) = lock(stream.session()).as_mut()
+        {
+            session.insert_if_steady(&self.shared, now, side);
+        }
+    }
+
+    /// Relays the packets of a side's RTP socket, up to a limit; true if it is empty then.
+    fn drain(
+        &self,
+        now: Instant,
+        index: usize,
+        side: RelaySide,
+        packets_max: usize,
+        batch: &mut Batch,
+    ) -> bool {
+        let key = (index as u64) << 2 | SocketId::rtp(side).bits();
+        for _ in 0..packets_max {
+            if !self.serve(now, [key].into_iter(), batch) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Connects a socket to a steady peer, or disconnects it.
@@ -371,12 +407,7 @@ impl Worker {
             return;
         }
         // Packets queued before the `connect` may have any source, so they are read with their addresses.
-        let data = (index as u64) << 2 | SocketId::rtp(side).bits();
-        for _ in 0..BACKLOG_MAX {
-            if !self.serve(now, [data].into_iter(), batch) {
-                break;
-            }
-        }
+        self.drain(now, index, side, BACKLOG_MAX, batch);
         if let Some(Some(stream)) = self.streams.get_mut(index) {
             stream.set_connected(side, peer);
         }
