@@ -109,10 +109,16 @@ fn read_pending(sockets: &[OwnedFd], (frames, announcements): &mut Seen) {
     if poll(&mut polled, Some(&MOMENT)).is_err() {
         return;
     }
-    let now = wait::now();
     let mut bytes = [0; LOOK];
-    for socket in sockets {
-        while let Ok((length, _)) = recv(socket, &mut bytes, RecvFlags::DONTWAIT) {
+    // Under load a socket is never empty, so the sockets take turns, and each frame gets its own time.
+    let mut has_read = true;
+    while std::mem::take(&mut has_read) {
+        for socket in sockets {
+            let Ok((length, _)) = recv(socket, &mut bytes, RecvFlags::DONTWAIT) else {
+                continue;
+            };
+            has_read = true;
+            let now = wait::now();
             let frame = bytes.get(..length).unwrap_or_default();
             frames.extend(read(now, frame));
             announcements.extend(announcement(now, frame));
