@@ -394,6 +394,7 @@ mod tests {
             [Act::Take(ip(1))]
         );
         assert_eq!(fence.hold(at(2_300), set([1]), Instant::ZERO), []);
+        assert_eq!(fence.kept(), &set([]));
         assert_eq!(
             fence.hold(at(2_400), set([1]), at(2_650)),
             [Act::Put(ip(1)), Act::Announce(ip(1))]
