@@ -231,9 +231,12 @@ impl Worker {
                 continue;
             };
             session.sweep(&self.shared, now);
+            let sides = [RelaySide::Ingress, RelaySide::Egress];
+            for side in sides {
+                session.insert_if_wanted(&self.shared, now, side);
+            }
             if !std::mem::take(&mut stream.is_new) {
-                stream.connected = [RelaySide::Ingress, RelaySide::Egress]
-                    .map(|side| session.peer_to_connect(now, side));
+                stream.connected = sides.map(|side| session.peer_to_connect(now, side));
             }
         }
     }

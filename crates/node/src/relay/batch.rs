@@ -75,13 +75,8 @@ impl Batch {
         generated.send(ring, |index| &streams[index]);
     }
 
-    /// Relays one packet of each socket, up to [`BATCH_MAX`]; false if none had one. Sockets of one stream should be neighbours.
-    pub fn relay(
-        &mut self,
-        now: Instant,
-        shared: &Shared,
-        sockets: &[(Open<'_>, SocketId)],
-    ) -> bool {
+    /// Relays one packet of each socket, up to [`BATCH_MAX`]. Sockets of one stream should be neighbours.
+    pub fn relay(&mut self, now: Instant, shared: &Shared, sockets: &[(Open<'_>, SocketId)]) {
         let Batch {
             ring,
             buffers,
@@ -111,7 +106,6 @@ impl Batch {
             pending.process(*which, received, buffer);
         }
         pending.send(ring, generated);
-        received.iter().any(Option::is_some)
     }
 }
 

@@ -140,7 +140,7 @@ impl Relayed {
         !matches!(self.rules, [None, None])
     }
 
-    pub(super) fn has_rule(&mut self, side: RelaySide) -> bool {
+    fn has_rule(&mut self, side: RelaySide) -> bool {
         self.rule(side).is_some()
     }
 
@@ -224,7 +224,7 @@ impl Relayed {
         }
     }
 
-    /// Detects silence, replaces rules whose route, host or paid time has changed, and gives steady sides one.
+    /// Detects silence, and removes the rules whose route, host or paid time has changed.
     pub fn sweep(&mut self, shared: &Shared, now: Instant) {
         match shared.kernel.get() {
             Some(kernel) => self.sweep_with_rules(shared, kernel, now),
@@ -250,26 +250,36 @@ impl Relayed {
         let revision = kernel.host_revision.load(Ordering::Relaxed);
         let has_host_changed = std::mem::replace(&mut self.host_revision, revision) != revision;
         for side in SIDES {
-            let is_replaced = self.rule(side).as_ref().is_some_and(|rule| {
+            let is_outdated = self.rule(side).as_ref().is_some_and(|rule| {
                 let has_moved =
                     || lock(&kernel.forwarder).route(now, &rule.offload) != Some(rule.interface);
                 !covers(rule.until, until) || ((is_due || has_host_changed) && has_moved())
             });
-            if is_replaced {
+            if is_outdated {
                 self.withdraw(shared, side);
             }
-            self.insert_if_steady(shared, now, side);
         }
         if is_due || self.session.poll_timeout().is_none() {
             self.withdraw_outdated(shared);
         }
     }
 
-    /// Gives a side a rule, if it has none and its peer sends steadily.
-    pub(super) fn insert_if_steady(&mut self, shared: &Shared, now: Instant, side: RelaySide) {
-        if !self.has_rule(side) && self.session.steady(now, side).is_some() {
-            self.insert(shared, now, side);
+    /// Whether a side has no rule, although its stream is plain and its peer sends steadily.
+    pub(super) fn wants_rule(&mut self, shared: &Shared, now: Instant, side: RelaySide) -> bool {
+        shared.kernel.get().is_some()
+            && !self.has_rule(side)
+            && self.session.steady(now, side).is_some()
+            && self.session.offload(side).is_some()
+    }
+
+    /// Gives a side a rule if it wants one and the kernel can forward it; true if so. Its socket should be empty: the
+    /// kernel would overtake a queued packet, and that packet would withdraw the rule.
+    pub fn insert_if_wanted(&mut self, shared: &Shared, now: Instant, side: RelaySide) -> bool {
+        if !self.wants_rule(shared, now, side) {
+            return false;
         }
+        self.insert(shared, now, side);
+        self.has_rule(side)
     }
 
     /// Gives both sides a rule before any packet has come: an earlier process may still be forwarding them.

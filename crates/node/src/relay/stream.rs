@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, Weak};
 use env::{RelayId, RelaySide};
 use machine::Instant;
 use media::{Component, Transmit};
-use rustix::net::{connect, connect_unspec};
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, connect, connect_unspec, recv};
 use syscall::Destination;
 
 use super::kernel::Relayed;
@@ -25,9 +26,9 @@ pub(super) struct Stream {
     session: SharedSession,
     /// The control side closes them.
     sockets: Weak<Sockets>,
-    /// The peers that the RTP sockets are connected to.
-    ingress: Option<SocketAddr>,
-    egress: Option<SocketAddr>,
+    /// The state of the RTP sockets.
+    ingress: Connection,
+    egress: Connection,
 }
 
 impl Stream {
@@ -39,8 +40,8 @@ impl Stream {
             is_new: true,
             session,
             sockets,
-            ingress: None,
-            egress: None,
+            ingress: Connection::None,
+            egress: Connection::None,
         }
     }
 
@@ -60,7 +61,7 @@ impl Stream {
         })
     }
 
-    const fn peer(&mut self, side: RelaySide) -> &mut Option<SocketAddr> {
+    const fn connection(&mut self, side: RelaySide) -> &mut Connection {
         if matches!(side, RelaySide::Ingress) {
             &mut self.ingress
         } else {
@@ -69,33 +70,68 @@ impl Stream {
     }
 
     /// Connects or disconnects a side's RTP socket; true if it is newly connected to `peer`.
-    /// It counts as unconnected until [`Stream::set_connected`].
+    /// Its packets are read with their addresses until [`Stream::check_drained`] succeeds.
     pub fn connect(&mut self, side: RelaySide, peer: Option<SocketAddr>) -> bool {
-        if *self.peer(side) == peer {
+        if self.connection(side).peer() == peer {
             return false;
         }
-        *self.peer(side) = None;
+        *self.connection(side) = Connection::None;
         let Some(sockets) = self.sockets.upgrade() else {
             return false;
         };
         let socket = sockets.at(SocketId::rtp(side));
-        match peer {
-            Some(peer) => connect(socket, &peer).is_ok(),
-            None => {
-                let _ = connect_unspec(socket);
-                false
-            }
+        if let Some(peer) = peer
+            && connect(socket, &peer).is_ok()
+        {
+            *self.connection(side) = Connection::Draining(peer);
+            return true;
         }
+        let _ = connect_unspec(socket);
+        false
     }
 
-    /// Notes that all further packets of a side's RTP socket are from `peer`.
-    pub const fn set_connected(&mut self, side: RelaySide, peer: Option<SocketAddr>) {
-        *self.peer(side) = peer;
+    /// Whether a side's RTP socket is empty or closed. If it is connected, all further packets are then its peer's.
+    pub fn check_drained(&mut self, side: RelaySide) -> bool {
+        let Some(sockets) = self.sockets.upgrade() else {
+            return true;
+        };
+        let socket = sockets.at(SocketId::rtp(side));
+        // A pending ICMP error is reported before the queued packets, so no other error means that there are none.
+        let peeked = recv(
+            socket,
+            &mut [0_u8; 1],
+            RecvFlags::PEEK | RecvFlags::DONTWAIT,
+        );
+        if peeked != Err(Errno::AGAIN) {
+            return false;
+        }
+        if let Some(peer) = self.connection(side).peer() {
+            *self.connection(side) = Connection::Drained(peer);
+        }
+        true
     }
 
     pub fn disconnect(&mut self) {
         self.connect(RelaySide::Ingress, None);
         self.connect(RelaySide::Egress, None);
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Connection {
+    None,
+    /// The socket is connected, but packets that were queued before may have any source.
+    Draining(SocketAddr),
+    /// All packets are from this peer.
+    Drained(SocketAddr),
+}
+
+impl Connection {
+    const fn peer(self) -> Option<SocketAddr> {
+        match self {
+            Connection::None => None,
+            Connection::Draining(peer) | Connection::Drained(peer) => Some(peer),
+        }
     }
 }
 
@@ -116,10 +152,14 @@ impl<'a> Open<'a> {
 
     /// A socket, and the only address that it receives from, if it is connected.
     pub fn socket(&self, which: SocketId) -> (BorrowedFd<'_>, Option<SocketAddr>) {
-        let peer = match (which.component(), which.side()) {
-            (Component::Rtcp, _) => None,
+        let connection = match (which.component(), which.side()) {
+            (Component::Rtcp, _) => Connection::None,
             (Component::Rtp, RelaySide::Ingress) => self.stream.ingress,
             (Component::Rtp, RelaySide::Egress) => self.stream.egress,
+        };
+        let peer = match connection {
+            Connection::Drained(peer) => Some(peer),
+            Connection::None | Connection::Draining(_) => None,
         };
         (self.sockets.at(which), peer)
     }

@@ -4,16 +4,15 @@
 //!
 //! The control side registers and closes sockets itself, so a call's set-up and end do not wake the thread.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use env::{Clock, RelayId, RelaySide};
+use env::{Clock, RelayId};
 use machine::Instant;
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use syscall::Ring;
@@ -26,10 +25,8 @@ use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback
 
 /// The number of sockets that one wake-up serves before it checks the mailbox.
 const EVENTS_MAX: usize = 512;
-/// More than this many packets cannot wait on a socket.
-const BACKLOG_MAX: usize = 4096;
-/// The most packets that a new rule waits for in one sweep, so that a flood does not hold up the thread.
-const RULE_BACKLOG_MAX: usize = 64;
+/// The most batches that one round spends on draining sockets, which is as much work as its events can take.
+const DRAIN_BATCHES_MAX: usize = EVENTS_MAX / BATCH_MAX;
 /// The pause of a busy thread, which is the most delay that it adds.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The epoll key of the mailbox.
@@ -52,6 +49,16 @@ enum Change {
 /// A stream's place in its thread. A socket's epoll key is this, times four, plus its `SocketId`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot(usize);
+
+impl Slot {
+    fn key(self, which: SocketId) -> u64 {
+        (self.0 as u64) << 2 | which.bits()
+    }
+
+    const fn of_key(key: u64) -> Slot {
+        Slot((key >> 2) as usize)
+    }
+}
 
 /// The control side's end of a thread.
 pub(super) struct RelayThread {
@@ -99,6 +106,7 @@ impl RelayThread {
             shared,
             streams: Vec::new(),
             playing: BTreeSet::new(),
+            draining: VecDeque::new(),
         };
         let thread = std::thread::Builder::new()
             .name(name)
@@ -120,7 +128,7 @@ impl RelayThread {
         };
         self.post(Change::Add(slot, Stream::new(id, session, sockets)));
         for which in SocketId::ALL {
-            let data = epoll::EventData::new_u64((slot.0 as u64) << 2 | which.bits());
+            let data = epoll::EventData::new_u64(slot.key(which));
             // A system out of memory for this leaves a silent stream; the silence is reported.
             let _ = epoll::add(
                 &self.mailbox.poll,
@@ -186,6 +194,8 @@ struct Worker {
     streams: Vec<Option<Stream>>,
     /// The indices of the streams with a playback or a processor.
     playing: BTreeSet<usize>,
+    /// The keys of the sockets that are to get a rule or have just been connected, in the order in which they are drained.
+    draining: VecDeque<u64>,
 }
 
 impl Worker {
@@ -206,7 +216,7 @@ impl Worker {
             };
             let began = clock.now();
             // A busy thread empties its sockets before it pauses.
-            let left = if is_busy {
+            let left = if is_busy || !self.draining.is_empty() {
                 Duration::ZERO
             } else {
                 next.since(began).min(SWEEP)
@@ -242,25 +252,23 @@ impl Worker {
                 play_at = next_playback(now, play_at);
             }
             if now >= sweep_at {
-                self.sweep(now, &mut batch);
+                self.sweep(now);
                 sweep_at = now + SWEEP;
             }
+            self.drain(now, &mut batch);
         }
     }
 
-    /// Relays one packet of each socket with these epoll keys; false if none had one. A socket with more is served again
-    /// in the next round, after all others: a flood on one port takes no other call's turn.
-    fn serve(&self, now: Instant, keys: impl Iterator<Item = u64>, batch: &mut Batch) -> bool {
+    /// Relays one packet of each socket with these epoll keys. A socket with more is served again in the next round,
+    /// after all others, so a flood on one port starves no other call.
+    fn serve(&self, now: Instant, keys: impl Iterator<Item = u64>, batch: &mut Batch) {
         let open = |key: u64| {
-            let stream = self
-                .streams
-                .get(usize::try_from(key >> 2).ok()?)?
-                .as_ref()?;
+            let stream = self.streams.get(Slot::of_key(key).0)?.as_ref()?;
             Some((stream.open()?, SocketId::from_bits(key)))
         };
         let mut sockets = Vec::with_capacity(keys.size_hint().0);
         sockets.extend(keys.filter_map(open));
-        batch.relay(now, &self.shared, &sockets)
+        batch.relay(now, &self.shared, &sockets);
     }
 
     /// Applies the control side's requests; false if one is to stop.
@@ -324,26 +332,24 @@ impl Worker {
         }
     }
 
-    /// Lets every session detect silence, and gives steady peers a rule or a connected socket.
-    fn sweep(&mut self, now: Instant, batch: &mut Batch) {
+    /// Lets every session detect silence, connects the sockets of steady peers, and notes those that want a rule.
+    fn sweep(&mut self, now: Instant) {
         self.shared.renew_kernel_leases();
-        for index in 0..self.streams.len() {
-            let Some(Some(stream)) = self.streams.get_mut(index) else {
-                continue;
-            };
+        let queued: BTreeSet<u64> = self.draining.iter().copied().collect();
+        for (index, stream) in self.streams.iter_mut().enumerate() {
+            let Some(stream) = stream else { continue };
             let is_new = stream.take_new();
             let sides = match lock(stream.session()).as_mut() {
                 None => continue,
                 Some(session) => {
-                    let had_rules = SIDES.map(|side| (side, session.has_rule(side)));
                     session.sweep(&self.shared, now);
-                    let sides = had_rules.map(|(side, had_rule)| {
+                    let sides = SIDES.map(|side| {
                         let peer = if is_new {
                             None
                         } else {
                             session.peer_to_connect(now, side)
                         };
-                        (side, peer, !had_rule && session.has_rule(side))
+                        (side, peer, session.wants_rule(&self.shared, now, side))
                     });
                     if sides.iter().any(|(_, peer, _)| peer.is_some()) {
                         session.note_connected();
@@ -351,65 +357,48 @@ impl Worker {
                     sides
                 }
             };
-            for (side, peer, has_new_rule) in sides {
-                if has_new_rule {
-                    self.settle_rule(now, index, side, batch);
+            for (side, peer, wants_rule) in sides {
+                let is_newly_connected = stream.connect(side, peer);
+                let key = Slot(index).key(SocketId::rtp(side));
+                if (wants_rule || is_newly_connected) && !queued.contains(&key) {
+                    self.draining.push_back(key);
                 }
-                self.follow_peer(now, index, side, peer, batch);
             }
         }
     }
 
-    /// Relays the packets that were queued before a new rule. The first of them withdraws it, so it is inserted again
-    /// as soon as the socket is empty. Otherwise a thread that is behind could never hand its load to the kernel.
-    fn settle_rule(&self, now: Instant, index: usize, side: RelaySide, batch: &mut Batch) {
-        if self.drain(now, index, side, RULE_BACKLOG_MAX, batch)
-            && let Some(Some(stream)) = self.streams.get(index)
-            && let Some(session) = lock(stream.session()).as_mut()
-        {
-            session.insert_if_steady(&self.shared, now, side);
-        }
-    }
-
-    /// Relays the packets of a side's RTP socket, up to a limit; true if it is empty then.
-    fn drain(
-        &self,
-        now: Instant,
-        index: usize,
-        side: RelaySide,
-        packets_max: usize,
-        batch: &mut Batch,
-    ) -> bool {
-        let key = (index as u64) << 2 | SocketId::rtp(side).bits();
-        for _ in 0..packets_max {
-            if !self.serve(now, [key].into_iter(), batch) {
-                return true;
+    /// Relays the queued packets of the first sockets of `draining`, for a bounded time. A thread that is behind thus
+    /// hands its load to the kernel socket by socket, and still serves all sockets in each round.
+    fn drain(&mut self, now: Instant, batch: &mut Batch) {
+        for _ in 0..DRAIN_BATCHES_MAX {
+            if self.draining.is_empty() {
+                return;
+            }
+            let count = self.draining.len().min(BATCH_MAX);
+            let mut keys: Vec<u64> = self.draining.drain(..count).collect();
+            keys.retain(|key| !self.try_finish_drain(now, *key));
+            self.serve(now, keys.iter().copied(), batch);
+            for key in keys.into_iter().rev() {
+                self.draining.push_front(key);
             }
         }
-        false
     }
 
-    /// Connects a socket to a steady peer, or disconnects it.
-    fn follow_peer(
-        &mut self,
-        now: Instant,
-        index: usize,
-        side: RelaySide,
-        peer: Option<SocketAddr>,
-        batch: &mut Batch,
-    ) {
-        let connected = self
-            .streams
-            .get_mut(index)
-            .and_then(Option::as_mut)
-            .is_some_and(|stream| stream.connect(side, peer));
-        if !connected {
-            return;
+    /// Inserts the rule that a socket is to get. Returns false, and does nothing, while it has queued packets.
+    fn try_finish_drain(&mut self, now: Instant, key: u64) -> bool {
+        let Some(Some(stream)) = self.streams.get_mut(Slot::of_key(key).0) else {
+            return true;
+        };
+        let side = SocketId::from_bits(key).side();
+        if !stream.check_drained(side) {
+            return false;
         }
-        // Packets queued before the `connect` may have any source, so they are read with their addresses.
-        self.drain(now, index, side, BACKLOG_MAX, batch);
-        if let Some(Some(stream)) = self.streams.get_mut(index) {
-            stream.set_connected(side, peer);
+        let is_inserted = lock(stream.session())
+            .as_mut()
+            .is_some_and(|session| session.insert_if_wanted(&self.shared, now, side));
+        if is_inserted {
+            stream.connect(side, None);
         }
+        true
     }
 }

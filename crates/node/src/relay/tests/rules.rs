@@ -1,4 +1,4 @@
-//! A relay thread with a rule table that forwards nothing, and reports its changes.
+//! A relay thread with a rule table that forwards nothing, and reports its insertions.
 
 use std::io;
 use std::net::IpAddr;
@@ -11,14 +11,55 @@ use super::*;
 use crate::relay::RuleTable;
 
 #[test]
-fn a_rule_outlasts_the_packets_that_were_queued_before_it() {
+fn a_rule_is_inserted_after_the_queued_packets_are_relayed() {
     let world = World::new();
     let ingress = world.entry.ingress.local;
-    let (changes, changed) = mpsc::channel();
+    let backlog = (21..=25).map(|sequence| (ingress, sequence)).collect();
+    let inserted = insert_rule_behind(&world, backlog);
+
+    for sequence in 21..=25 {
+        assert_eq!(receive(&world.callee.rtp).0, rtp(sequence));
+    }
+    let position = inserted.recv_timeout(Duration::from_secs(5));
+    assert_eq!(position, Ok(Some(25)));
+}
+
+#[test]
+fn another_call_does_not_wait_until_the_socket_of_a_new_rule_is_empty() {
+    let world = World::new();
+    let other = std::iter::repeat_with(|| RelayEntry {
+        ingress: side(free(), &world.caller),
+        egress: side(free(), &world.callee),
+        ..world.entry.clone()
+    })
+    .take(100)
+    .find(|entry| world.relay.install(RelayId(8), entry.clone()).is_ok())
+    .expect("free ports");
+    let ingress = world.entry.ingress.local;
+    let mut backlog: Vec<_> = (21..=80).map(|sequence| (ingress, sequence)).collect();
+    backlog.push((other.ingress.local, 200));
+    let inserted = insert_rule_behind(&world, backlog);
+
+    let received: Vec<_> = (0..61).map(|_| receive(&world.callee.rtp).0).collect();
+    assert!(
+        received[..30].contains(&rtp(200).to_vec()),
+        "the other call's packet is in the first half"
+    );
+    assert_eq!(received.last(), Some(&rtp(80).to_vec()));
+    assert_eq!(inserted.recv_timeout(Duration::from_secs(5)), Ok(Some(80)));
+}
+
+/// Makes the caller steady, and starts the only sweep, which inserts its rule. Returns the sequence number at which each rule begins.
+fn insert_rule_behind(
+    world: &World,
+    backlog: Vec<(SocketAddr, u8)>,
+) -> mpsc::Receiver<Option<u16>> {
+    let ingress = world.entry.ingress.local;
+    let (insertions, inserted) = mpsc::channel();
     let table = Table {
         peer: world.caller.rtp.try_clone().expect("a second handle"),
-        backlog: (21..=25).collect(),
-        changes,
+        backlog,
+        insertions,
     };
     let own = [ingress.ip()].into();
     let shared = &world.relay.shared;
@@ -33,22 +74,15 @@ fn a_rule_outlasts_the_packets_that_were_queued_before_it() {
         receive(&world.callee.rtp);
         set_clock(200);
     }
-
-    // The clock then stands still, so this sweep is the only one.
     set_clock(300);
-    for sequence in 21..=25 {
-        assert_eq!(receive(&world.callee.rtp).0, rtp(sequence));
-    }
-    for expected in ["insert", "remove", "insert"] {
-        assert_eq!(changed.recv_timeout(Duration::from_secs(5)), Ok(expected));
-    }
+    inserted
 }
 
 struct Table {
     peer: UdpSocket,
-    /// The sequence numbers of the packets that reach the socket just before the first rule.
-    backlog: Vec<u8>,
-    changes: mpsc::Sender<&'static str>,
+    /// The destinations and sequence numbers of the packets that are sent at the start of the first sweep.
+    backlog: Vec<(SocketAddr, u8)>,
+    insertions: mpsc::Sender<Option<u16>>,
 }
 
 impl RuleTable for Table {
@@ -65,14 +99,13 @@ impl RuleTable for Table {
     fn insert(
         &mut self,
         _clock: &dyn Clock,
-        (offload, _interface): (&Offload, u32),
-        _position: Option<Position>,
+        _rule: (&Offload, u32),
+        position: Option<Position>,
         _until: Option<Instant>,
     ) -> io::Result<()> {
-        for sequence in self.backlog.drain(..) {
-            self.peer.send_to(&rtp(sequence), offload.receiver)?;
-        }
-        let _ = self.changes.send("insert");
+        let _ = self
+            .insertions
+            .send(position.map(|position| position.newest as u16));
         Ok(())
     }
 
@@ -81,7 +114,6 @@ impl RuleTable for Table {
     }
 
     fn remove(&mut self, _receiver: SocketAddr) -> Option<Counters> {
-        let _ = self.changes.send("remove");
         None
     }
 
@@ -89,5 +121,11 @@ impl RuleTable for Table {
         true
     }
 
-    fn renew(&mut self, _clock: &dyn Clock, _lease_of: &dyn Fn(IpAddr) -> Lease) {}
+    fn renew(&mut self, _clock: &dyn Clock, _lease_of: &dyn Fn(IpAddr) -> Lease) {
+        for (destination, sequence) in self.backlog.drain(..) {
+            self.peer
+                .send_to(&rtp(sequence), destination)
+                .expect("send");
+        }
+    }
 }
