@@ -17,7 +17,7 @@ use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued, connected, pending_invite};
 use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
-use crate::wire::description::{described, description, only_moves};
+use crate::wire::description::{described, description, keeps_codec, only_moves};
 use crate::wire::reject::LocalResponse;
 
 /// A request that the dialogs leave to the call, with its exchange.
@@ -125,7 +125,9 @@ impl Dialogs {
             .legs
             .get(side)
             .is_some_and(|leg| leg.flow.is_internal());
-        if known == body || (is_internal && media.is_anchored() && only_moves(known, body)) {
+        // Our present SDP is the answer, so a move that also changes the codec is relayed.
+        let is_move = || only_moves(known, body) && keeps_codec(&media.ours(side), known, body);
+        if known == body || (is_internal && media.is_anchored() && is_move()) {
             return true;
         }
         let Ok(old) = Session::parse(known) else {

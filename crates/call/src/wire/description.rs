@@ -70,3 +70,52 @@ pub(crate) fn only_moves(old: &[u8], new: &[u8]) -> bool {
                 != new.endpoint().map(|endpoint| endpoint.rtp)
         })
 }
+
+/// Whether an offer keeps an audio codec that both descriptions of the last exchange had, under the payload type that its
+/// sender gave it then. It does if there is no audio.
+pub(crate) fn keeps_codec(ours: &[u8], theirs: &[u8], offer: &[u8]) -> bool {
+    let [Ok(ours), Ok(theirs), Ok(offer)] = [ours, theirs, offer].map(Session::parse) else {
+        return true;
+    };
+    let (Some(ours), Some(theirs), Some(offer)) = (ours.audio(), theirs.audio(), offer.audio())
+    else {
+        return true;
+    };
+    offer.codecs().any(|codec| {
+        codec.is_primary()
+            && ours.codecs().any(|known| known.is(codec.name))
+            && theirs
+                .codecs()
+                .any(|known| known.is(codec.name) && known.payload == codec.payload)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn audio(formats: &str) -> Vec<u8> {
+        format!(
+            "v=0\r\no=a 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
+             m=audio 4000 RTP/AVP {formats} 101\r\na=rtpmap:101 telephone-event/8000\r\n\
+             a=rtpmap:96 opus/48000/2\r\na=rtpmap:97 opus/48000/2\r\n"
+        )
+        .into_bytes()
+    }
+
+    #[test]
+    fn an_offer_keeps_the_codec_only_if_it_has_the_negotiated_one() {
+        for (ours, theirs, offer, is_kept) in [
+            ("8", "8", "8", true),
+            ("8", "8", "0 8", true),
+            ("97", "96", "96", true),
+            ("8", "8", "0", false),
+            ("8 0", "8", "0", false),
+            ("8", "8 0", "0", false),
+            ("96", "96", "97", false),
+        ] {
+            let found = keeps_codec(&audio(ours), &audio(theirs), &audio(offer));
+            assert_eq!(found, is_kept, "{ours}; {theirs}; {offer}");
+        }
+    }
+}
