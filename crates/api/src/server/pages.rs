@@ -119,7 +119,7 @@ pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
 struct File {
     content_type: &'static str,
     text: &'static str,
-    /// Made at the first request, because that needs no token and can be repeated at will.
+    /// Cached, so that unauthenticated requests cannot cause repeated compression.
     compressed: OnceLock<Bytes>,
 }
 
