@@ -279,7 +279,7 @@ fn exception_for_timeout(
     let declined = history.callees.iter().any(has_refused);
     match awaited {
         _ if cx.effects.is_interrupted(cx.number) => Some(Exception::TransactionInterrupted),
-        _ if is_unsent_refusal(end, at, cx) => Some(Exception::RefusalLost),
+        _ if is_unsent_refusal(end, at, history, cx) => Some(Exception::RefusalLost),
         _ if is_bye_before_ack(end, history, cx) => Some(Exception::ByeBeforeAck),
         "final after CANCEL" if declined && node_died_during(history, cx, at) => {
             Some(Exception::RefusalLost)
@@ -483,9 +483,20 @@ fn is_excused(end: &End, ended: Instant, cx: &Context<'_>) -> bool {
 
 /// Whether a refusal was committed but its node was lost before sending it: a caller that cancels gets 481, and the
 /// callee's refusal is never acknowledged. Tolerated until a successor repeats the refusals of its home.
-fn is_unsent_refusal(end: &End, ended: Instant, cx: &Context<'_>) -> bool {
+fn is_unsent_refusal(end: &End, ended: Instant, history: &CallHistory, cx: &Context<'_>) -> bool {
+    // If an answer was acknowledged well before the CANCEL, the caller lacks a 200 and not a refusal.
+    let was_connected = history.callees.last().is_some_and(|callee| {
+        callee
+            .answered
+            .is_some_and(|at| at + TRANSACTION_TIMEOUT + MARGIN < ended)
+            && !matches!(outcome(callee), Some(Outcome::TimedOut("ACK")))
+    });
     let until = match outcome(end) {
-        Some(Outcome::TimedOut("final after CANCEL")) if is_caller(end.peer.ip()) => ended,
+        Some(Outcome::TimedOut("final after CANCEL"))
+            if is_caller(end.peer.ip()) && !was_connected =>
+        {
+            ended
+        }
         Some(Outcome::TimedOut("ACK of a refusal")) => answered_by(ended),
         _ => return false,
     };
