@@ -45,6 +45,11 @@ fn a_node_that_stops_without_a_majority_hands_over_when_there_is_one_again() {
     let a = pbx.calls(NUMBER);
     let b = carrier.answers(a);
     let first = ladder.holder();
+    // No other node takes the home before this one has been resumed.
+    let others: Vec<u64> = (1..=3).filter(|node| *node != first).collect();
+    for node in &others {
+        ladder.drain(*node);
+    }
 
     ladder.wait(Duration::from_millis(200));
     for node in 1..=3 {
@@ -56,6 +61,11 @@ fn a_node_that_stops_without_a_majority_hands_over_when_there_is_one_again() {
     // This is committed right after the drain, so the node has to request that again.
     ladder.resume(first);
     ladder.heal();
+    ladder.wait(Duration::from_secs(8));
+    assert_eq!(ladder.holder(), first);
+    for node in others {
+        ladder.resume(node);
+    }
     // These peers send no media, so the next holder probes them.
     a.within(20).receives("OPTIONS").responds(200);
     b.receives("OPTIONS").responds(200);
