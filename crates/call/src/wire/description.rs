@@ -71,8 +71,8 @@ pub(crate) fn only_moves(old: &[u8], new: &[u8]) -> bool {
         })
 }
 
-/// Whether an offer keeps an audio codec that both descriptions of the last exchange had, under the payload type that its
-/// sender gave it then. It does if there is no audio.
+/// Whether an offer keeps the first audio codec of its sender that both descriptions of the last exchange had, under
+/// the same payload type. It does if there is no such codec.
 pub(crate) fn keeps_codec(ours: &[u8], theirs: &[u8], offer: &[u8]) -> bool {
     let [Ok(ours), Ok(theirs), Ok(offer)] = [ours, theirs, offer].map(Session::parse) else {
         return true;
@@ -81,12 +81,13 @@ pub(crate) fn keeps_codec(ours: &[u8], theirs: &[u8], offer: &[u8]) -> bool {
     else {
         return true;
     };
-    offer.codecs().any(|codec| {
-        codec.is_primary()
-            && ours.codecs().any(|known| known.is(codec.name))
-            && theirs
-                .codecs()
-                .any(|known| known.is(codec.name) && known.payload == codec.payload)
+    let negotiated = theirs
+        .codecs()
+        .find(|codec| codec.is_primary() && ours.codecs().any(|known| known.is(codec.name)));
+    negotiated.is_none_or(|negotiated| {
+        offer
+            .codecs()
+            .any(|codec| codec.is(negotiated.name) && codec.payload == negotiated.payload)
     })
 }
 
@@ -112,6 +113,7 @@ mod tests {
             ("8", "8", "0", false),
             ("8 0", "8", "0", false),
             ("8", "8 0", "0", false),
+            ("8 0", "8 0", "0", false),
             ("96", "96", "97", false),
         ] {
             let found = keeps_codec(&audio(ours), &audio(theirs), &audio(offer));
