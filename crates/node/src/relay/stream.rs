@@ -96,7 +96,7 @@ impl Stream {
             return true;
         };
         let socket = sockets.at(SocketId::rtp(side));
-        // A pending ICMP error is reported before the queued packets, so no other error means that there are none.
+        // Only EAGAIN shows an empty socket: a pending ICMP error is reported before queued packets.
         let peeked = recv(
             socket,
             &mut [0_u8; 1],

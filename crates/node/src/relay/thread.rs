@@ -367,16 +367,21 @@ impl Worker {
         }
     }
 
-    /// Relays the queued packets of the first sockets of `draining`, for a bounded time. A thread that is behind thus
-    /// hands its load to the kernel socket by socket, and still serves all sockets in each round.
+    /// Relays the queued packets of the first sockets of `draining`, in a bounded number of batches. A thread that is
+    /// behind thus hands its load to the kernel socket by socket, and still serves all sockets in each round.
     fn drain(&mut self, now: Instant, batch: &mut Batch) {
         for _ in 0..DRAIN_BATCHES_MAX {
             if self.draining.is_empty() {
                 return;
             }
             let count = self.draining.len().min(BATCH_MAX);
-            let mut keys: Vec<u64> = self.draining.drain(..count).collect();
-            keys.retain(|key| !self.try_finish_drain(now, *key));
+            let first: Vec<u64> = self.draining.drain(..count).collect();
+            let mut keys = Vec::with_capacity(count);
+            for key in first {
+                if !self.try_finish_drain(now, key) {
+                    keys.push(key);
+                }
+            }
             self.serve(now, keys.iter().copied(), batch);
             for key in keys.into_iter().rev() {
                 self.draining.push_front(key);
@@ -384,7 +389,7 @@ impl Worker {
         }
     }
 
-    /// Inserts the rule that a socket is to get. Returns false, and does nothing, while it has queued packets.
+    /// Marks an empty socket as drained, and inserts the rule that it is to get. Returns false if it is not empty yet.
     fn try_finish_drain(&mut self, now: Instant, key: u64) -> bool {
         let Some(Some(stream)) = self.streams.get_mut(Slot::of_key(key).0) else {
             return true;
@@ -397,6 +402,7 @@ impl Worker {
             .as_mut()
             .is_some_and(|session| session.insert_if_wanted(&self.shared, now, side));
         if is_inserted {
+            // The kernel forwards the peer's packets now, and those from another port must reach the socket.
             stream.connect(side, None);
         }
         true
