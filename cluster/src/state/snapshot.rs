@@ -173,18 +173,12 @@ impl SectionReader {
             Section::OldPrice(number, price) => {
                 state.cdrs.price(number, price.into_live()).ok_or(damaged)?
             }
-            Section::OldMarks(call, marks) => {
-                state
-                    .calls
-                    .update(call, |record| record.marks = marks)
-                    .ok_or(damaged)?;
-            }
-            Section::OldIvr(call, ivr) => {
-                state
-                    .calls
-                    .update(call, |record| record.ivr = Some(ivr.into_live()))
-                    .ok_or(damaged)?;
-            }
+            Section::OldMarks(call, marks) => state
+                .complete_call(call, |record| record.marks = marks)
+                .ok_or(damaged)?,
+            Section::OldIvr(call, ivr) => state
+                .complete_call(call, |record| record.ivr = Some(ivr.into_live()))
+                .ok_or(damaged)?,
             Section::Invite(until, dialog, invite) => state.invites.restore(until, dialog, invite),
             Section::OutboundRegistrations(registrations) => {
                 state.outbound_registrations = *registrations
@@ -486,6 +480,13 @@ impl State {
         Some(())
     }
 
+    /// Adds a part to a call of an earlier section. `None` if the snapshot has no such call.
+    fn complete_call(&mut self, id: CallId, complete: impl FnOnce(&mut CallRecord)) -> Option<()> {
+        self.calls.records().get(&id)?;
+        self.calls.update(id, complete)?;
+        Some(())
+    }
+
     fn take_summary(&mut self, summary: Arc<CallSummary>) -> Option<()> {
         self.take_live(LiveCall::Summary(&summary), &summary.key)?;
         self.calls.insert_summary(summary);
@@ -625,3 +626,18 @@ fn cdr_sections(
 }
 
 const MAGIC: [u8; 8] = *b"BANYANSN";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_of_an_unknown_call_is_damage() {
+        let damaged = SnapshotError::Damaged(9);
+        let section = Section::OldMarks(CallId(1), Vec::new());
+        assert_eq!(
+            SectionReader::default().read(section, damaged),
+            Err(damaged)
+        );
+    }
+}
