@@ -273,7 +273,7 @@ pub static PLANTS: &[Plant] = &[
     .within("--manner ping"),
     plant("followers-sleep-on", "a follower never stands for election", "healing"),
     plant("election-timer-fixed", "the election timeout does not grow after a failed election", "I-59")
-        .within("--only far-apart"),
+        .by_test("the_wait_doubles_with_each_vote_until_a_leader_sends"),
     plant("emergency-needs-the-log", "a node that can't write its log refuses an emergency call", "I-27"),
     plant("forward-without-payer", "a leg that a delivery list forwards names no payer", "I-58")
         .within(CONVERSATIONS),
@@ -405,7 +405,7 @@ pub static PLANTS: &[Plant] = &[
         "a callee's 2xx on another connection does not draw our BYE there",
         "I-10",
     )
-    .within("--nodes 15"),
+    .by_test("a_callee_that_repeats_its_2xx_on_another_connection_gets_the_bye_there_once"),
     of_shards("challenged-call-rings", "a late call rings though its caller was challenged anew", "I-13"),
     plant("only-the-leader-carries", "mail waits for a shard's leader that is gone", "I-55")
         .within("--only shard-crash --busy"),
