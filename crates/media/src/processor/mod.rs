@@ -28,6 +28,7 @@ use env::{
 };
 use machine::Instant;
 
+use crate::endpoint::PromptFrame;
 use crate::events::Event;
 use crate::packet::{Component, Packet, RtpHeader};
 use attachments::Attachments;
@@ -331,8 +332,14 @@ impl Processor {
         }
     }
 
-    /// Takes a packet of the player, which is G.711.
-    pub fn play(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) {
+    /// Takes a packet of the player, which is G.711. `frame` is the same audio, if it is from a prompt or from music.
+    pub fn play(
+        &mut self,
+        now: Instant,
+        header: &RtpHeader,
+        payload: &[u8],
+        frame: Option<PromptFrame<'_>>,
+    ) {
         let law = if header.payload == Law::A.payload() {
             Law::A
         } else {
@@ -340,11 +347,17 @@ impl Processor {
         };
         if let Some(side) = self.listener {
             let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
-            self.play_samples(now, side, &samples);
+            self.play_samples(now, side, &samples, frame);
         }
     }
 
-    fn play_samples(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
+    fn play_samples(
+        &mut self,
+        now: Instant,
+        side: RelaySide,
+        samples: &[i16],
+        frame: Option<PromptFrame<'_>>,
+    ) {
         let chunk = Chunk {
             samples,
             pause: None,
@@ -352,7 +365,7 @@ impl Processor {
         self.attachments
             .write(now, side.other(), chunk, &mut self.packets);
         if let Some(outbound) = &mut of_side(&mut self.peers, side).outbound {
-            outbound.write(now, chunk, None, false, &mut self.packets);
+            outbound.play(now, chunk, frame, &mut self.packets);
         }
     }
 
@@ -394,7 +407,7 @@ impl Processor {
                 .attachments
                 .tick(now, plays_to_caller, &mut self.packets);
             if let Some(samples) = bot_audio {
-                self.play_samples(now, RelaySide::Ingress, &samples);
+                self.play_samples(now, RelaySide::Ingress, &samples, None);
             }
             for side in SIDES {
                 let is_source = self.transcodes() || self.plays_to(side);
