@@ -2,7 +2,9 @@
 //! The state ignores a repeated alert, so there is one for the cluster whichever nodes lead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use machine::WallTime;
 use trunk::{Money, Name, Resources, Sum, Tenant, TenantId};
 
@@ -19,8 +21,8 @@ type Amounts = BTreeMap<(String, String), u64>;
 /// The state that is kept between two checks.
 #[derive(Default)]
 pub struct BillingWatch {
-    /// The version of the resources whose holdings the state has, and the day for which that was checked.
-    recorded: Option<(u64, i64)>,
+    /// The resources whose holdings the state has, and the day for which that was checked.
+    recorded: Option<(Arc<Resources>, i64)>,
     /// A day, and the mean of the most expensive hours of the seven days before it.
     usual: Option<(i64, Amounts)>,
 }
@@ -40,9 +42,15 @@ impl BillingWatch {
                 .submit(Command::Billing(Box::new(order)), Urgency::Soon)
         };
         let today = now.0.div_euclid(DAY_MS);
-        if self.recorded != Some((resources.version, today)) && is_date_committed(cluster, now) {
+        let is_recorded = self.recorded.as_ref().is_some_and(|(recorded, day)| {
+            *day == today && have_same_holdings(recorded, &resources)
+        });
+        if is_recorded {
+            // This frees the earlier resources.
+            self.recorded = Some((resources.clone(), today));
+        } else if is_date_committed(cluster, now) {
             let changed = changed_holdings(cluster, &resources, today);
-            self.recorded = changed.is_empty().then_some((resources.version, today));
+            self.recorded = changed.is_empty().then(|| (resources.clone(), today));
             for chunk in changed.chunks(ORDER_MAX).take(ORDERS_MAX) {
                 propose(BillingOrder::Holdings(today, chunk.to_vec()));
             }
@@ -225,6 +233,25 @@ fn changes(
         .collect()
 }
 
+/// Whether two versions of the resources certainly give each tenant the same holdings.
+fn have_same_holdings(before: &Resources, after: &Resources) -> bool {
+    before.tenants.ptr_eq(&after.tenants)
+        && before.trunks.ptr_eq(&after.trunks)
+        && before.numbers.ptr_eq(&after.numbers)
+        && before.former_tenants == after.former_tenants
+        && before.tariffs.diff(&after.tariffs).all(|item| match item {
+            DiffItem::Update {
+                old: (_, old),
+                new: (_, new),
+            } => {
+                old.currency == new.currency
+                    && old.trunk_fee == new.trunk_fee
+                    && old.number_fee == new.number_fee
+            }
+            DiffItem::Add(..) | DiffItem::Remove(..) => false,
+        })
+}
+
 /// The tenants whose holdings are not those that their journals have last.
 fn changed_holdings(
     cluster: &Cluster,
@@ -264,3 +291,36 @@ const USUAL_DAYS: i64 = 7;
 /// The most tenants in one command, and the most commands of one check.
 const ORDER_MAX: usize = 50;
 const ORDERS_MAX: usize = 40;
+
+#[cfg(test)]
+mod tests {
+    use trunk::{Tariff, Trunk};
+
+    use super::*;
+
+    #[test]
+    fn a_changed_fee_or_trunk_may_change_holdings_and_a_changed_increment_does_not() {
+        let name = Name::new("a").expect("a name");
+        let with_tariff = |tariff: Tariff| {
+            let mut resources = Resources::default();
+            resources.tariffs.insert(name.clone(), Arc::new(tariff));
+            resources
+        };
+        let before = with_tariff(Tariff::default());
+        let is_same = |change: fn(&mut Tariff)| {
+            let mut tariff = Tariff::default();
+            change(&mut tariff);
+            have_same_holdings(&before, &with_tariff(tariff))
+        };
+        assert!(is_same(|tariff| tariff.increments = [60, 60]));
+        assert!(!is_same(|tariff| tariff.trunk_fee = Money(1)));
+        assert!(!is_same(|tariff| tariff.number_fee = Money(1)));
+        assert!(!is_same(|tariff| tariff.currency = "EUR".to_owned()));
+
+        let mut after = before.clone();
+        after
+            .trunks
+            .insert(name.clone(), Arc::new(Trunk::new(name.clone())));
+        assert!(!have_same_holdings(&before, &after));
+    }
+}

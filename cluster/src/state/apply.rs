@@ -535,7 +535,7 @@ impl State {
                 self.deleted_parties.follow(&live, before, &self.resources);
             }
             Succession { state: self }.follow(before, &trunks);
-            self.outbound_registrations.follow(&self.resources);
+            self.outbound_registrations.follow(before, &self.resources);
             self.prune_health();
             self.qualities.follow(before, &self.resources);
             self.follow_sinks(before);

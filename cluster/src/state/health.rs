@@ -158,14 +158,15 @@ impl State {
 
     /// Changes whenever another target may have to be probed, or by another node; see [`State::bindings_version`], too.
     pub fn probe_assignments_version(&self) -> (u64, u64) {
-        let roster = self
-            .roster
+        (self.resources.probes_version(), self.senders_version())
+    }
+
+    /// Changes with everything but the resources that determines from which home a REGISTER or a probe is sent.
+    pub fn senders_version(&self) -> u64 {
+        self.roster
             .digest()
-            .wrapping_add(self.outbound_registrations.digest());
-        (
-            self.resources.probes_version(),
-            roster.wrapping_add(u64::from(self.apply_version)),
-        )
+            .wrapping_add(self.outbound_registrations.digest())
+            .wrapping_add(u64::from(self.apply_version))
     }
 
     /// Changes with every REGISTER of an account.

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use imbl::ordmap::DiffItem;
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{HomeId, NodeId};
@@ -63,17 +64,22 @@ impl OutboundRegistrations {
     }
 
     /// Removes the registrations whose account was deleted or renamed, or whose gateway no longer registers.
-    pub(super) fn follow(&mut self, resources: &Resources) {
-        let is_wanted = |(gateway, account): &Key, registration: &OutboundRegistration| {
-            username(resources, gateway, *account)
-                .is_some_and(|name| *name == registration.username)
-        };
-        let gone: Vec<Key> = self
-            .all
-            .iter()
-            .filter(|(key, registration)| !is_wanted(key, registration))
-            .map(|(key, _)| key.clone())
-            .collect();
+    /// A claim is accepted only for an account that exists, so only changed gateways can have any.
+    pub(super) fn follow(&mut self, before: &Resources, after: &Resources) {
+        let mut gone: Vec<Key> = Vec::new();
+        for item in before.gateways.diff(&after.gateways) {
+            let gateway = match item {
+                DiffItem::Add(..) => continue,
+                DiffItem::Update { old, .. } => old.0,
+                DiffItem::Remove(name, _) => name,
+            };
+            let accounts = (gateway.clone(), 0)..=(gateway.clone(), u8::MAX);
+            for (key, registration) in self.all.range(accounts) {
+                if username(after, gateway, key.1) != Some(&registration.username) {
+                    gone.push(key.clone());
+                }
+            }
+        }
         for key in &gone {
             self.set(key, None);
         }

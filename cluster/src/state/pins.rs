@@ -2,9 +2,10 @@
 //! version 16 at its answer. So a change sets the old rates aside for each call that it would affect. Others have no entry.
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use record::CallId;
 use serde::{Deserialize, Serialize};
-use trunk::{Party, Resources, Scope, Tariff};
+use trunk::{Name, Party, Resources, Scope, Table, Tariff};
 
 use super::LiveCall;
 use crate::model::version::Version;
@@ -31,11 +32,16 @@ impl Pins {
         after: &Resources,
         version: Version,
     ) {
+        if before.tariffs.is_empty() && after.tariffs.is_empty() {
+            return;
+        }
         let matching = version.matching();
         let is_same = before.tariffs.ptr_eq(&after.tariffs)
-            && before.trunks.ptr_eq(&after.trunks)
-            && before.gateways.ptr_eq(&after.gateways);
-        if is_same || (before.tariffs.is_empty() && after.tariffs.is_empty()) {
+            && name_same_tariffs(&before.trunks, &after.trunks, |trunk| trunk.tariff.as_ref())
+            && name_same_tariffs(&before.gateways, &after.gateways, |gateway| {
+                gateway.tariff.as_ref()
+            });
+        if is_same {
             return;
         }
         for call in calls.filter(|call| version.keeps_payers() || call.answered_at().is_some()) {
@@ -98,6 +104,19 @@ impl Pins {
     }
 }
 
+/// Whether each party names the same tariff in two versions of its table. An absent party names none.
+fn name_same_tariffs<T: PartialEq>(
+    before: &Table<T>,
+    after: &Table<T>,
+    tariff: fn(&T) -> Option<&Name>,
+) -> bool {
+    before.diff(after).all(|item| match item {
+        DiffItem::Add(_, party) => tariff(party).is_none(),
+        DiffItem::Update { old, new } => tariff(old.1) == tariff(new.1),
+        DiffItem::Remove(_, party) => tariff(party).is_none(),
+    })
+}
+
 /// The trunks and gateways whose tariffs may count for a call's records, each with the record's id and the rated number
 /// with its canonical form.
 fn rated_by(
@@ -147,4 +166,31 @@ fn rated_by(
         .chain(called_trunks)
         .map(move |scope| (id, scope, number))
         .chain(leg)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    /// A table of one party, which is a tariff's name and another setting.
+    fn table(tariff: Option<&str>, setting: u8) -> Table<(Option<Name>, u8)> {
+        let name = |text: &str| Name::new(text).expect("a name");
+        Table::unit(name("party"), Arc::new((tariff.map(name), setting)))
+    }
+
+    #[test]
+    fn a_party_that_gains_loses_or_changes_its_tariff_is_noticed() {
+        let is_same = |before: &Table<(Option<Name>, u8)>, after: &Table<(Option<Name>, u8)>| {
+            name_same_tariffs(before, after, |party| party.0.as_ref())
+        };
+        let priced = table(Some("a"), 0);
+        assert!(is_same(&priced, &table(Some("a"), 1)));
+        assert!(is_same(&Table::new(), &table(None, 0)));
+        for other in [table(Some("b"), 0), table(None, 0), Table::new()] {
+            assert!(!is_same(&priced, &other));
+            assert!(!is_same(&other, &priced));
+        }
+    }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use machine::ClusterTime;
 use record::{AttemptResult, CallRecord, Cdr, End, GatewayAttempt, HangupBy, NodeId};
 use trunk::{Evidence, Name, Party, Resources};
@@ -62,16 +63,18 @@ impl Qualities {
 
     /// Drops deleted gateways, and resets those whose `quality` settings have changed.
     pub(super) fn follow(&mut self, before: &Resources, now: &Resources) {
-        if before.gateways.ptr_eq(&now.gateways) {
-            return;
-        }
-        for (name, row) in self.all.clone() {
-            match (before.gateways.get(&name), now.gateways.get(&name)) {
-                (Some(old), Some(new)) if old.quality == new.quality => {}
-                (_, Some(_)) => self.update(&name, GatewayQuality::reset),
-                (_, None) => {
-                    self.digest = self.digest.wrapping_sub(digest(&name, &row));
-                    self.all.remove(&name);
+        for item in before.gateways.diff(&now.gateways) {
+            match item {
+                DiffItem::Update { old, new } if old.1.quality == new.1.quality => {}
+                DiffItem::Add(name, _) | DiffItem::Update { new: (name, _), .. } => {
+                    if self.all.contains_key(name) {
+                        self.update(name, GatewayQuality::reset);
+                    }
+                }
+                DiffItem::Remove(name, _) => {
+                    if let Some(row) = self.all.remove(name) {
+                        self.digest = self.digest.wrapping_sub(digest(name, &row));
+                    }
                 }
             }
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use machine::ClusterTime;
 use trunk::settings::Limits;
 use trunk::{Name, Resources, Scope};
@@ -28,12 +29,10 @@ impl AllWindows {
 
     /// Forgets the gateways that a change of the resources has deleted.
     pub(super) fn follow_gateways(&mut self, before: &Resources, after: &Resources) {
-        for name in before
-            .gateways
-            .keys()
-            .filter(|name| !after.gateways.contains_key(*name))
-        {
-            self.remove(&Scope::Gateway(name.clone()));
+        for item in before.gateways.diff(&after.gateways) {
+            if let DiffItem::Remove(name, _) = item {
+                self.remove(&Scope::Gateway(name.clone()));
+            }
         }
     }
 

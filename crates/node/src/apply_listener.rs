@@ -115,7 +115,7 @@ impl Applied for ApplyListener {
 
     fn replaced(&mut self, _: u64) {
         let Some(parts) = self.parts() else { return };
-        parts.source_names.publish();
+        parts.source_names.publish_replaced();
         let resources = parts.site.cluster.resources();
         if let Some(archive) = parts.site.archive() {
             archive.reconfigure(&resources);

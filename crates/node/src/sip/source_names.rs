@@ -21,7 +21,7 @@ use crate::site::home::Homes;
 #[derive(Default)]
 struct ResolvedNames {
     hosts: Arc<Hosts>,
-    /// The version of the resources whose names were resolved.
+    /// The [`Resources::probes_version`] at which the names were resolved. It covers trunks, gateways and proxies.
     version: Option<u64>,
     due: Instant,
     is_refreshing: bool,
@@ -56,6 +56,8 @@ pub(crate) struct SourceNames {
     homes: Arc<Homes>,
     locator: Arc<Locator>,
     resolved: Mutex<ResolvedNames>,
+    /// The last view of the resources with its addresses, from which the next one is derived.
+    last_view: Mutex<Option<(Arc<Hosts>, Arc<Resources>)>>,
     /// The servers of each name that have a binding of ours, with its expiry. DNS need not list them any more.
     registrars: Mutex<BTreeMap<(String, IpAddr), ClusterTime>>,
     /// The names in trunks' targets, which admit no source.
@@ -71,16 +73,17 @@ impl SourceNames {
             homes,
             locator,
             resolved: Mutex::default(),
+            last_view: Mutex::default(),
             registrars: Mutex::default(),
             targets,
         }
     }
 
-    /// Resolves the names again when the resources have changed, and periodically. The DNS cache enforces the TTLs.
+    /// Resolves the names again when a trunk or gateway has changed, and periodically. The DNS cache enforces the TTLs.
     pub(crate) fn refresh(self: &Arc<SourceNames>) {
         self.targets.refresh();
         let resources = self.site.cluster.resources();
-        if !lock(&self.resolved).begin(self.site.now(), resources.version) {
+        if !lock(&self.resolved).begin(self.site.now(), resources.probes_version()) {
             return;
         }
         let names = resources.host_names();
@@ -175,7 +178,7 @@ impl SourceNames {
         loop {
             let resources = self.site.cluster.resources();
             let hosts = lock(&self.resolved).hosts.clone();
-            self.homes.set_resources(&with_hosts(&resources, &hosts));
+            self.homes.set_resources(&self.view(&resources, &hosts));
             let is_latest = Arc::ptr_eq(&hosts, &lock(&self.resolved).hosts);
             if is_latest && Arc::ptr_eq(&resources, &self.site.cluster.resources()) {
                 return;
@@ -183,18 +186,32 @@ impl SourceNames {
         }
     }
 
+    /// Publishes the resources of a snapshot. They share no memory with the last view, so nothing of that is kept.
+    pub(crate) fn publish_replaced(&self) {
+        *lock(&self.last_view) = None;
+        self.publish();
+    }
+
     /// The resources as this node sees them.
     pub(crate) fn resources(&self) -> Arc<Resources> {
         let hosts = lock(&self.resolved).hosts.clone();
-        with_hosts(&self.site.cluster.resources(), &hosts)
+        self.view(&self.site.cluster.resources(), &hosts)
     }
-}
 
-fn with_hosts(resources: &Arc<Resources>, hosts: &Hosts) -> Arc<Resources> {
-    if hosts.is_empty() {
-        resources.clone()
-    } else {
-        Arc::new(resources.with_hosts(hosts.clone()))
+    /// These resources, seen with these addresses.
+    fn view(&self, resources: &Arc<Resources>, hosts: &Arc<Hosts>) -> Arc<Resources> {
+        let last = lock(&self.last_view).take();
+        if hosts.is_empty() {
+            return resources.clone();
+        }
+        let view = Arc::new(match last {
+            Some((known, earlier)) if Arc::ptr_eq(&known, hosts) => {
+                resources.with_hosts_of(&earlier)
+            }
+            _ => resources.with_hosts(Hosts::clone(hosts)),
+        });
+        *lock(&self.last_view) = Some((hosts.clone(), view.clone()));
+        view
     }
 }
 

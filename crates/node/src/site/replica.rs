@@ -298,18 +298,26 @@ impl Replica {
     pub(crate) fn adoptability(&self, home: HomeId) -> Adoptability {
         let resources = self.resources();
         let records = self.records(home);
-        let stays = |record: &&Arc<CallRecord>| {
-            matches!(record.phase, Phase::Ringing { .. }) || forbids_reinvite(record, &resources)
-        };
         let staying: Vec<CallId> = records
             .iter()
-            .filter(stays)
+            .filter(|record| must_stay(record, &resources))
             .map(|record| record.id)
             .collect();
         Adoptability {
             movable: records.len() - staying.len(),
             staying,
         }
+    }
+
+    /// A call of a home that no other could adopt without loss. While `known` is one, no other record is read.
+    pub(crate) fn staying_call(&self, home: HomeId, known: Option<CallId>) -> Option<CallId> {
+        if let Some(record) = known.and_then(|call| self.record(call))
+            && record.home == home
+            && must_stay(&record, &self.resources())
+        {
+            return known;
+        }
+        self.adoptability(home).staying.last().copied()
     }
 
     /// Announces that this node has stopped sending for a home. False if no node takes it.
@@ -458,6 +466,11 @@ pub(crate) struct Adoptability {
     pub(crate) movable: usize,
     /// The others.
     pub(crate) staying: Vec<CallId>,
+}
+
+/// Whether a call would be lost if another home adopted it.
+fn must_stay(record: &CallRecord, resources: &Resources) -> bool {
+    matches!(record.phase, Phase::Ringing { .. }) || forbids_reinvite(record, resources)
 }
 
 /// Whether a party of a call forbids re-INVITEs.

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use call::{Epoch, HomeId};
 use cluster::ProbeAssignment;
 use machine::Instant;
 use ractor::{
     Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr,
     SupervisionEvent,
 };
-use trunk::SipTarget;
+use trunk::{Gateway, SipTarget, Table};
 
 use super::PartyId;
 use super::actor::{Assignment, Msg, PartyActor, State};
@@ -38,7 +39,24 @@ struct Work {
     placements: BTreeMap<PartyId, Vec<Placement>>,
     targets: BTreeMap<PartyId, Vec<ProbeAssignment>>,
     owners: Owners,
+    placements_read: Option<PlacementInputs>,
     targets_read: Option<ReadVersions>,
+}
+
+/// Everything from which the placements follow. They don't depend on time.
+struct PlacementInputs {
+    gateways: Table<Gateway>,
+    senders_version: u64,
+    /// The homes from which this node registers: none unless it is active.
+    local: Vec<(HomeId, Epoch)>,
+}
+
+impl PlacementInputs {
+    fn is_same(&self, other: &PlacementInputs) -> bool {
+        self.gateways.ptr_eq(&other.gateways)
+            && self.senders_version == other.senders_version
+            && self.local == other.local
+    }
 }
 
 /// The versions of the state from which the targets were read.
@@ -155,22 +173,38 @@ impl Trunks {
 }
 
 impl Work {
-    /// Reads the placements of all accounts. Returns the gateways for which they have changed.
+    /// Reads the placements of all accounts, if they may have changed. Returns the gateways for which they have.
     fn read_placements(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
         let node = site.cluster.node();
         let is_active = site.readiness.is_active();
-        let held: Vec<_> = services
+        let local: Vec<_> = services
             .homes()
             .all()
             .iter()
+            .filter(|_| is_active)
             .map(|home| (home.id, home.epoch))
             .collect();
-        let is_local = |home, epoch| is_active && held.contains(&(home, epoch));
-        let placements = site
-            .cluster
-            .read(|state| placement::all(state, node, is_local));
-        replace(&mut self.placements, placements)
+        let last = self.placements_read.take();
+        let (inputs, placements) = site.cluster.read(|state| {
+            let inputs = PlacementInputs {
+                gateways: state.resources().gateways.clone(),
+                senders_version: state.senders_version(),
+                local,
+            };
+            if last.as_ref().is_some_and(|last| last.is_same(&inputs)) {
+                return (inputs, None);
+            }
+            let placements = placement::all(state, node, |home, epoch| {
+                inputs.local.contains(&(home, epoch))
+            });
+            (inputs, Some(placements))
+        });
+        self.placements_read = Some(inputs);
+        match placements {
+            Some(placements) => replace(&mut self.placements, placements),
+            None => BTreeSet::new(),
+        }
     }
 
     /// Reads the targets that this node probes, if they may have changed. Returns the parties for which they have.

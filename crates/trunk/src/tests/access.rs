@@ -809,6 +809,32 @@ fn fl24_an_added_source_is_accepted_at_once() {
     assert_eq!(who(&after, &CALL), "trunk a 0");
 }
 
+#[test]
+fn a_view_that_is_derived_from_an_earlier_one_follows_the_changed_parties() {
+    let named = |text: &str, host: &str| {
+        let mut trunk = with_auth(Trunk::new(name(text)), ADDRESS);
+        trunk.settings.access.hosts = vec![host.into()];
+        trunk
+    };
+    let carrier = || gateway("g", "sip:carrier.example.com", &[]);
+    let first = Set::new()
+        .trunk(named("a", "sbc.example.com"))
+        .gateway(carrier())
+        .build();
+    let addresses = vec!["10.0.0.5".parse().unwrap()];
+    let earlier = first.with_hosts([("sbc.example.com".to_owned(), addresses)].into());
+    let sees = |set: Set| who(&set.build().with_hosts_of(&earlier), &CALL);
+
+    assert_eq!(who(&first.with_hosts_of(&earlier), &CALL), "trunk a 0");
+    assert_eq!(sees(Set::new().gateway(carrier())), "unknown");
+    let moved = Set::new().trunk(named("a", "other.example.com"));
+    assert_eq!(sees(moved.gateway(carrier())), "unknown");
+    let renamed = || Set::new().trunk(named("b", "sbc.example.com"));
+    assert_eq!(sees(renamed().gateway(carrier())), "trunk b 0");
+    // More parties differ than have host names.
+    assert_eq!(sees(renamed()), "trunk b 0");
+}
+
 /// EX14, EX15: a host name admits the addresses that DNS gives for it, and no others.
 #[test]
 fn ex15_a_host_name_admits_its_resolved_addresses() {

@@ -124,8 +124,8 @@ impl HomeController {
         if self.site.health.is_disconnected() {
             return true;
         }
-        let may_move = (readiness.is_drained() || readiness.is_draining())
-            && cluster.adoptability(home).staying.is_empty();
+        let may_move =
+            (readiness.is_drained() || readiness.is_draining()) && !self.has_staying_call(home);
         // A call in set-up without a record is about to get one, or was rejected and waits for its ACK.
         let mut since = lock(&self.moves.movable_since);
         *since = (may_move && cluster.may_send()).then(|| since.unwrap_or(now));
@@ -134,6 +134,14 @@ impl HomeController {
             return may_move && self.calls.in_setup() == 0;
         }
         may_move && (self.calls.in_setup() == 0 || has_waited)
+    }
+
+    /// Whether a home has a call that no other could adopt without loss.
+    fn has_staying_call(&self, home: HomeId) -> bool {
+        let known = *lock(&self.moves.staying_call);
+        let staying = self.site.cluster.staying_call(home, known);
+        *lock(&self.moves.staying_call) = staying;
+        staying.is_some()
     }
 
     /// Stops receiving at a home, waits for pending proposals to be applied, and sends the resulting messages.

@@ -78,6 +78,8 @@ pub(crate) struct Moves {
     handover: tokio::sync::Mutex<()>,
     /// Since when every recorded call at its own address could be adopted.
     movable_since: Mutex<Option<Instant>>,
+    /// The call that was last found to keep its own address here.
+    staying_call: Mutex<Option<CallId>>,
     /// Whether a home waits for calls that a shard has.
     awaits_shard: AtomicBool,
     /// Whether the node has announced that it stops.

@@ -23,14 +23,14 @@ use crate::value::name::Name;
 
 pub(crate) use ranges::span;
 pub use sources::Hosts;
-pub(crate) use sources::{Admitted, Candidate, Found};
+pub(crate) use sources::{Admitted, Candidate, Found, Sources};
 pub use targets::TrunkTargets;
 pub use tls_identities::TlsIdentities;
 
 /// Look-up tables over one version of the resources.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Index {
-    pub(crate) sources: sources::Sources,
+    pub(crate) sources: Sources,
     pub(crate) links: links::Links,
     pub(crate) flows: flows::Flows,
     pub(crate) probes: probes::Probes,

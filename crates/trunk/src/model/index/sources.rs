@@ -6,10 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use crate::model::resource::{Gateway, Trunk};
+use crate::model::resources::{Resources, Table};
 use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::settings::{AuthMethod, DigestAlgorithm, Settings};
 use crate::value::name::Name;
@@ -366,6 +368,30 @@ impl Sources {
         }
     }
 
+    /// The index of `resources` with the addresses that `earlier` has. It reindexes the parties that differ between the
+    /// two, or all those with host names if these are fewer.
+    pub(crate) fn with_hosts_of(resources: &Resources, earlier: &Resources) -> Sources {
+        let changes_max = resources.index.sources.with_names.len();
+        let trunks = changes(&earlier.trunks, &resources.trunks, Candidate::Trunk);
+        let gateways = changes(&earlier.gateways, &resources.gateways, Candidate::Gateway);
+        let changed: Vec<_> = trunks.chain(gateways).take(changes_max + 1).collect();
+        if changed.len() > changes_max {
+            let mut sources = resources.index.sources.clone();
+            sources.set_hosts(Hosts::clone(&earlier.index.sources.hosts));
+            return sources;
+        }
+        let mut sources = earlier.index.sources.clone();
+        for (old, new) in &changed {
+            if let Some(old) = old {
+                sources.remove(old);
+            }
+            if let Some(new) = new {
+                sources.add(new);
+            }
+        }
+        sources
+    }
+
     pub(super) fn add(&mut self, candidate: &Candidate) {
         let (is_gateway, name) = candidate.key();
         if candidate.host_names().next().is_some() {
@@ -552,6 +578,22 @@ impl Sources {
             .filter(|(_, length)| *length > 0)
             .chain(targets)
     }
+}
+
+/// The old and the new candidate of each row that differs between two versions of a table.
+fn changes<T: PartialEq>(
+    before: &Table<T>,
+    after: &Table<T>,
+    candidate: fn(Arc<T>) -> Candidate,
+) -> impl Iterator<Item = (Option<Candidate>, Option<Candidate>)> {
+    before.diff(after).map(move |item| {
+        let (old, new) = match item {
+            DiffItem::Add(_, new) => (None, Some(new)),
+            DiffItem::Update { old, new } => (Some(old.1), Some(new.1)),
+            DiffItem::Remove(_, old) => (Some(old), None),
+        };
+        (old.cloned().map(candidate), new.cloned().map(candidate))
+    })
 }
 
 fn length_of(network: IpNet) -> (bool, Reverse<u8>) {

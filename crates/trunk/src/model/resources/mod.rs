@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use self::error::MENTIONS_MAX;
 pub use self::error::{ApplyError, DeleteError};
 use crate::model::former_tenants::FormerTenants;
-use crate::model::index::{Hosts, Index, Parties, TrunkTargets};
+use crate::model::index::{Hosts, Index, Parties, Sources, TrunkTargets};
 use crate::model::resource::{
     Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant,
     Trunk,
@@ -296,6 +296,13 @@ impl Resources {
     pub fn with_hosts(&self, hosts: Hosts) -> Resources {
         let mut seen = self.clone();
         seen.index.sources.set_hosts(hosts);
+        seen
+    }
+
+    /// The same with the addresses of an earlier view. It costs only what has changed in trunks and gateways since.
+    pub fn with_hosts_of(&self, earlier: &Resources) -> Resources {
+        let mut seen = self.clone();
+        seen.index.sources = Sources::with_hosts_of(self, earlier);
         seen
     }
 
