@@ -283,6 +283,8 @@ pub struct RelayUsage {
     pub bots: usize,
     /// The listen-only streams.
     pub listeners: usize,
+    /// The sockets that are open for later calls.
+    pub idle_sockets: usize,
 }
 
 /// A node's media relay. No method waits for media.
@@ -299,8 +301,12 @@ pub trait Relay: Send + Sync + 'static {
     /// # Errors
     /// As for `install`; the old entry stays.
     fn update(&self, id: RelayId, entry: RelayEntry) -> io::Result<()>;
-    /// Removes an entry, closes its ports and returns its final statistics; `None` if it is unknown.
+    /// Removes an entry and returns its final statistics; `None` if it is unknown. Its ports are closed, or stay open for
+    /// a later entry, which gets none of the packets that arrive before it is installed.
     fn remove(&self, id: RelayId) -> Option<RelayFigures>;
+    /// Closes the ports that stayed open, so that another process can bind them. Those of the present entries will be
+    /// closed when they are removed.
+    fn close_idle_sockets(&self) {}
     /// The statistics of an entry so far.
     fn figures(&self, id: RelayId) -> Option<RelayFigures>;
     /// Confirms that the checkpoint requested by `RelayEvent::Mark` is committed. An unknown id is ignored.

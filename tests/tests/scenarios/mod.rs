@@ -26,6 +26,7 @@ mod t20_region;
 mod t20_rehome;
 mod t20_rehome_audio;
 mod t20_shipped_hooks;
+mod t20_socket_pool;
 mod t20_streams;
 mod t20_systemd;
 mod t21_disaster_recovery;

@@ -14,6 +14,7 @@ use node::world::{
     raise_open_files,
 };
 use node::{NodeConfig, SystemClock};
+use rustix::process::{Resource, getrlimit};
 
 use crate::failure::{Failure, Result};
 use crate::server::relay;
@@ -63,7 +64,9 @@ pub fn world(
         .with_services(Arc::new(services))
         .with_codec_budget(budget);
     let relay = match config {
-        Some(config) => relay::with_kernel(relay, file, config),
+        Some(config) => {
+            relay::with_kernel(relay.with_socket_pool(media_sockets(config)), file, config)
+        }
         None => Arc::new(relay),
     };
     let mut world = World::system(clock, Arc::new(disk), relay);
@@ -143,6 +146,13 @@ pub(super) fn threads(file: &NodeFile, clock: &Arc<SystemClock>) -> Result<Vec<C
 /// The number of cores that this process may use.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// The number of sockets that media may keep open without need: those of one home, and at most half of all files.
+fn media_sockets(config: &NodeConfig) -> usize {
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let half = usize::try_from(files / 2).unwrap_or(usize::MAX);
+    config.media_ports.len().min(half)
 }
 
 /// Raises the limit on open files to what the node may need; where that fails, fewer connections are taken.

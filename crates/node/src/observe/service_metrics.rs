@@ -25,8 +25,14 @@ impl ServiceMetrics {
             recorders,
             bots,
             listeners,
+            idle_sockets,
         } = usage;
         for (name, help, value) in [
+            (
+                "media_idle_sockets",
+                "media sockets that are open for later calls",
+                idle_sockets,
+            ),
             (
                 "siprec_sessions",
                 "sessions that SIPREC recorders have accepted",

@@ -14,6 +14,7 @@ mod kernel;
 mod prompts;
 mod rule_table;
 mod shared;
+mod socket_pool;
 mod sockets;
 mod sound;
 mod steps;
@@ -24,7 +25,7 @@ mod thread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,7 +42,8 @@ use prompts::Prompts;
 pub use prompts::{PromptError, decode as decode_prompt, read as read_prompt};
 pub use rule_table::RuleTable;
 pub use shared::Shared;
-use sockets::Sockets;
+use socket_pool::SocketPool;
+use sockets::{Pair, Sockets};
 pub use sound::RtpCapture;
 pub use steps::{PACKET_MAX, PLAYBACK_INTERVAL, SWEEP, SharedSession, Step, next_playback};
 use thread::{RelayThread, Slot};
@@ -56,6 +58,9 @@ pub struct SocketRelay {
     costly_max: usize,
     shared: Arc<Shared>,
     entries: Mutex<BTreeMap<RelayId, Installed>>,
+    pool: Arc<Mutex<SocketPool>>,
+    /// Idle pairs stay open only while they and those in use are at most this many.
+    pairs_max: usize,
     floating: BTreeSet<IpAddr>,
     traffic_class: u8,
     prompts: Arc<Prompts>,
@@ -93,20 +98,22 @@ impl SocketRelay {
         sound: Option<Arc<RtpCapture>>,
     ) -> io::Result<SocketRelay> {
         let shared = Shared::new(sound);
-        let start_pool = |name: &str| {
+        let pool = Arc::<Mutex<SocketPool>>::default();
+        let start_threads = |name: &str| {
             let start = |number| {
                 RelayThread::start(
                     format!("{name}-{number}"),
                     Arc::clone(&clock),
                     Arc::clone(&shared),
+                    Arc::clone(&pool),
                 )
             };
             (0..threads.max(1))
                 .map(start)
                 .collect::<io::Result<Vec<_>>>()
         };
-        let threads = start_pool("rtp")?;
-        let codec_threads = start_pool("codec")?;
+        let threads = start_threads("rtp")?;
+        let codec_threads = start_threads("codec")?;
         let costly_max = codec_threads.len() * COSTLY_PER_THREAD;
         Ok(SocketRelay {
             clock,
@@ -116,6 +123,8 @@ impl SocketRelay {
             costly_max,
             shared,
             entries: Mutex::default(),
+            pool,
+            pairs_max: 0,
             floating: BTreeSet::new(),
             traffic_class: 0,
             prompts: Arc::default(),
@@ -126,6 +135,12 @@ impl SocketRelay {
     /// Sets the number of streams that may decode or encode G.722 or Opus.
     pub fn with_codec_budget(mut self, streams: Option<usize>) -> SocketRelay {
         self.costly_max = streams.unwrap_or(self.costly_max);
+        self
+    }
+
+    /// Keeps the sockets of ended calls for later calls, as long as the relay has no more than this many open.
+    pub fn with_socket_pool(mut self, sockets_max: usize) -> SocketRelay {
+        self.pairs_max = sockets_max / 2;
         self
     }
 
@@ -179,20 +194,44 @@ impl SocketRelay {
         threads.get(index).expect("there is at least one")
     }
 
+    /// The number of pairs that may be idle beside those in use.
+    fn pool_room(&self) -> usize {
+        self.pairs_max.saturating_sub(2 * lock(&self.entries).len())
+    }
+
+    /// Takes the pair at an address from the pool, or binds it.
+    fn open_pair(&self, now: Instant, local: SocketAddr) -> io::Result<Pair> {
+        let room = self.pool_room();
+        let mut pool = lock(&self.pool);
+        let (idle, reusable) = pool.take(now, local);
+        pool.shrink_to(room);
+        drop(pool);
+        let pair = match idle {
+            Some(pair) => pair,
+            None => Pair::bind(
+                local,
+                self.floating.contains(&local.ip()),
+                self.traffic_class,
+            )?,
+        };
+        Ok(pair.with_reusable(reusable))
+    }
+
     /// Binds what an entry needs, keeping sockets that are bound already.
     fn put(&self, id: RelayId, entry: RelayEntry, keep_session: bool) -> io::Result<()> {
         // Only the call's own thread changes an entry, so the table need not stay locked during the bind.
         let old = lock(&self.entries).get(&id).cloned();
         let old = old.as_ref();
+        let now = self.clock.now();
         let sockets = match old {
             Some(old) if old.sockets.serve(&entry) => Arc::clone(&old.sockets),
             _ => {
                 let old = old.map(|old| &*old.sockets);
-                let bound = Sockets::bind(&entry, old, &self.floating, self.traffic_class)?;
-                Arc::new(bound)
+                Arc::new(Sockets::open(&entry, old, |local| {
+                    self.open_pair(now, local)
+                })?)
             }
         };
-        let now = self.clock.now();
         let is_costly = entry.audio.as_ref().is_some_and(|audio| audio.is_costly());
         let step = sockets.step(now, &self.shared, id);
         let session = match old {
@@ -328,7 +367,18 @@ impl Relay for SocketRelay {
         let installed = lock(&self.entries).remove(&id)?;
         let session = self.end(id, &installed);
         self.withdraw(id, &installed, false);
+        // If a thread is using the sockets just now, it closes them.
+        if let Some(sockets) = Arc::into_inner(installed.sockets) {
+            let room = self.pool_room();
+            for pair in sockets.into_pairs() {
+                lock(&self.pool).release(self.clock.now(), pair, room);
+            }
+        }
         Some(session?.figures())
+    }
+
+    fn close_idle_sockets(&self) {
+        lock(&self.pool).close_all();
     }
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {
@@ -380,8 +430,11 @@ impl Relay for SocketRelay {
     }
 
     fn usage(&self) -> RelayUsage {
-        self.shared
-            .usage(self.costly.load(Ordering::Relaxed), self.costly_max)
+        let costly = self.costly.load(Ordering::Relaxed);
+        RelayUsage {
+            idle_sockets: 2 * lock(&self.pool).idle(),
+            ..self.shared.usage(costly, self.costly_max)
+        }
     }
 
     fn poll_events(&self, events: &mut Vec<RelayEvent>) {

@@ -1,17 +1,21 @@
 //! The four sockets of a relayed stream: RTP and RTCP towards the caller, RTP and RTCP towards the callee.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use env::{RelayEntry, RelayId, RelaySide};
 use machine::Instant;
 use media::Component;
+use rustix::event::epoll;
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, connect, connect_unspec, recv};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use super::{Shared, Step};
+use super::socket_pool::Reusable;
+use super::{Shared, Step, lock};
 use crate::world::{set_freebind, set_traffic_class};
 
 /// One of a stream's sockets, by number.
@@ -19,9 +23,6 @@ use crate::world::{set_freebind, set_traffic_class};
 pub(super) struct SocketId(u8);
 
 impl SocketId {
-    /// All of them, in the order in which [`Sockets`] keeps them.
-    pub(super) const ALL: [SocketId; 4] = [SocketId(0), SocketId(1), SocketId(2), SocketId(3)];
-
     /// The RTP socket of a side.
     pub(super) const fn rtp(side: RelaySide) -> SocketId {
         match side {
@@ -66,30 +67,28 @@ pub(super) struct Sockets {
     egress: Arc<Pair>,
 }
 
-/// An RTP socket and its RTCP neighbour.
-struct Pair {
-    local: SocketAddr,
-    rtp: OwnedFd,
-    rtcp: OwnedFd,
-}
-
 impl Sockets {
-    /// Binds the four ports of an entry, or keeps those of `old` that serve it already.
-    /// Addresses of `floating` need not be the machine's yet.
-    pub(super) fn bind(
+    /// Opens the two pairs of an entry, or keeps those of `old` that serve it already.
+    pub(super) fn open(
         entry: &RelayEntry,
         old: Option<&Sockets>,
-        floating: &BTreeSet<IpAddr>,
-        traffic_class: u8,
+        open_pair: impl Fn(SocketAddr) -> io::Result<Pair>,
     ) -> io::Result<Sockets> {
         let pair = |local: SocketAddr, old: Option<&Arc<Pair>>| match old {
             Some(old) if old.local == local => Ok(Arc::clone(old)),
-            _ => Pair::bind(local, floating.contains(&local.ip()), traffic_class).map(Arc::new),
+            _ => open_pair(local).map(Arc::new),
         };
         Ok(Sockets {
             ingress: pair(entry.ingress.local, old.map(|old| &old.ingress))?,
             egress: pair(entry.egress.local, old.map(|old| &old.egress))?,
         })
+    }
+
+    /// The pairs that nothing else uses.
+    pub(super) fn into_pairs(self) -> impl Iterator<Item = Pair> {
+        [self.ingress, self.egress]
+            .into_iter()
+            .filter_map(Arc::into_inner)
     }
 
     /// Whether these are the sockets that an entry needs.
@@ -108,12 +107,17 @@ impl Sockets {
         }
     }
 
-    /// One of them.
-    pub(super) fn at(&self, which: SocketId) -> BorrowedFd<'_> {
-        let pair = match which.side() {
+    /// The pair towards a side.
+    pub(super) fn pair(&self, side: RelaySide) -> &Pair {
+        match side {
             RelaySide::Ingress => &self.ingress,
             RelaySide::Egress => &self.egress,
-        };
+        }
+    }
+
+    /// One of them.
+    pub(super) fn at(&self, which: SocketId) -> BorrowedFd<'_> {
+        let pair = self.pair(which.side());
         match which.component() {
             Component::Rtp => pair.rtp.as_fd(),
             Component::Rtcp => pair.rtcp.as_fd(),
@@ -121,12 +125,118 @@ impl Sockets {
     }
 }
 
+/// An RTP socket and its RTCP neighbour.
+pub(super) struct Pair {
+    local: SocketAddr,
+    rtp: OwnedFd,
+    rtcp: OwnedFd,
+    reusable: Option<Reusable>,
+    /// Whether the RTP socket was connected during the present call.
+    was_connected: AtomicBool,
+    /// The epoll instance that has both sockets.
+    poll: Mutex<Option<Arc<OwnedFd>>>,
+}
+
 impl Pair {
-    fn bind(local: SocketAddr, freebind: bool, traffic_class: u8) -> io::Result<Pair> {
-        let rtp = bind(local, freebind, traffic_class)?;
-        let rtcp = bind(rtcp_address(local)?, freebind, traffic_class)?;
-        Ok(Pair { local, rtp, rtcp })
+    /// With `freebind`, the address need not be the machine's yet.
+    pub(super) fn bind(local: SocketAddr, freebind: bool, traffic_class: u8) -> io::Result<Pair> {
+        Ok(Pair {
+            local,
+            rtp: bind(local, freebind, traffic_class)?,
+            rtcp: bind(rtcp_address(local)?, freebind, traffic_class)?,
+            reusable: None,
+            was_connected: AtomicBool::new(false),
+            poll: Mutex::default(),
+        })
     }
+
+    pub(super) const fn local(&self) -> SocketAddr {
+        self.local
+    }
+
+    pub(super) const fn reusable(&self) -> Option<Reusable> {
+        self.reusable
+    }
+
+    pub(super) fn with_reusable(self, reusable: Option<Reusable>) -> Pair {
+        Pair { reusable, ..self }
+    }
+
+    /// Connects the RTP socket.
+    pub(super) fn connect(&self, peer: SocketAddr) -> io::Result<()> {
+        self.was_connected.store(true, Ordering::Relaxed);
+        Ok(connect(&self.rtp, &peer)?)
+    }
+
+    /// Lets the RTP socket receive from all sources again.
+    pub(super) fn disconnect(&self) -> io::Result<()> {
+        Ok(connect_unspec(&self.rtp)?)
+    }
+
+    /// Disconnects it after a call. A short call has made no connection, and needs no system call.
+    pub(super) fn reset(&mut self) -> io::Result<()> {
+        if std::mem::take(self.was_connected.get_mut()) {
+            self.disconnect()?;
+        }
+        Ok(())
+    }
+
+    /// Has `poll`, and no other epoll instance, report packets with these keys: first that of RTP, then that of RTCP.
+    pub(super) fn register(&self, poll: &Arc<OwnedFd>, keys: [u64; 2]) -> io::Result<()> {
+        let is_same = |known: &Arc<OwnedFd>| Arc::ptr_eq(known, poll);
+        if lock(&self.poll).as_ref().is_some_and(is_same) {
+            return self.set_keys(keys);
+        }
+        self.unregister();
+        *lock(&self.poll) = Some(Arc::clone(poll));
+        for (socket, key) in self.both().into_iter().zip(keys) {
+            let data = epoll::EventData::new_u64(key);
+            epoll::add(poll, socket, data, epoll::EventFlags::IN)?;
+        }
+        Ok(())
+    }
+
+    /// Changes the keys in the epoll instance that has the pair.
+    pub(super) fn set_keys(&self, keys: [u64; 2]) -> io::Result<()> {
+        let poll = lock(&self.poll);
+        let poll = poll.as_ref().ok_or(io::ErrorKind::NotFound)?;
+        for (socket, key) in self.both().into_iter().zip(keys) {
+            let data = epoll::EventData::new_u64(key);
+            epoll::modify(poll, socket, data, epoll::EventFlags::IN)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn unregister(&self) {
+        if let Some(poll) = lock(&self.poll).take() {
+            for socket in self.both() {
+                // It fails only for a socket that could not be added.
+                let _ = epoll::delete(&poll, socket);
+            }
+        }
+    }
+
+    /// Whether neither socket has a packet or a pending error.
+    pub(super) fn is_empty(&self) -> bool {
+        self.both().into_iter().all(is_empty)
+    }
+
+    /// Discards the next packet or error of each socket.
+    pub(super) fn discard(&self) {
+        for socket in self.both() {
+            let _ = recv(socket, &mut [0_u8; 1], RecvFlags::DONTWAIT);
+        }
+    }
+
+    fn both(&self) -> [BorrowedFd<'_>; 2] {
+        [self.rtp.as_fd(), self.rtcp.as_fd()]
+    }
+}
+
+/// Only EAGAIN shows an empty socket: a pending ICMP error is reported before queued packets.
+pub(super) fn is_empty(socket: BorrowedFd<'_>) -> bool {
+    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+    recv(socket, &mut [0_u8; 1], flags) == Err(Errno::AGAIN)
 }
 
 /// The odd port after an RTP port.

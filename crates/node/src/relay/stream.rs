@@ -11,12 +11,10 @@ use std::sync::{Arc, Mutex, Weak};
 use env::{RelayId, RelaySide};
 use machine::Instant;
 use media::{Component, Transmit};
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, connect, connect_unspec, recv};
 use syscall::Destination;
 
 use super::kernel::Relayed;
-use super::sockets::{SocketId, Sockets};
+use super::sockets::{SocketId, Sockets, is_empty};
 use super::{Shared, SharedSession, Step};
 
 pub(super) struct Stream {
@@ -79,14 +77,14 @@ impl Stream {
         let Some(sockets) = self.sockets.upgrade() else {
             return false;
         };
-        let socket = sockets.at(SocketId::rtp(side));
+        let pair = sockets.pair(side);
         if let Some(peer) = peer
-            && connect(socket, &peer).is_ok()
+            && pair.connect(peer).is_ok()
         {
             *self.connection(side) = Connection::Draining(peer);
             return true;
         }
-        let _ = connect_unspec(socket);
+        let _ = pair.disconnect();
         false
     }
 
@@ -95,14 +93,7 @@ impl Stream {
         let Some(sockets) = self.sockets.upgrade() else {
             return true;
         };
-        let socket = sockets.at(SocketId::rtp(side));
-        // Only EAGAIN shows an empty socket: a pending ICMP error is reported before queued packets.
-        let peeked = recv(
-            socket,
-            &mut [0_u8; 1],
-            RecvFlags::PEEK | RecvFlags::DONTWAIT,
-        );
-        if peeked != Err(Errno::AGAIN) {
+        if !is_empty(sockets.at(SocketId::rtp(side))) {
             return false;
         }
         if let Some(peer) = self.connection(side).peer() {

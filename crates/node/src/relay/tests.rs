@@ -14,6 +14,7 @@ use media::{Receiver, Sender};
 
 use super::SocketRelay;
 
+mod pool;
 mod rules;
 
 const ID: RelayId = RelayId(7);

@@ -14,11 +14,13 @@ use std::time::Duration;
 
 use env::{Clock, RelayId};
 use machine::Instant;
+use media::Component;
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
 use super::kernel::SIDES;
+use super::socket_pool::{SocketPool, idle_port};
 use super::sockets::{SocketId, Sockets};
 use super::stream::Stream;
 use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback};
@@ -70,7 +72,7 @@ struct Mailbox {
     posted: Mutex<Posted>,
     has_changes: AtomicBool,
     wake: OwnedFd,
-    poll: OwnedFd,
+    poll: Arc<OwnedFd>,
 }
 
 #[derive(Default)]
@@ -86,6 +88,7 @@ impl RelayThread {
         name: String,
         clock: Arc<dyn Clock>,
         shared: Arc<Shared>,
+        pool: Arc<Mutex<SocketPool>>,
     ) -> io::Result<RelayThread> {
         let wake = eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?;
         let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
@@ -99,11 +102,12 @@ impl RelayThread {
             posted: Mutex::default(),
             has_changes: AtomicBool::new(false),
             wake,
-            poll,
+            poll: Arc::new(poll),
         });
         let mut relay = Worker {
             mailbox: Arc::clone(&mailbox),
             shared,
+            pool,
             streams: Vec::new(),
             playing: BTreeSet::new(),
             draining: VecDeque::new(),
@@ -127,26 +131,22 @@ impl RelayThread {
             })
         };
         self.post(Change::Add(slot, Stream::new(id, session, sockets)));
-        for which in SocketId::ALL {
-            let data = epoll::EventData::new_u64(slot.key(which));
+        for side in SIDES {
+            let keys = [Component::Rtp, Component::Rtcp]
+                .map(|component| slot.key(SocketId::of(side, component)));
             // A system out of memory for this leaves a silent stream; the silence is reported.
-            let _ = epoll::add(
-                &self.mailbox.poll,
-                sockets.at(which),
-                data,
-                epoll::EventFlags::IN,
-            );
+            let _ = sockets.pair(side).register(&self.mailbox.poll, keys);
         }
         slot
     }
 
-    /// Ends the service of a stream. `kept` are its sockets, unless they are about to be closed.
+    /// Ends the service of a stream. `kept` are its sockets, unless they go to the pool.
     pub(super) fn remove(&self, slot: Slot, kept: Option<&Arc<Sockets>>) {
         self.post(Change::Remove(slot, kept.cloned()));
         lock(&self.mailbox.posted).vacant.push(slot);
         let Some(sockets) = kept else { return };
-        for which in SocketId::ALL {
-            let _ = epoll::delete(&self.mailbox.poll, sockets.at(which));
+        for side in SIDES {
+            sockets.pair(side).unregister();
         }
         self.wake();
     }
@@ -190,6 +190,7 @@ impl Drop for RelayThread {
 struct Worker {
     mailbox: Arc<Mailbox>,
     shared: Arc<Shared>,
+    pool: Arc<Mutex<SocketPool>>,
     /// By their slots.
     streams: Vec<Option<Stream>>,
     /// The indices of the streams with a playback or a processor.
@@ -236,10 +237,14 @@ impl Worker {
             }
             let now = clock.now();
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
-            // The sockets of one stream become neighbours, and the mailbox comes last.
+            // The sockets of one stream become neighbours. Idle sockets follow, and the mailbox comes last.
             events.sort_unstable_by_key(|event| event.data.u64());
             if events.pop_if(|event| event.data.u64() == MAILBOX).is_some() {
                 let _ = rustix::io::read(&self.mailbox.wake, &mut [0; 8]);
+            }
+            while let Some(port) = events.last().and_then(|event| idle_port(event.data.u64())) {
+                events.pop();
+                lock(&self.pool).discard(port);
             }
             if !self.apply_changes() {
                 return;
@@ -335,6 +340,7 @@ impl Worker {
     /// Lets every session detect silence, connects the sockets of steady peers, and notes those that want a rule.
     fn sweep(&mut self, now: Instant) {
         self.shared.renew_kernel_leases();
+        lock(&self.pool).expire(now);
         let queued: BTreeSet<u64> = self.draining.iter().copied().collect();
         for (index, stream) in self.streams.iter_mut().enumerate() {
             let Some(stream) = stream else { continue };

@@ -424,6 +424,8 @@ impl HomeController {
         // A PBX reconnects as soon as its connection ends. If that were refused, it might not try again for a minute.
         streams.ignore_attempts(|local| home.listens_at(local));
         home.stop_receiving();
+        // The next holder may be a process on this host.
+        self.site.world.relay.close_idle_sockets();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
         if release == Release::Planned && !self.site.health.is_disconnected() {

@@ -1,0 +1,173 @@
+//! The pool of sockets, between calls that follow each other on the same ports.
+
+use super::*;
+use crate::relay::socket_pool::IDLE_MAX;
+use crate::relay::{SWEEP, lock};
+
+/// A relay with a pool, whose call is the second on its ports within a short time.
+fn busy_world(sockets_max: usize) -> World {
+    let mut world = World::new();
+    world.relay = world.relay.with_socket_pool(sockets_max);
+    end_call(&world);
+    assert_eq!(idle(&world), 0, "ports that are used once are closed");
+    begin_call(&world);
+    world
+}
+
+fn begin_call(world: &World) {
+    world.relay.install(ID, world.entry.clone()).expect("free");
+}
+
+fn end_call(world: &World) {
+    world.relay.remove(ID).expect("installed");
+}
+
+fn idle(world: &World) -> usize {
+    world.relay.usage().idle_sockets
+}
+
+fn is_open(local: SocketAddr) -> bool {
+    UdpSocket::bind(local).is_err()
+}
+
+fn wait_until(mut is_met: impl FnMut() -> bool) {
+    let blocked = UdpSocket::bind("127.0.0.1:0").expect("bind");
+    blocked
+        .set_read_timeout(Some(Duration::from_millis(5)))
+        .expect("timeout");
+    for _ in 0..1_000 {
+        if is_met() {
+            return;
+        }
+        let _ = blocked.recv(&mut [0]);
+    }
+    panic!("the condition is not met within 5 s");
+}
+
+fn advance(world: &World, time: Duration) {
+    let nanos = u64::try_from(time.as_nanos()).expect("short");
+    world.clock.0.fetch_add(nanos, Ordering::SeqCst);
+}
+
+/// The bytes that wait in the socket at an address, and its inode.
+fn socket_at(local: SocketAddr) -> (u64, String) {
+    let table = std::fs::read_to_string("/proc/net/udp").expect("procfs");
+    let address = format!("0100007F:{:04X}", local.port());
+    let fields: Vec<&str> = table
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>())
+        .find(|fields| fields[1] == address)
+        .expect("a socket");
+    let (_, queued) = fields[4].split_once(':').expect("two queues");
+    let queued = u64::from_str_radix(queued, 16).expect("a number");
+    (queued, fields[9].to_owned())
+}
+
+#[test]
+fn a_later_call_gets_the_sockets_but_no_packet_of_an_earlier_one() {
+    let world = busy_world(100);
+    let ingress = world.entry.ingress.local;
+    let (_, inode) = socket_at(ingress);
+    end_call(&world);
+    assert_eq!(idle(&world), 4);
+
+    world.caller.rtp.send_to(&rtp(1), ingress).expect("send");
+    wait_until(|| socket_at(ingress).0 == 0);
+    begin_call(&world);
+    assert_eq!((idle(&world), socket_at(ingress).1), (0, inode));
+
+    world.caller.rtp.send_to(&rtp(2), ingress).expect("send");
+    assert_eq!(receive(&world.callee.rtp).0, rtp(2));
+}
+
+#[test]
+fn packets_that_no_thread_has_discarded_yet_do_not_reach_a_later_call() {
+    let world = busy_world(100);
+    let ingress = world.entry.ingress.local;
+    end_call(&world);
+
+    // The thread can't discard anything while the pool is locked.
+    let mut pool = lock(&world.relay.pool);
+    world.caller.rtp.send_to(&rtp(1), ingress).expect("send");
+    wait_until(|| socket_at(ingress).0 > 0);
+    let (pair, _) = pool.take(world.clock.now(), ingress);
+    drop(pool);
+    assert!(pair.is_none());
+
+    begin_call(&world);
+    world.caller.rtp.send_to(&rtp(2), ingress).expect("send");
+    assert_eq!(receive(&world.callee.rtp).0, rtp(2));
+}
+
+#[test]
+fn a_socket_that_was_connected_takes_packets_of_the_next_peer() {
+    let mut world = busy_world(100);
+    let ingress = world.entry.ingress.local;
+    lock(&world.relay.entries)[&ID]
+        .sockets
+        .pair(RelaySide::Ingress)
+        .connect(address(&world.caller.rtp))
+        .expect("connect");
+    end_call(&world);
+    assert_eq!(idle(&world), 4);
+
+    world.caller = Peer::new();
+    world.entry.ingress = side(ingress, &world.caller);
+    begin_call(&world);
+    world.caller.rtp.send_to(&rtp(2), ingress).expect("send");
+    assert_eq!(receive(&world.callee.rtp).0, rtp(2));
+}
+
+#[test]
+fn idle_sockets_are_closed_after_ten_seconds() {
+    let world = busy_world(100);
+    end_call(&world);
+    lock(&world.relay.pool).expire(world.clock.now() + (IDLE_MAX - SWEEP));
+    assert!(is_open(world.entry.ingress.local));
+    wait_until(|| {
+        advance(&world, IDLE_MAX);
+        idle(&world) == 0
+    });
+    assert!(!is_open(world.entry.ingress.local));
+}
+
+#[test]
+fn ports_that_rested_long_before_their_call_are_closed_after_it() {
+    let world = busy_world(100);
+    end_call(&world);
+    advance(&world, IDLE_MAX);
+    begin_call(&world);
+    end_call(&world);
+    assert_eq!(idle(&world), 0);
+}
+
+#[test]
+fn a_home_that_is_left_keeps_no_socket_of_its_ended_or_present_calls() {
+    let world = busy_world(100);
+    end_call(&world);
+    world.relay.close_idle_sockets();
+    assert!(!is_open(world.entry.ingress.local));
+
+    let world = busy_world(100);
+    world.relay.close_idle_sockets();
+    end_call(&world);
+    assert!(!is_open(world.entry.ingress.local));
+}
+
+#[test]
+fn idle_sockets_stay_within_the_limit_and_give_way_to_calls() {
+    let mut world = busy_world(2);
+    end_call(&world);
+    assert_eq!(idle(&world), 2);
+
+    let first = world.entry.ingress.local;
+    for id in [RelayId(8), RelayId(9)] {
+        wait_until(|| {
+            world.entry.ingress.local = free();
+            world.entry.egress.local = free();
+            world.relay.install(id, world.entry.clone()).is_ok()
+        });
+    }
+    assert_eq!(idle(&world), 0);
+    assert!(!is_open(first));
+}
