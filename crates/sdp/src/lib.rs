@@ -9,7 +9,7 @@
 //! whatever its author wrote: keys (`a=crypto`) belong to a leg.
 //!
 //! Absent by design: sockets, name resolution (a `c=` line with a host name gives no endpoint), any knowledge of SIP,
-//! and any state. The caller tracks the version of the `o=` line and passes it in.
+//! and any state that changes a result. The caller tracks the version of the `o=` line and passes it in.
 //!
 //! ```
 //! use sdp::{Anchor, Origin, Session};
@@ -28,6 +28,7 @@
 //! ```
 
 mod answer;
+mod cache;
 mod codec;
 mod crypto;
 mod direction;

@@ -137,7 +137,7 @@ fn is_name(host: &[u8]) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
 }
 
-const RTPMAPS_CACHED: usize = 6;
+pub(crate) const RTPMAPS_CACHED: usize = 6;
 
 /// One `m=` line with the attributes of its section; session-level values are filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,7 +151,7 @@ pub struct Media<'a> {
     pub(crate) line: &'a [u8],
     pub(crate) section: &'a [u8],
     /// The codecs of its first `a=rtpmap` lines, if it is RTP. Further ones are parsed when they are needed.
-    rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED],
+    pub(crate) rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED],
     pub(crate) connection: Option<Connection>,
     pub(crate) direction: Direction,
     pub(crate) rtcp: Option<(u16, Option<IpAddr>)>,

@@ -4,6 +4,7 @@ use machine::museum::planted;
 use smallvec::SmallVec;
 use thiserror::Error;
 
+use crate::cache;
 use crate::line::{BODY_MAX, Lines};
 use crate::media::{Media, MediaKind, Streams, offset, rtpmaps};
 use crate::reader::Reader;
@@ -106,7 +107,7 @@ pub struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Reads a body.
+    /// Reads a body. Reading the same bytes again soon afterwards costs little.
     ///
     /// # Errors
     /// It breaks the grammar or our limits: answer 400.
@@ -114,11 +115,16 @@ impl<'a> Session<'a> {
         if body.len() > BODY_MAX {
             return Err(ParseError::TooLarge);
         }
+        if let Some(session) = cache::get(body) {
+            return Ok(session);
+        }
         let mut reader = Reader::default();
         for line in Lines::of(body) {
             reader.read_line(body, line?)?;
         }
-        reader.finish(body)
+        let session = reader.finish(body)?;
+        cache::insert(&session);
+        Ok(session)
     }
 
     /// The body as it was received.
