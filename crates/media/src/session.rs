@@ -109,8 +109,8 @@ impl RelaySession {
         length: usize,
     ) -> Verdict {
         // A recorder's RTCP comes to the ports that its streams are sent from.
-        if let Some(processor) = self.router.processor_mut(PROCESSOR)
-            && processor.attachments().is_recorder(from)
+        if let Some(processor) = self.router.processor(PROCESSOR)
+            && processor.is_recorder(from)
         {
             return Verdict::Drop(DropReason::UnknownSource);
         }

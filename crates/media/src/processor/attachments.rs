@@ -54,8 +54,18 @@ impl Attachments {
             .any(|(_, attached)| matches!(attached, Attached::Stream(stream) if stream.is_bot()))
     }
 
+    /// The time of the next part, if all attachments are recordings. They have no output before it.
+    pub(super) fn idle_until(&self) -> Option<Instant> {
+        let part_at = |(_, attached): &(u16, Attached)| match attached {
+            Attached::Recording(recording) => Some(recording.part_at()),
+            Attached::Forks(_) | Attached::Stream(_) => None,
+        };
+        // `None` is less than any time.
+        self.all.iter().map(part_at).min()?
+    }
+
     /// Whether packets from this address are a recorder's.
-    pub fn is_recorder(&self, from: SocketAddr) -> bool {
+    pub(super) fn is_recorder(&self, from: SocketAddr) -> bool {
         let has = |forks: &[Option<Fork>; 2]| forks.iter().flatten().any(|fork| fork.is_at(from));
         self.all
             .iter()

@@ -4,6 +4,7 @@
 //! for the missing one; then the loss is concealed, and that one is dropped if it still comes.
 
 mod attachments;
+mod deferred;
 mod fork;
 mod inbound;
 mod keypad;
@@ -32,6 +33,7 @@ use crate::endpoint::PromptFrame;
 use crate::events::Event;
 use crate::packet::{Component, Packet, RtpHeader};
 use attachments::Attachments;
+use deferred::{Deferred, Input};
 use inbound::Inbound;
 use keypad::Keypad;
 use outbound::Outbound;
@@ -77,6 +79,8 @@ pub(crate) struct Processor {
     /// The side that the player sends to.
     listener: Option<RelaySide>,
     attachments: Attachments,
+    /// Whatever changes the processor calls [`Processor::catch_up`] first.
+    deferred: Deferred,
     packets: VecDeque<Generated>,
     events: VecDeque<(RelaySide, Event)>,
     next_tick: Instant,
@@ -101,6 +105,7 @@ impl Processor {
             peers: [peer(), peer()],
             listener: None,
             attachments: Attachments::default(),
+            deferred: Deferred::default(),
             packets: VecDeque::new(),
             events: VecDeque::new(),
             next_tick: now,
@@ -192,18 +197,45 @@ impl Processor {
         self.listener == Some(side) || (side == RelaySide::Ingress && self.attachments.has_bot())
     }
 
-    pub const fn set_listener(&mut self, listener: Option<RelaySide>) {
+    pub fn set_listener(&mut self, listener: Option<RelaySide>) {
+        self.catch_up();
         self.listener = listener;
     }
 
     /// Takes a decrypted packet of a peer.
     pub fn receive(&mut self, now: Instant, side: RelaySide, packet: Packet, buffer: &[u8]) {
         let Some(header) = packet.header() else {
+            self.catch_up();
             let reports = &mut of_side(&mut self.peers, side).reports;
             reports.received_rtcp(now, packet.bytes(buffer));
             return;
         };
         let payload = unpadded(packet, buffer);
+        if !self.deferred.push_rtp(now, side, &header, payload) {
+            self.catch_up();
+            self.receive_rtp(now, side, header, payload);
+        }
+    }
+
+    /// Processes the deferred inputs. Later ones are not deferred before the next tick.
+    fn catch_up(&mut self) {
+        if self.deferred.until.take().is_none() {
+            return;
+        }
+        let mut deferred = std::mem::take(&mut self.deferred);
+        for (at, input) in deferred.inputs.drain(..) {
+            match input {
+                Input::Tick => self.run_tick(at),
+                Input::Rtp(side, header, place) => {
+                    self.receive_rtp(at, side, header, &deferred.payloads[place]);
+                }
+            }
+        }
+        deferred.payloads.clear();
+        self.deferred = deferred;
+    }
+
+    fn receive_rtp(&mut self, now: Instant, side: RelaySide, header: RtpHeader, payload: &[u8]) {
         let is_decoded = self.transcodes()
             || self.carries(side)
             || self.plays_to(side)
@@ -237,6 +269,7 @@ impl Processor {
 
     /// Processes the packets that wait for an earlier one, without that one.
     pub fn release_held(&mut self, now: Instant) {
+        self.catch_up();
         for side in SIDES {
             self.release_held_of(now, side);
         }
@@ -377,6 +410,7 @@ impl Processor {
         (key, ms): (char, u16),
         is_from_peer: bool,
     ) {
+        self.catch_up();
         if is_from_peer && to == RelaySide::Egress {
             self.attachments.digit(key);
         }
@@ -394,6 +428,18 @@ impl Processor {
 
     /// Does what is due every 20 ms: digits, a bot's audio, RTCP, and the parts of recordings.
     pub fn tick(&mut self, now: Instant) {
+        if self.deferred.push_tick(now) {
+            return;
+        }
+        self.catch_up();
+        self.run_tick(now);
+        let sends = self.transcodes() || SIDES.into_iter().any(|side| self.occupies(side));
+        if !sends {
+            self.deferred.until = self.attachments.idle_until();
+        }
+    }
+
+    fn run_tick(&mut self, now: Instant) {
         for side in SIDES {
             self.release_due(now, side);
         }
@@ -437,13 +483,20 @@ impl Processor {
 
     /// Adds, changes or removes an attachment.
     pub fn attach(&mut self, now: Instant, number: u16, attachment: Option<&Attachment>) {
+        self.catch_up();
         let ssrcs = [self.next_ssrc(), self.next_ssrc()];
         self.attachments.set(now, number, attachment, ssrcs);
     }
 
     /// The attachments.
-    pub const fn attachments(&mut self) -> &mut Attachments {
+    pub fn attachments(&mut self) -> &mut Attachments {
+        self.catch_up();
         &mut self.attachments
+    }
+
+    /// Whether packets from this address are a recorder's.
+    pub fn is_recorder(&self, from: SocketAddr) -> bool {
+        self.attachments.is_recorder(from)
     }
 
     pub fn command(&mut self, number: u16, command: BotCommand) -> bool {

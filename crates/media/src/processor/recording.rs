@@ -53,12 +53,20 @@ impl Recording {
         *end = at + length;
         let first = (at - self.start) as usize * 2;
         self.samples
+            .reserve(USUAL_SAMPLES.saturating_sub(self.samples.len()));
+        self.samples
             .resize(self.samples.len().max(first + chunk.samples.len() * 2), 0);
         let (frames, _) = self.samples[first..].as_chunks_mut::<2>();
         let track = usize::from(side == RelaySide::Egress);
         for (frame, sample) in frames.iter_mut().zip(chunk.samples) {
             frame[track] = *sample;
         }
+    }
+
+    /// The time from which the next part is due.
+    pub fn part_at(&self) -> Instant {
+        let frames = self.start + PART + BEHIND_MAX - self.origin.1;
+        self.origin.0 + Duration::from_micros(125 * frames)
     }
 
     /// The next part, if one is due. It ends where no more audio can arrive.
@@ -89,4 +97,6 @@ const PART: u64 = 3_200;
 const BEHIND_MAX: u64 = 960;
 /// A track may be half a second ahead, after a burst.
 const AHEAD_MAX: u64 = 4_000;
+/// The buffer when a part is cut: the part, the lag, and a tick and a packet more.
+const USUAL_SAMPLES: usize = 2 * (PART + BEHIND_MAX + 320) as usize;
 const PART_MAX: u64 = 16_000;

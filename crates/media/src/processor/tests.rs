@@ -553,3 +553,80 @@ fn a_listener_of_music_keeps_another_packet_time() {
     let sent = play_music(processor, &music, 0..20);
     assert_eq!(timestamp_steps(&sent), vec![1_920; 9]);
 }
+
+/// A processor that only records a call in PCMA.
+fn recording_processor() -> Processor {
+    let audio = Audio {
+        ingress: Some(format(AudioCodec::Pcma, 8, 20)),
+        egress: Some(format(AudioCodec::Pcma, 8, 20)),
+        is_transcoded: false,
+        seed: 1,
+    };
+    let file = FileRecording {
+        name: "call.wav".to_owned(),
+        offset: Duration::ZERO,
+    };
+    let mut processor = Processor::new(Instant::ZERO, audio);
+    processor.attach(Instant::ZERO, 7, Some(&Attachment::Recording(file)));
+    processor
+}
+
+/// Plays 20 s of a call with loss, reordering, digits and pauses. Returns the outputs with their ticks, and the most inputs
+/// that were deferred.
+fn record_rough_call(seed: u64, may_defer: bool) -> (Vec<(u32, String)>, usize) {
+    let mut rng = Rng::from_u64(seed);
+    let mut processor = recording_processor();
+    let mut outputs = Vec::new();
+    let mut deferred_max = 0;
+    for tick in 0..1_000_u32 {
+        let now = Instant::ZERO + TICK * tick;
+        for side in SIDES {
+            let number = match rng.below(20) {
+                0 => continue,
+                1 => tick + 2,
+                2 => tick.saturating_sub(1),
+                _ => tick,
+            };
+            let mut bytes = vec![0; 172];
+            rng.fill(&mut bytes);
+            bytes[..2].copy_from_slice(&[0x80, if rng.below(200) == 0 { 13 } else { 8 }]);
+            bytes[2..4].copy_from_slice(&(number as u16).to_be_bytes());
+            bytes[4..8].copy_from_slice(&(number * 160).to_be_bytes());
+            bytes[8..12].fill(7);
+            let packet = Packet::new(Component::Rtp, read_rtp(&bytes), bytes.len());
+            processor.receive(now, side, packet, &bytes);
+        }
+        match rng.below(200) {
+            0 => processor.attachments().set_paused(rng.below(2) == 0, &[]),
+            1 => processor.press(now, CALLEE, ('5', 100), false),
+            _ => {}
+        }
+        processor.tick(now);
+        if !may_defer {
+            processor.catch_up();
+        }
+        if tick == 999 {
+            processor.attachments().clear(now);
+        }
+        deferred_max = deferred_max.max(processor.deferred.inputs.len());
+        while let Some(packet) = processor.poll_packet() {
+            outputs.push((tick, format!("{packet:?}")));
+        }
+        while let Some(output) = processor.poll_output() {
+            outputs.push((tick, format!("{output:?}")));
+        }
+    }
+    (outputs, deferred_max)
+}
+
+#[test]
+fn deferred_inputs_give_the_same_outputs_at_the_same_times() {
+    for seed in 0..4 {
+        let (expected, never) = record_rough_call(seed, false);
+        let (outputs, deferred_max) = record_rough_call(seed, true);
+        assert_eq!(never, 0);
+        assert!(deferred_max > 50, "{deferred_max}");
+        assert!(expected.len() >= 49, "a part is due every 400 ms");
+        assert!(outputs == expected, "seed {seed}");
+    }
+}
