@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io::{self, Read};
 
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::names::checksum_name;
 use crate::store::Store;
@@ -24,12 +24,12 @@ impl Checksum {
 
     /// Reads a whole file of `length` bytes from the storage.
     pub(crate) fn calculate(store: &dyn Store, file: &str, length: u64) -> io::Result<Checksum> {
-        let mut hash = Sha256::new();
+        let mut hash = Context::new(&SHA256);
         for start in (0..length).step_by(PIECE_BYTES as usize) {
             let range = (length > PIECE_BYTES).then_some(start..length.min(start + PIECE_BYTES));
-            hash.update(store.get(file, range)?);
+            hash.update(&store.get(file, range)?);
         }
-        Ok(Checksum(hash.finalize().into()))
+        Ok(Checksum::of(hash))
     }
 
     pub(crate) fn save(self, store: &dyn Store, file: &str) -> io::Result<()> {
@@ -44,6 +44,12 @@ impl Checksum {
     /// Withdraws the checksum of a file that is about to change. It writes, since a storage may refuse deletions.
     pub(crate) fn clear(store: &dyn Store, file: &str) -> io::Result<()> {
         store.put(&checksum_name(file), &mut io::empty(), 0)
+    }
+
+    fn of(hash: Context) -> Checksum {
+        let mut bytes = [0; 32];
+        bytes.copy_from_slice(hash.finish().as_ref());
+        Checksum(bytes)
     }
 
     fn parse(line: &[u8]) -> Option<Checksum> {
@@ -67,7 +73,7 @@ impl fmt::Display for Checksum {
 /// Calculates the checksum of what is read through it.
 pub struct HashingReader<R> {
     inner: R,
-    hash: Sha256,
+    hash: Context,
 }
 
 impl<R: Read> HashingReader<R> {
@@ -75,13 +81,13 @@ impl<R: Read> HashingReader<R> {
     pub fn new(inner: R) -> HashingReader<R> {
         HashingReader {
             inner,
-            hash: Sha256::new(),
+            hash: Context::new(&SHA256),
         }
     }
 
     /// The checksum of the bytes so far.
     pub fn finish(self) -> Checksum {
-        Checksum(self.hash.finalize().into())
+        Checksum::of(self.hash)
     }
 }
 

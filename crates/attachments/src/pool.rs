@@ -26,6 +26,7 @@ pub fn start_pool(
         loop {
             runtime.block_on(recordings.spool_work());
             recordings.write_spool(spool_clock.now(), &send);
+            std::thread::sleep(SPOOL_PAUSE);
         }
     })?;
     spawn("spool-sync", recordings, |recordings| {
@@ -74,5 +75,7 @@ fn run_jobs(recordings: &Recordings, lane: Lane, clock: &dyn Clock) {
     }
 }
 
+/// The pause after a round of the spool's thread, so that the parts of many calls share the next one.
+const SPOOL_PAUSE: Duration = Duration::from_millis(5);
 /// A power failure loses this much of the spool.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
