@@ -249,15 +249,20 @@ pub fn read_resources_within(
         }
         return Err(problems.finish());
     }
-    let external = names::unresolved(&loaded);
+    let mut external = names::unresolved(&loaded);
+    let omitted = Omitted::of(&loaded.items);
+    let mut resources: Vec<Resource> = loaded.items.into_iter().map(|item| item.resource).collect();
+    // A set is kept until it is committed, and `collect` has reused the larger buffer of the items.
+    resources.shrink_to_fit();
+    external.shrink_to_fit();
     Ok(ResourceSet {
-        omitted: Omitted::of(&loaded.items),
+        omitted,
         sources: if external.is_empty() && findings.is_empty() {
             Vec::new()
         } else {
             sources.to_vec()
         },
-        resources: loaded.items.into_iter().map(|item| item.resource).collect(),
+        resources,
         warnings: problems.finish(),
         external,
         findings,

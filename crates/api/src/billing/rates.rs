@@ -224,7 +224,7 @@ pub(crate) async fn amend(
         }
         return Ok(Json(apply::report(
             &applied,
-            &[Some(before)],
+            &[Some(Box::new(before))],
             &set,
             dry_run,
         )));

@@ -14,7 +14,7 @@ use trunk::{Applied, ApplyError, Change, Owners, Resource, Resources};
 use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
-use super::checks::{check_allowed, check_targets};
+use super::checks::{Stored, check_allowed, check_targets};
 use super::{flows, parse_kind};
 use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
@@ -188,7 +188,7 @@ pub(crate) async fn put_all(
             set.resources
                 .iter()
                 .skip(given)
-                .map(|new| resources.get(new.kind(), new.name())),
+                .map(|new| resources.get(new.kind(), new.name()).map(Box::new)),
         );
         flows::check_owners(&set.resources, &resources)?;
         let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
@@ -250,7 +250,7 @@ fn record_authors(
     node: &NodeHandle,
     client: &Client,
     set: &mut [Resource],
-    before: &[Option<Resource>],
+    before: &[Stored],
     all: &Resources,
 ) {
     let version = node.cluster().read(cluster::State::version);
@@ -259,7 +259,7 @@ fn record_authors(
     let owners_after = Owners::after(all, set);
     for (new, old) in set.iter_mut().zip(before) {
         if version.restricts_targets() {
-            new.record_authors(old.as_ref(), is_by_tenant);
+            new.record_authors(old.as_deref(), is_by_tenant);
         }
         if let Some(old) = old
             && version.has_flow_owners()
@@ -275,7 +275,7 @@ async fn audit_changes(
     node: &NodeHandle,
     client: &Client,
     applied: &[Applied],
-    before: &[Option<Resource>],
+    before: &[Stored],
     after: &[Resource],
 ) {
     let resources = node.cluster().read(|state| state.resources().clone());
@@ -293,12 +293,12 @@ async fn audit_changes(
 /// The old and the new form of each resource that has changed.
 fn changes(
     applied: &[Applied],
-    before: &[Option<Resource>],
+    before: &[Stored],
     after: &[Resource],
 ) -> impl Iterator<Item = (Option<Resource>, Resource)> {
     let all = applied.iter().zip(before.iter().zip(after));
     all.filter(|(one, _)| one.change != Change::Unchanged)
-        .map(|(_, (old, new))| (old.clone(), new.clone()))
+        .map(|(_, (old, new))| (old.as_deref().cloned(), new.clone()))
 }
 
 /// The response to a set that the cluster has rejected.
@@ -320,7 +320,7 @@ pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
 
 pub(crate) fn report(
     applied: &[Applied],
-    before: &[Option<Resource>],
+    before: &[Stored],
     set: &config::ResourceSet,
     dry_run: bool,
 ) -> Applications {
@@ -329,7 +329,7 @@ pub(crate) fn report(
         kind: one.kind.to_string(),
         name: one.name.clone(),
         change: one.change.to_string(),
-        differences: dry_run.then(|| differences(old.as_ref(), new)),
+        differences: dry_run.then(|| differences(old.as_deref(), new)),
         warnings: None,
     });
     Applications {

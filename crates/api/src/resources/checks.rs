@@ -12,6 +12,9 @@ use crate::http::etag::Condition;
 use crate::problem::Problem;
 use crate::resources::reserved::OwnAddresses;
 
+/// A resource as it is stored before a change. It is boxed, so that a large set of new ones needs no room for it.
+pub(crate) type Stored = Option<Box<Resource>>;
+
 /// Checks that the client may apply these resources, and returns their previous versions. With them come warnings
 /// about the mistakes that a flow has already.
 pub(super) fn check_allowed(
@@ -19,17 +22,17 @@ pub(super) fn check_allowed(
     set: &config::ResourceSet,
     resources: &Resources,
     condition: &Condition,
-) -> Result<(Vec<Option<Resource>>, Vec<String>), Problem> {
-    let before: Vec<Option<Resource>> = set
+) -> Result<(Vec<Stored>, Vec<String>), Problem> {
+    let before: Vec<Stored> = set
         .resources
         .iter()
         .map(|new| {
             resources
                 .get(new.kind(), new.name())
-                .map(|old| client.redact(old))
+                .map(|old| Box::new(client.redact(old)))
         })
         .collect();
-    let pairs = || before.iter().map(Option::as_ref).zip(&set.resources);
+    let pairs = || before.iter().map(Option::as_deref).zip(&set.resources);
     let forbidden: Vec<String> = pairs()
         .filter_map(|(old, new)| client.refusal_of_change(old, new, resources))
         .take(LISTED_MAX)
@@ -60,14 +63,14 @@ pub(super) fn check_allowed(
 /// Refuses a tenant's targets at addresses that it may not name.
 pub(super) fn check_targets(
     node: &NodeHandle,
-    before: &[Option<Resource>],
+    before: &[Stored],
     set: &[Resource],
     all: &Resources,
 ) -> Result<(), Problem> {
     let own = OwnAddresses::of(node);
     let mut refused = Vec::new();
     for (old, new) in before.iter().zip(set) {
-        match (old, new) {
+        match (old.as_deref(), new) {
             (Some(Resource::Flow(old)), Resource::Flow(new)) => {
                 refused.extend(flows::refused(node, old, new, all, &own))
             }
