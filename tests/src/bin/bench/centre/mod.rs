@@ -247,19 +247,40 @@ fn nodes(options: &Options) -> Result<String, BenchError> {
             costs.push(mix(options, *shape)?);
         }
     }
-    let costs: Vec<f64> = rounds.into_iter().map(median).collect();
+    let medians = |costs: &Vec<MixCost>| MixCost {
+        all_ms: median(costs.iter().map(|cost| cost.all_ms).collect()),
+        above_idle_ms: median(costs.iter().map(|cost| cost.above_idle_ms).collect()),
+    };
+    let costs: Vec<MixCost> = rounds.iter().map(medians).collect();
     let mut table = format!(
-        "the mix at {} calls/s     CPU ms a call  ratio\n",
+        "the mix at {:3} calls/s    CPU ms a call  ratio  above idle  ratio\n",
         options.rate
     );
     for (shape, cost) in shapes.iter().zip(&costs) {
-        table += &format!("{:24} {cost:15.2} {:6.2}\n", shape.name, cost / costs[0]);
+        table += &format!(
+            "{:24} {:14.2} {:6.2} {:11.2} {:6.2}\n",
+            shape.name,
+            cost.all_ms,
+            cost.all_ms / costs[0].all_ms,
+            cost.above_idle_ms,
+            cost.above_idle_ms / costs[0].above_idle_ms,
+        );
     }
     Ok(table)
 }
 
-/// The CPU milliseconds of all nodes for a call. The agents are just too few, so that callers wait.
-fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
+/// The CPU of all nodes for a call.
+#[derive(Clone, Copy)]
+struct MixCost {
+    all_ms: f64,
+    /// Without what the nodes use when they have no calls.
+    above_idle_ms: f64,
+}
+
+/// Measures while calls begin and end at the same rate. The agents are just too few, so that callers wait.
+fn mix(options: &Options, shape: Shape<'_>) -> Result<MixCost, BenchError> {
+    /// Longer than a call, and than it takes the shards to borrow quota.
+    const RAMP_S: u32 = 6;
     let agents = options.rate * TALK.as_secs() as u32;
     let site = Site::start(
         shape,
@@ -270,29 +291,37 @@ fn mix(options: &Options, shape: Shape<'_>) -> Result<f64, BenchError> {
             is_recorded: true,
         },
     )?;
-    // The first calls fill allocators and caches, and make the shards borrow quota.
-    site.centre.place(options.rate, options.rate.into(), None);
-    let first = site.centre.await_end(TIMEOUT);
+    let seconds = RAMP_S + options.seconds;
+    site.centre
+        .place(options.rate * seconds, options.rate.into(), None);
+    wait::pass(Duration::from_secs(RAMP_S.into()));
+    let first = site.centre.counts();
     let before = site.cpu_s();
-    let calls = options.rate * options.seconds;
-    site.centre.place(calls, options.rate.into(), None);
-    let counts = site
-        .centre
-        .await_end(TIMEOUT + Duration::from_secs(options.seconds.into()));
-    // The last recordings are stored a little later, and belong to these calls.
-    wait::pass(Duration::from_millis(500));
-    let cost = 1_000.0 * (site.cpu_s() - before) / f64::from(calls);
-    let transferred = counts.transferred - first.transferred;
-    println!(
-        "{}: {calls} calls, {transferred} transferred, {cost:.2} ms each",
-        shape.name
-    );
+    let measured = Duration::from_secs(options.seconds.into());
+    wait::pass(measured);
+    let spent = site.cpu_s() - before;
+    let last = site.centre.counts();
+    let counts = site.centre.await_end(TIMEOUT + measured);
     let good = counts.ended.min(counts.connected);
     if good < counts.placed || counts.transferred < counts.connected / 10 {
         return Err(BenchError::Generator(format!(
             "calls were lost: {counts:?}"
         )));
     }
+    // The last recordings are stored a little later.
+    wait::pass(Duration::from_secs(1));
+    let idle = site.idle_cores() * measured.as_secs_f64();
+    let begun = last.placed - first.placed;
+    let ended = last.ended - first.ended;
+    let calls = (begun + ended) as f64 / 2.0;
+    let cost = MixCost {
+        all_ms: 1_000.0 * spent / calls,
+        above_idle_ms: 1_000.0 * (spent - idle) / calls,
+    };
+    println!(
+        "{}: {begun} calls began and {ended} ended, {:.2} ms each",
+        shape.name, cost.all_ms
+    );
     Ok(cost)
 }
 
