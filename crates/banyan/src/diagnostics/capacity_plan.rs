@@ -48,9 +48,11 @@ pub struct Expected {
 /// a call up takes 1 ms, which is nothing beside that.
 const CALLS_PER_CORE: u64 = 1_000;
 
-/// Calls that the process relays in a third of a core's time, with SRTP on both legs. A caller who waits in a queue counts as one:
-/// the process plays its music.
+/// Calls that the process relays in a third of a core's time, with SRTP on both legs. Recorded calls take half of it.
 const RELAYED_PER_CORE: u64 = 333;
+
+/// Callers to whom the process plays music in about a third of a core's time.
+const WAITING_PER_CORE: u64 = 500;
 
 /// Calls with G.722 or Opus that a core carries.
 const TRANSCODED_PER_CORE: u64 = node::relay::COSTLY_PER_THREAD as u64;
@@ -136,10 +138,13 @@ impl Plan {
         let [transcoded, recorded, srtp] = [args.transcoded, args.recorded, args.srtp]
             .map(|percent| (self.channels * percent).div_ceil(100));
         let waiting = args.expected.seats.map_or(0, |seats| self.channels - seats);
-        let relayed = (recorded + srtp + waiting).min(self.channels - transcoded);
+        let relayed = (recorded + srtp).min(self.channels - transcoded);
+        let listening = waiting.min(self.channels - transcoded - relayed);
         let more = |calls: u64, per_core: u64| calls * (CALLS_PER_CORE / per_core - 1);
-        let load =
-            self.channels + more(transcoded, TRANSCODED_PER_CORE) + more(relayed, RELAYED_PER_CORE);
+        let load = self.channels
+            + more(transcoded, TRANSCODED_PER_CORE)
+            + more(relayed, RELAYED_PER_CORE)
+            + more(listening, WAITING_PER_CORE);
         Self {
             nodes: Plan::of(load, self.cores).nodes,
             transcoded,
@@ -233,12 +238,17 @@ impl Plan {
         } else {
             ""
         };
+        let seats_warning = if self.waiting > 0 && channels - self.waiting > SEATS_MAX {
+            TOO_MANY_SEATS
+        } else {
+            ""
+        };
         format!(
             "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {limit}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
              ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}"
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}{seats_warning}"
         )
     }
 }
@@ -251,6 +261,10 @@ const USE_SHARDS: &str =
 /// The number of ports from 10,000 up.
 const PORTS_MAX: u64 = 55_536;
 const TOO_MANY_PORTS: &str = "\nOne address has not so many ports: take fewer cores and more nodes, or give each node several [[home]]s.\n";
+
+/// With calls of five minutes, more seats need over 300 calls a second, which every node must apply on one thread.
+const SEATS_MAX: u64 = 90_000;
+const TOO_MANY_SEATS: &str = "\nOne cluster may not keep up with the calls of so many seats, however many nodes it has: measure it, or plan several clusters.\n";
 
 #[cfg(test)]
 mod tests {
@@ -334,11 +348,11 @@ mod tests {
             (&7_500.into(), &13.into(), &5_000.into())
         );
         assert_eq!(planned(&["--calls", "7500"])["nodes"], 5);
-        // 5,000 calls in the kernel and 2,500 waiting callers count as 12,500: seven nodes, and a spare.
+        // 5,000 calls in the kernel and 2,500 waiting callers count as 10,000: five nodes, and a spare.
         let plan = planned(&["--seats", "5000"]);
         assert_eq!(
             (&plan["waiting"], &plan["nodes"]),
-            (&2_500.into(), &8.into())
+            (&2_500.into(), &6.into())
         );
         let table = Plan {
             waiting: 2_500,
@@ -349,6 +363,12 @@ mod tests {
             table.contains("limits.concurrent = 5000 for the agents"),
             "{table}"
         );
+        assert!(!table.contains("several clusters"), "{table}");
+        let largest = Plan {
+            waiting: 50_000,
+            ..Plan::of(150_000, 16)
+        };
+        assert!(largest.table().contains("several clusters"));
         assert!(Cli::try_parse_from(["banyan", "plan"]).is_err(), "of what?");
         assert!(Cli::try_parse_from(["banyan", "plan", "--calls", "5", "--seats", "5"]).is_err());
     }
