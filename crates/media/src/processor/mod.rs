@@ -433,7 +433,9 @@ impl Processor {
         }
         self.catch_up();
         self.run_tick(now);
-        let sends = self.transcodes() || SIDES.into_iter().any(|side| self.occupies(side));
+        let mut outbounds = self.peers.iter().filter_map(|peer| peer.outbound.as_ref());
+        let sends =
+            self.transcodes() || self.listener.is_some() || outbounds.any(Outbound::needs_ticks);
         if !sends {
             self.deferred.until = self.attachments.idle_until();
         }

@@ -99,6 +99,11 @@ impl Outbound {
         !self.keys.is_empty() && self.format.digits != DigitMethod::Info
     }
 
+    /// Whether a digit is queued, in any method.
+    pub fn needs_ticks(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
     pub fn key(&mut self, now: Instant, key: Key) {
         self.keys.report(now, key);
     }

@@ -558,7 +558,10 @@ fn a_listener_of_music_keeps_another_packet_time() {
 fn recording_processor() -> Processor {
     let audio = Audio {
         ingress: Some(format(AudioCodec::Pcma, 8, 20)),
-        egress: Some(format(AudioCodec::Pcma, 8, 20)),
+        egress: Some(AudioFormat {
+            digits: DigitMethod::Info,
+            ..format(AudioCodec::Pcma, 8, 20)
+        }),
         is_transcoded: false,
         seed: 1,
     };
@@ -599,6 +602,7 @@ fn record_rough_call(seed: u64, may_defer: bool) -> (Vec<(u32, String)>, usize) 
         match rng.below(200) {
             0 => processor.attachments().set_paused(rng.below(2) == 0, &[]),
             1 => processor.press(now, CALLEE, ('5', 100), false),
+            2 => processor.press(now, CALLER, ('6', 100), false),
             _ => {}
         }
         processor.tick(now);
@@ -614,6 +618,9 @@ fn record_rough_call(seed: u64, may_defer: bool) -> (Vec<(u32, String)>, usize) 
         }
         while let Some(output) = processor.poll_output() {
             outputs.push((tick, format!("{output:?}")));
+        }
+        while let Some(event) = processor.poll_event() {
+            outputs.push((tick, format!("{event:?}")));
         }
     }
     (outputs, deferred_max)

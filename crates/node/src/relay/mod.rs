@@ -201,7 +201,8 @@ impl SocketRelay {
 
     /// Takes the pair at an address from the pool, or binds it.
     fn open_pair(&self, now: Instant, local: SocketAddr) -> io::Result<Pair> {
-        let room = self.pool_room();
+        // The entry's own two pairs are not counted yet.
+        let room = self.pool_room().saturating_sub(2);
         let mut pool = lock(&self.pool);
         let (idle, reusable) = pool.take(now, local);
         pool.shrink_to(room);
@@ -378,7 +379,9 @@ impl Relay for SocketRelay {
     }
 
     fn close_idle_sockets(&self) {
-        lock(&self.pool).close_all();
+        let idle = lock(&self.pool).take_all();
+        // Closing thousands takes a while, for which no thread must wait.
+        drop(idle);
     }
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {

@@ -13,8 +13,11 @@ use machine::Instant;
 
 use super::sockets::Pair;
 
-/// The longest time for which an idle pair stays open.
+/// The time after which an idle pair is closed.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// The most pairs that one sweep closes, which takes about a millisecond.
+const EXPIRED_MAX: usize = 128;
 
 /// The pairs that were released within [`IDLE_MAX`].
 #[derive(Default)]
@@ -25,7 +28,7 @@ pub(super) struct SocketPool {
     expiry: VecDeque<(Instant, SocketAddr)>,
     /// The number of open pairs in `released`.
     idle: usize,
-    /// Counts the calls of [`SocketPool::close_all`].
+    /// Counts the calls of [`SocketPool::take_all`].
     generation: u64,
 }
 
@@ -87,13 +90,11 @@ impl SocketPool {
         }
     }
 
-    /// Closes the pairs that have been idle for [`IDLE_MAX`].
+    /// Closes some of the pairs that have been idle for [`IDLE_MAX`]. All at once would delay the thread's packets.
     pub(super) fn expire(&mut self, now: Instant) {
-        while self
-            .expiry
-            .front()
-            .is_some_and(|(at, _)| now.since(*at) >= IDLE_MAX)
-        {
+        let idle_before = self.idle;
+        let is_expired = |(at, _): &(Instant, SocketAddr)| now.since(*at) >= IDLE_MAX;
+        while idle_before - self.idle < EXPIRED_MAX && self.expiry.front().is_some_and(is_expired) {
             self.forget_oldest();
         }
     }
@@ -105,12 +106,13 @@ impl SocketPool {
         }
     }
 
-    /// Closes all idle pairs. Those that are in use now are closed after their calls.
-    pub(super) fn close_all(&mut self) {
-        *self = SocketPool {
+    /// Takes all idle pairs out. Those that are in use now are closed after their calls.
+    pub(super) fn take_all(&mut self) -> SocketPool {
+        let empty = SocketPool {
             generation: self.generation + 1,
             ..SocketPool::default()
         };
+        std::mem::replace(self, empty)
     }
 
     /// The number of idle pairs.

@@ -1,7 +1,11 @@
 //! The pool of sockets, between calls that follow each other on the same ports.
 
+use std::os::fd::{AsFd, OwnedFd};
+use std::sync::atomic::AtomicU16;
+
 use super::*;
 use crate::relay::socket_pool::IDLE_MAX;
+use crate::relay::sockets::{SocketId, is_empty};
 use crate::relay::{SWEEP, lock};
 
 /// A relay with a pool, whose call is the second on its ports within a short time.
@@ -9,9 +13,22 @@ fn busy_world(sockets_max: usize) -> World {
     let mut world = World::new();
     world.relay = world.relay.with_socket_pool(sockets_max);
     end_call(&world);
+    move_to_own_address(&mut world);
+    begin_call(&world);
+    end_call(&world);
     assert_eq!(idle(&world), 0, "ports that are used once are closed");
     begin_call(&world);
     world
+}
+
+/// Gives the entry ports that nothing else takes while they are closed, on a loopback address of this process.
+fn move_to_own_address(world: &mut World) {
+    static NEXT_PORT: AtomicU16 = AtomicU16::new(2_000);
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let ip = [127, 0xE0 | high, middle, low];
+    let port = NEXT_PORT.fetch_add(4, Ordering::SeqCst);
+    world.entry.ingress.local = (ip, port).into();
+    world.entry.egress.local = (ip, port + 2).into();
 }
 
 fn begin_call(world: &World) {
@@ -49,32 +66,30 @@ fn advance(world: &World, time: Duration) {
     world.clock.0.fetch_add(nanos, Ordering::SeqCst);
 }
 
-/// The bytes that wait in the socket at an address, and its inode.
-fn socket_at(local: SocketAddr) -> (u64, String) {
-    let table = std::fs::read_to_string("/proc/net/udp").expect("procfs");
-    let address = format!("0100007F:{:04X}", local.port());
-    let fields: Vec<&str> = table
-        .lines()
-        .map(|line| line.split_whitespace().collect::<Vec<_>>())
-        .find(|fields| fields[1] == address)
-        .expect("a socket");
-    let (_, queued) = fields[4].split_once(':').expect("two queues");
-    let queued = u64::from_str_radix(queued, 16).expect("a number");
-    (queued, fields[9].to_owned())
+/// A second descriptor of the caller's RTP socket.
+fn ingress_socket(world: &World) -> OwnedFd {
+    let entries = lock(&world.relay.entries);
+    let socket = entries[&ID].sockets.at(SocketId::rtp(RelaySide::Ingress));
+    socket.try_clone_to_owned().expect("a descriptor")
+}
+
+fn inode(socket: &OwnedFd) -> u64 {
+    rustix::fs::fstat(socket).expect("a socket").st_ino
 }
 
 #[test]
 fn a_later_call_gets_the_sockets_but_no_packet_of_an_earlier_one() {
     let world = busy_world(100);
     let ingress = world.entry.ingress.local;
-    let (_, inode) = socket_at(ingress);
+    let socket = ingress_socket(&world);
     end_call(&world);
     assert_eq!(idle(&world), 4);
 
     world.caller.rtp.send_to(&rtp(1), ingress).expect("send");
-    wait_until(|| socket_at(ingress).0 == 0);
+    wait_until(|| is_empty(socket.as_fd()));
     begin_call(&world);
-    assert_eq!((idle(&world), socket_at(ingress).1), (0, inode));
+    assert_eq!(idle(&world), 0);
+    assert_eq!(inode(&ingress_socket(&world)), inode(&socket));
 
     world.caller.rtp.send_to(&rtp(2), ingress).expect("send");
     assert_eq!(receive(&world.callee.rtp).0, rtp(2));
@@ -84,12 +99,15 @@ fn a_later_call_gets_the_sockets_but_no_packet_of_an_earlier_one() {
 fn packets_that_no_thread_has_discarded_yet_do_not_reach_a_later_call() {
     let world = busy_world(100);
     let ingress = world.entry.ingress.local;
+    let socket = ingress_socket(&world);
     end_call(&world);
 
     // The thread can't discard anything while the pool is locked.
     let mut pool = lock(&world.relay.pool);
     world.caller.rtp.send_to(&rtp(1), ingress).expect("send");
-    wait_until(|| socket_at(ingress).0 > 0);
+    wait_until(|| !is_empty(socket.as_fd()));
+    // Without its second descriptor, the socket leaves the thread's epoll when it is closed.
+    drop(socket);
     let (pair, _) = pool.take(world.clock.now(), ingress);
     drop(pool);
     assert!(pair.is_none());
@@ -161,13 +179,8 @@ fn idle_sockets_stay_within_the_limit_and_give_way_to_calls() {
     assert_eq!(idle(&world), 2);
 
     let first = world.entry.ingress.local;
-    for id in [RelayId(8), RelayId(9)] {
-        wait_until(|| {
-            world.entry.ingress.local = free();
-            world.entry.egress.local = free();
-            world.relay.install(id, world.entry.clone()).is_ok()
-        });
-    }
+    move_to_own_address(&mut world);
+    begin_call(&world);
     assert_eq!(idle(&world), 0);
     assert!(!is_open(first));
 }
