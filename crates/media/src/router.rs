@@ -170,17 +170,13 @@ impl Router {
         let Some((header, length)) = next else {
             return false;
         };
-        let packet = Packet::new(Component::Rtp, Some(header), length);
-        // A processor needs the prompt's frame too, which a packet does not carry.
-        for link in self.links.iter().filter(|link| link.from() == endpoint) {
-            let ends = [endpoint.index(), link.to().index()];
-            if let Ok([Endpoint::Player(player), Endpoint::Processor(processor)]) =
-                self.endpoints.as_mut_slice().get_disjoint_mut(ends)
-            {
-                processor.play(now, &header, packet.payload(buffer), player.last_frame());
-            }
-        }
-        self.forward(now, endpoint, packet, buffer, deliver);
+        self.forward(
+            now,
+            endpoint,
+            Packet::new(Component::Rtp, Some(header), length),
+            buffer,
+            deliver,
+        );
         true
     }
 
@@ -201,7 +197,7 @@ impl Router {
             scratch,
             ..
         } = self;
-        // A processor serves the first two endpoints. It gets a player's packets in `play`.
+        // A processor serves the first two endpoints, and a player.
         let side = [RelaySide::Ingress, RelaySide::Egress]
             .get(source.index())
             .copied();
@@ -238,12 +234,14 @@ impl Router {
                         events.push(link.to(), Event::Digit(digit));
                     }
                 }
-                Some(Endpoint::Processor(processor)) => {
-                    if let Some(side) = side {
+                Some(Endpoint::Processor(processor)) => match (side, packet.header()) {
+                    (Some(side), _) => {
                         processor.receive(now, side, packet, buffer);
                         is_sent |= processor.transcodes();
                     }
-                }
+                    (None, Some(header)) => processor.play(now, &header, packet.payload(buffer)),
+                    (None, None) => {}
+                },
                 Some(Endpoint::Vacant) | None => {}
             }
         }

@@ -1,7 +1,6 @@
 //! Endpoints: the sources and destinations of a stream's packets. An endpoint knows nothing about the others.
 
 mod digit_receiver;
-mod encodings;
 mod latch;
 mod player;
 mod prompt;
@@ -12,10 +11,8 @@ mod srtp_context;
 mod statistics;
 mod udp;
 
-pub(crate) use encodings::FrameFormat;
 pub(crate) use player::Player;
 pub use prompt::Prompt;
-pub(crate) use prompt::PromptFrame;
 pub(crate) use udp::UdpEndpoint;
 
 /// Identifies an endpoint within its stream.

@@ -5,15 +5,15 @@ use std::time::Duration;
 use env::{AudioFormat, Playback, RelaySide, Sound};
 use machine::Instant;
 
+use super::Prompt;
 use super::digit_receiver::DigitReceiver;
-use super::encodings::SAMPLES;
-use super::{Prompt, PromptFrame};
 use crate::packet::RtpHeader;
 use crate::wave::RATE;
 use codec::encode;
 
 /// A packet holds 20 ms of audio (RFC 3551 §4.2).
 const PACKET: Duration = Duration::from_millis(20);
+const SAMPLES: usize = 160;
 /// A player that is polled later than this continues from the current time instead of catching up.
 const LATE: Duration = Duration::from_millis(200);
 
@@ -91,7 +91,7 @@ impl Player {
 
     /// Continues in the format that the listener has negotiated since the playback began.
     pub fn follow(&mut self, format: &AudioFormat) {
-        // For another codec, the processor replaces the payloads.
+        // For another codec, the processor encodes the packets again.
         if let Some(law) = format.codec.law() {
             self.playback.law = law;
         }
@@ -178,17 +178,6 @@ impl Player {
         self.sequence = self.sequence.wrapping_add(1);
         self.timestamp = self.timestamp.wrapping_add(SAMPLES as u32);
         Some((header, head.len() + SAMPLES))
-    }
-
-    /// The frame of a prompt or of music that was in the packet that `poll` has just written.
-    pub fn last_frame(&self) -> Option<PromptFrame<'_>> {
-        let prompt = self.prompt.as_ref()?;
-        let position = self.position.checked_sub(SAMPLES)?;
-        match self.playback.sound {
-            Sound::Prompt { .. } => prompt.frame_once(position),
-            Sound::Music { .. } => prompt.frame_repeated(position),
-            Sound::Silence | Sound::Ringing => None,
-        }
     }
 
     fn fill(&self, payload: &mut [u8]) {

@@ -6,15 +6,13 @@ use std::sync::{Arc, LazyLock};
 use codec::encode;
 use env::Law;
 
-use super::encodings::{Encodings, FrameFormat, LEAD_IN_FRAMES, SAMPLES, frames_in};
 use crate::wave::RATE;
 
-/// The audio of a prompt or of music, in both laws of G.711 and in its listeners' other formats. Clones share their memory.
+/// The audio of a prompt or of music, in both laws of G.711. Clones share their memory.
 #[derive(Clone, Debug)]
 pub struct Prompt {
-    a_law: Arc<[u8]>,
-    mu_law: Arc<[u8]>,
-    encodings: Arc<Encodings>,
+    /// The samples in the A-law, and then in the µ-law.
+    octets: Arc<[u8]>,
 }
 
 impl Prompt {
@@ -22,15 +20,13 @@ impl Prompt {
     pub fn new(samples: &[i16]) -> Prompt {
         let in_law = |law: Law| samples.iter().map(move |sample| encode(law, *sample));
         Prompt {
-            a_law: in_law(Law::A).collect(),
-            mu_law: in_law(Law::Mu).collect(),
-            encodings: Arc::default(),
+            octets: in_law(Law::A).chain(in_law(Law::Mu)).collect(),
         }
     }
 
     /// Whether a clone of it exists.
     pub fn is_shared(&self) -> bool {
-        Arc::strong_count(&self.encodings) > 1
+        Arc::strong_count(&self.octets) > 1
     }
 
     /// One period of the ringing tone: 425 Hz for one second of five (ETSI TR 101 041-2), at about -16 dBm0.
@@ -50,7 +46,7 @@ impl Prompt {
 
     /// The number of samples.
     pub(super) fn length(&self) -> usize {
-        self.mu_law.len()
+        self.octets.len() / 2
     }
 
     /// Fills a payload with the samples from a position on, and with silence after their end.
@@ -73,51 +69,9 @@ impl Prompt {
         }
     }
 
-    /// The frame that holds the sample at a position; `None` after the end.
-    pub(super) fn frame_once(&self, position: usize) -> Option<PromptFrame<'_>> {
-        (position < self.length()).then_some(PromptFrame {
-            prompt: self,
-            index: position / SAMPLES,
-        })
-    }
-
-    /// The same for audio that repeats. A loop has whole frames, so it ends with less than 20 ms of added silence. That would
-    /// distort a loop of under a second, which therefore has no frames.
-    pub(super) fn frame_repeated(&self, position: usize) -> Option<PromptFrame<'_>> {
-        if self.length() < RATE as usize {
-            return None;
-        }
-        let played = position / SAMPLES;
-        let index = match played.checked_sub(LEAD_IN_FRAMES) {
-            Some(looped) => LEAD_IN_FRAMES + looped % frames_in(self.length()),
-            None => played,
-        };
-        Some(PromptFrame {
-            prompt: self,
-            index,
-        })
-    }
-
     fn in_law(&self, law: Law) -> &[u8] {
-        match law {
-            Law::A => &self.a_law,
-            Law::Mu => &self.mu_law,
-        }
-    }
-}
-
-/// 20 ms of a prompt.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PromptFrame<'a> {
-    prompt: &'a Prompt,
-    index: usize,
-}
-
-impl<'a> PromptFrame<'a> {
-    /// The payload that all listeners with this format share. Without one, the listener must encode the samples itself.
-    pub fn payload(self, format: FrameFormat) -> Option<&'a [u8]> {
-        let prompt = self.prompt;
-        prompt.encodings.payload(&prompt.mu_law, format, self.index)
+        let (a_law, mu_law) = self.octets.split_at(self.length());
+        if law == Law::A { a_law } else { mu_law }
     }
 }
 

@@ -29,7 +29,6 @@ use env::{
 };
 use machine::Instant;
 
-use crate::endpoint::PromptFrame;
 use crate::events::Event;
 use crate::packet::{Component, Packet, RtpHeader};
 use attachments::Attachments;
@@ -365,14 +364,8 @@ impl Processor {
         }
     }
 
-    /// Takes a packet of the player, which is G.711. `frame` is the same audio, if it is from a prompt or from music.
-    pub fn play(
-        &mut self,
-        now: Instant,
-        header: &RtpHeader,
-        payload: &[u8],
-        frame: Option<PromptFrame<'_>>,
-    ) {
+    /// Takes a packet of the player, which is G.711.
+    pub fn play(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) {
         let law = if header.payload == Law::A.payload() {
             Law::A
         } else {
@@ -380,17 +373,11 @@ impl Processor {
         };
         if let Some(side) = self.listener {
             let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
-            self.play_samples(now, side, &samples, frame);
+            self.play_samples(now, side, &samples);
         }
     }
 
-    fn play_samples(
-        &mut self,
-        now: Instant,
-        side: RelaySide,
-        samples: &[i16],
-        frame: Option<PromptFrame<'_>>,
-    ) {
+    fn play_samples(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
         let chunk = Chunk {
             samples,
             pause: None,
@@ -398,7 +385,7 @@ impl Processor {
         self.attachments
             .write(now, side.other(), chunk, &mut self.packets);
         if let Some(outbound) = &mut of_side(&mut self.peers, side).outbound {
-            outbound.play(now, chunk, frame, &mut self.packets);
+            outbound.write(now, chunk, None, false, &mut self.packets);
         }
     }
 
@@ -455,7 +442,7 @@ impl Processor {
                 .attachments
                 .tick(now, plays_to_caller, &mut self.packets);
             if let Some(samples) = bot_audio {
-                self.play_samples(now, RelaySide::Ingress, &samples, None);
+                self.play_samples(now, RelaySide::Ingress, &samples);
             }
             for side in SIDES {
                 let is_source = self.transcodes() || self.plays_to(side);

@@ -13,7 +13,6 @@ use super::{Chunk, FRAME, Generated};
 use crate::dtmf::converter::event_code;
 use crate::dtmf::segments::Segments;
 use crate::dtmf::tones::tone;
-use crate::endpoint::{FrameFormat, PromptFrame};
 use crate::packet::Component;
 
 #[derive(Debug)]
@@ -130,54 +129,6 @@ impl Outbound {
             self.pending.get_mut(start..).unwrap_or_default().fill(0);
         }
         self.flush(now, out);
-    }
-
-    /// Sends audio of our own: the shared payload of `frame` if there is one, and else the encoded samples.
-    pub fn play(
-        &mut self,
-        now: Instant,
-        chunk: Chunk<'_>,
-        frame: Option<PromptFrame<'_>>,
-        out: &mut VecDeque<Generated>,
-    ) {
-        // A frame is fetched even while digits replace it, because frames are only encoded in order.
-        let shared = frame.and_then(|frame| frame.payload(self.frame_format()?));
-        let Some(payload) = shared else {
-            self.write(now, chunk, None, false, out);
-            return;
-        };
-        if self.has_keys() {
-            return;
-        }
-        let silence = self.source.pause_before(now, chunk);
-        self.pause(silence, out);
-        // These hold earlier audio, which must not be sent after the prompt.
-        self.pending.clear();
-        self.encoder = None;
-        self.resampler = None;
-        // Other audio that follows can't know its pause.
-        self.is_interrupted = true;
-        let bytes = self.source.packet(self.format.payload, None, |bytes| {
-            bytes.extend_from_slice(payload)
-        });
-        self.source.advance(FRAME as u32);
-        self.source.touch(now);
-        out.push_back(Generated {
-            side: self.side,
-            component: Component::Rtp,
-            to: None,
-            bytes,
-        });
-    }
-
-    /// The format in which the peer can share a prompt's frames: G.722 or Opus, in packets of 20 ms.
-    fn frame_format(&self) -> Option<FrameFormat> {
-        let is_one_frame = self.packet_samples() == 20 * self.rate.per_ms();
-        (is_one_frame && self.format.codec.law().is_none()).then_some(FrameFormat {
-            codec: self.format.codec,
-            rate: self.rate,
-            opus: self.format.opus,
-        })
     }
 
     /// Leaves out so many samples of 8 kHz. Silence fills the packet that was begun.

@@ -1,13 +1,11 @@
 //! The processor between a caller with PCMA and a callee with another codec.
 
-use codec::{Decoder, Encoder};
-use env::{AudioCodec, AudioFormat, EventFormat, FileRecording, Playback, Sound};
+use codec::Encoder;
+use env::{AudioCodec, AudioFormat, EventFormat, FileRecording};
 use machine::Rng;
 
 use super::*;
-use crate::endpoint::{Endpoint, EndpointId, Player, Prompt};
 use crate::packet::read_rtp;
-use crate::router::Router;
 
 const CALLER: RelaySide = RelaySide::Ingress;
 const CALLEE: RelaySide = RelaySide::Egress;
@@ -445,113 +443,38 @@ fn only_a_packet_after_a_gap_waits_and_for_60_ms_at_most() {
     );
 }
 
-/// The packets of music that the callee is sent in these periods of 20 ms.
-fn play_music(
-    mut processor: Processor,
-    music: &Prompt,
-    periods: std::ops::Range<u32>,
-) -> Vec<Generated> {
-    let (player_id, processor_id) = (EndpointId::new(2), EndpointId::new(3));
-    let start = Instant::ZERO + TICK * periods.start;
-    let playback = Playback {
-        number: 1,
-        to: CALLEE,
-        law: Law::A,
-        events: None,
-        relaxed: false,
+/// G.722 and Opus predict from earlier audio, so frames of another encoder would be decoded as bursts of full scale.
+#[test]
+fn music_keeps_its_level_after_silence_and_so_does_the_audio_that_follows_it() {
+    let music: Vec<u8> = tone()
+        .into_iter()
+        .map(|sample| codec::encode(Law::A, sample))
+        .collect();
+    let header = RtpHeader {
+        payload: 8,
+        sequence: 0,
+        timestamp: 0,
         ssrc: 5,
-        sound: Sound::Music {
-            name: "music.wav".to_owned(),
-            tenant: None,
-            from: Duration::ZERO,
-        },
-    };
-    let mut player = Player::new(start, playback);
-    player.load(1, Some(music.clone()));
-    processor.set_listener(Some(CALLEE));
-    let mut router = Router::new(start);
-    router.put(player_id, Endpoint::Player(Box::new(player)));
-    router.put(processor_id, Endpoint::Processor(Box::new(processor)));
-    router.link(player_id, processor_id);
-    let mut buffer = [0; 200];
-    for n in periods {
-        let now = Instant::ZERO + TICK * n;
-        assert!(router.play(now, player_id, &mut buffer, |_, _| {}));
-    }
-    let processor = router.processor_mut(processor_id).expect("it was added");
-    std::iter::from_fn(|| processor.poll_packet()).collect()
-}
-
-/// Asserts that each 200 ms after the first are mostly the 400 Hz of `tone`, at about its level.
-fn assert_tone(codec: AudioCodec, sent: &[Generated]) {
-    let rate = Rate::of(codec, None);
-    let mut decoder = Decoder::new(codec, rate);
-    let mut samples = Vec::new();
-    for packet in sent {
-        assert!(decoder.decode(&packet.bytes[12..], &mut samples));
-    }
-    assert_eq!(samples.len(), sent.len() * 20 * rate.per_ms());
-    let radians = std::f64::consts::TAU * 0.4 / rate.per_ms() as f64;
-    for window in samples.chunks_exact(200 * rate.per_ms()).skip(1) {
-        let (mut sine, mut cosine, mut energy) = (0.0_f64, 0.0_f64, 0.0_f64);
-        for (n, sample) in window.iter().enumerate() {
-            let sample = f64::from(*sample);
-            sine += sample * (radians * n as f64).sin();
-            cosine += sample * (radians * n as f64).cos();
-            energy += sample * sample;
-        }
-        let count = window.len() as f64;
-        let amplitude = 2.0 * sine.hypot(cosine) / count;
-        let share = amplitude * amplitude / 2.0 * count / energy;
-        assert!(
-            (5_000.0..11_000.0).contains(&amplitude) && share > 0.8,
-            "{codec:?}: {amplitude} {share}"
-        );
-    }
-}
-
-#[test]
-fn listeners_who_begin_at_different_times_get_the_music_across_its_loops() {
-    for (codec, ticks) in [(AudioCodec::G722, 160), (AudioCodec::Opus, 960)] {
-        let music = Prompt::new(&tone().repeat(50));
-        // The second listener continues the encoding where the first has left.
-        for periods in [0..30, 17..197] {
-            let count = periods.len();
-            let sent = play_music(new_processor(format(codec, 96, 20)), &music, periods);
-            assert_tone(codec, &sent);
-            assert_eq!(timestamp_steps(&sent), vec![ticks; count - 1]);
-            let marked = sent.iter().filter(|packet| packet.bytes[1] & 0x80 != 0);
-            assert_eq!(marked.count(), 1);
-        }
-    }
-}
-
-#[test]
-fn music_is_encoded_once_for_all_listeners_and_loops() {
-    let payloads = |sent: Vec<Generated>| -> Vec<Vec<u8>> {
-        sent.iter()
-            .map(|packet| packet.bytes[12..].to_vec())
-            .collect()
     };
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
-        let music = Prompt::new(&tone().repeat(50));
-        let listener = || new_processor(format(codec, 96, 20));
-        let first = payloads(play_music(listener(), &music, 0..125));
-        // This listener's own encoder has another state, and would give other octets.
-        let mut processor = listener();
-        send_tone(&mut processor, 0..10);
-        let second = payloads(play_music(processor, &music, 10..135));
-        assert_eq!(first, second, "{codec:?}");
-        assert_eq!(first[25..75], first[75..], "{codec:?}");
+        let mut processor = new_processor(format(codec, 96, 20));
+        processor.set_listener(Some(CALLEE));
+        processor.play(Instant::ZERO, &header, &[0xD5; FRAME]);
+        for n in 1..50 {
+            processor.play(Instant::ZERO + TICK * n, &header, &music);
+        }
+        processor.set_listener(None);
+        let mut decoder = Decoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma)));
+        let mut samples = Vec::new();
+        let sent = send_tone(&mut processor, 50..60);
+        let audio = sent.iter().filter(|sent| sent.component == Component::Rtp);
+        for packet in audio.filter(|sent| sent.side == CALLEE) {
+            assert!(decoder.decode(&packet.bytes[12..], &mut samples));
+        }
+        assert_eq!(samples.len(), 60 * 20 * decoder.rate().per_ms());
+        let peak = samples.iter().map(|sample| sample.unsigned_abs()).max();
+        assert!(matches!(peak, Some(6_000..14_000)), "{codec:?}: {peak:?}");
     }
-}
-
-#[test]
-fn a_listener_of_music_keeps_another_packet_time() {
-    let music = Prompt::new(&tone().repeat(50));
-    let processor = new_processor(format(AudioCodec::Opus, 96, 40));
-    let sent = play_music(processor, &music, 0..20);
-    assert_eq!(timestamp_steps(&sent), vec![1_920; 9]);
 }
 
 /// A processor that only records a call in PCMA.
