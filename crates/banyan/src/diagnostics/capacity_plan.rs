@@ -145,7 +145,9 @@ impl Plan {
             + more(transcoded, TRANSCODED_PER_CORE)
             + more(relayed, RELAYED_PER_CORE)
             + more(listening, WAITING_PER_CORE);
+        let calls_per_node = (self.cores * CALLS_PER_CORE * self.channels).div_ceil(load);
         Self {
+            ports: ports_for(self.channels.min(calls_per_node)),
             nodes: Plan::of(load, self.cores).nodes,
             transcoded,
             recorded,
@@ -337,6 +339,13 @@ mod tests {
             (&plan["nodes"], &plan["recording_kbit_per_second"]),
             (&7.into(), &51_200.into())
         );
+    }
+
+    #[test]
+    fn a_node_needs_ports_only_for_the_calls_that_its_cores_carry() {
+        // 16 cores carry 5,334 recorded calls, and 2 % of 5,443 are 109, rounded up.
+        let plan = planned(&["--seats", "100000", "--cores", "16", "--recorded", "100"]);
+        assert_eq!(plan["ports"], 4 * 5_443);
     }
 
     #[test]
