@@ -1,6 +1,6 @@
 //! The processor between a caller with PCMA and a callee with another codec.
 
-use codec::Encoder;
+use codec::{Decoder, Encoder};
 use env::{AudioCodec, AudioFormat, EventFormat, FileRecording};
 use machine::Rng;
 
