@@ -44,7 +44,7 @@ pub struct Expected {
     pub calls: Option<u64>,
 }
 
-/// Calls that a core carries at half of its time if the kernel forwards their 100 packets a second (`docs/reference/performance.md`). Setting
+/// Calls that a core carries in two thirds of its time if the kernel forwards their 100 packets a second (`docs/reference/performance.md`). Setting
 /// a call up takes 1 ms, which is nothing beside that.
 const CALLS_PER_CORE: u64 = 1_000;
 
