@@ -170,13 +170,17 @@ impl Router {
         let Some((header, length)) = next else {
             return false;
         };
-        self.forward(
-            now,
-            endpoint,
-            Packet::new(Component::Rtp, Some(header), length),
-            buffer,
-            deliver,
-        );
+        let packet = Packet::new(Component::Rtp, Some(header), length);
+        // A processor also needs the clip, which a packet does not carry.
+        for link in self.links.iter().filter(|link| link.from() == endpoint) {
+            let ends = [endpoint.index(), link.to().index()];
+            if let Ok([Endpoint::Player(player), Endpoint::Processor(processor)]) =
+                self.endpoints.as_mut_slice().get_disjoint_mut(ends)
+            {
+                processor.play(now, &header, packet.payload(buffer), player.last_frame());
+            }
+        }
+        self.forward(now, endpoint, packet, buffer, deliver);
         true
     }
 
@@ -197,7 +201,7 @@ impl Router {
             scratch,
             ..
         } = self;
-        // A processor serves the first two endpoints, and a player.
+        // A processor serves the first two endpoints. It gets a player's packets in `play`.
         let side = [RelaySide::Ingress, RelaySide::Egress]
             .get(source.index())
             .copied();
@@ -234,14 +238,12 @@ impl Router {
                         events.push(link.to(), Event::Digit(digit));
                     }
                 }
-                Some(Endpoint::Processor(processor)) => match (side, packet.header()) {
-                    (Some(side), _) => {
+                Some(Endpoint::Processor(processor)) => {
+                    if let Some(side) = side {
                         processor.receive(now, side, packet, buffer);
                         is_sent |= processor.transcodes();
                     }
-                    (None, Some(header)) => processor.play(now, &header, packet.payload(buffer)),
-                    (None, None) => {}
-                },
+                }
                 Some(Endpoint::Vacant) | None => {}
             }
         }

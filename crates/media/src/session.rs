@@ -326,6 +326,8 @@ const PLAYER: EndpointId = EndpointId::new(2);
 const PROCESSOR: EndpointId = EndpointId::new(3);
 
 #[cfg(test)]
+mod playback_tests;
+#[cfg(test)]
 mod report_tests;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,6 @@
 //! Endpoints: the sources and destinations of a stream's packets. An endpoint knows nothing about the others.
 
+mod clip;
 mod digit_receiver;
 mod latch;
 mod player;
@@ -11,6 +12,7 @@ mod srtp_context;
 mod statistics;
 mod udp;
 
+pub(crate) use clip::{Clip, SAMPLES};
 pub(crate) use player::Player;
 pub use prompt::Prompt;
 pub(crate) use udp::UdpEndpoint;

@@ -5,15 +5,16 @@ use std::time::Duration;
 use env::{AudioFormat, Playback, RelaySide, Sound};
 use machine::Instant;
 
-use super::Prompt;
 use super::digit_receiver::DigitReceiver;
+use super::{Clip, Prompt, SAMPLES};
 use crate::packet::RtpHeader;
 use crate::wave::RATE;
 use codec::encode;
 
 /// A packet holds 20 ms of audio (RFC 3551 §4.2).
 const PACKET: Duration = Duration::from_millis(20);
-const SAMPLES: usize = 160;
+/// Music with a lead-in resumes at a multiple of 5 s, so that its listeners have the same clip.
+const RESUME_STEP: usize = 5 * RATE as usize;
 /// A player that is polled later than this continues from the current time instead of catching up.
 const LATE: Duration = Duration::from_millis(200);
 
@@ -22,9 +23,12 @@ const LATE: Duration = Duration::from_millis(200);
 pub(crate) struct Player {
     playback: Playback,
     is_stopped: bool,
-    prompt: Option<Prompt>,
-    /// The next sample of the playback.
-    position: usize,
+    /// `None` while silence is sent.
+    clip: Option<Clip>,
+    /// The index of the clip's next frame.
+    frame: usize,
+    /// The lead-in for the clips that begin from now on.
+    lead_in: usize,
     /// Whether the file is still being loaded.
     is_loading: bool,
     is_end_reported: bool,
@@ -46,11 +50,12 @@ impl Player {
             timestamp: playback.ssrc.rotate_left(8),
             is_marked: false,
             next_at: now,
-            position: 0,
+            frame: 0,
+            lead_in: 0,
             is_loading: playback.file().is_some(),
             is_end_reported: false,
             is_stopped: false,
-            prompt: None,
+            clip: None,
             playback,
         }
     }
@@ -81,8 +86,7 @@ impl Player {
         if self.side() != Some(playback.to) {
             self.digits = DigitReceiver::new(playback.relaxed);
         }
-        self.position = 0;
-        self.prompt = None;
+        self.clip = None;
         self.is_end_reported = false;
         self.is_stopped = false;
         self.is_loading = playback.file().is_some();
@@ -106,11 +110,16 @@ impl Player {
         }
     }
 
+    /// Sets the number of frames of silence before each clip.
+    pub const fn set_lead_in(&mut self, frames: usize) {
+        self.lead_in = frames;
+    }
+
     /// Ends the playback without reporting it as finished.
     pub fn stop(&mut self) {
         self.is_stopped = true;
         self.is_end_reported = true;
-        self.prompt = None;
+        self.clip = None;
     }
 
     /// The side that is played to; `None` once stopped.
@@ -120,25 +129,45 @@ impl Player {
 
     /// Supplies the audio of the playback with this number; `None` if it cannot be played. Until then, silence is sent.
     pub fn load(&mut self, number: u32, prompt: Option<Prompt>) {
-        let is_current = number == self.playback.number && !self.is_stopped;
-        if is_current
-            && let Sound::Prompt { from, .. } | Sound::Music { from, .. } = &self.playback.sound
-        {
-            let from = from.as_millis() as usize * (RATE as usize / 1000);
-            self.position = from;
-            self.prompt = prompt;
-            self.is_loading = false;
+        if number != self.playback.number || self.is_stopped {
+            return;
         }
+        let (from, is_music) = match &self.playback.sound {
+            Sound::Prompt { from, .. } => (from, false),
+            Sound::Music { from, .. } => (from, true),
+            Sound::Silence | Sound::Ringing => return,
+        };
+        let mut start = from.as_millis() as usize * (RATE as usize / 1000);
+        if is_music && self.lead_in > 0 {
+            start -= start % RESUME_STEP;
+        }
+        self.is_loading = false;
+        self.clip = None;
+        if let Some(prompt) = prompt.filter(|prompt| prompt.length() > 0) {
+            self.begin(prompt, start, is_music);
+        }
+    }
+
+    fn begin(&mut self, prompt: Prompt, start: usize, is_repeated: bool) {
+        self.frame = 0;
+        self.clip = Some(Clip {
+            prompt,
+            start,
+            is_repeated,
+            lead_in: self.lead_in,
+        });
     }
 
     /// The number of the prompt that has just finished, and whether it had any audio.
     pub fn poll_finished(&mut self) -> Option<(u32, bool)> {
-        let length = self.prompt.as_ref().map_or(0, Prompt::length);
+        let has_ended = self
+            .clip
+            .as_ref()
+            .is_none_or(|clip| clip.has_ended(self.frame));
         let is_prompt = matches!(self.playback.sound, Sound::Prompt { .. });
-        let is_over =
-            is_prompt && !self.is_loading && !self.is_end_reported && self.position >= length;
+        let is_over = is_prompt && !self.is_loading && !self.is_end_reported && has_ended;
         self.is_end_reported |= is_over;
-        is_over.then_some((self.playback.number, length > 0))
+        is_over.then_some((self.playback.number, self.clip.is_some()))
     }
 
     /// Writes the next packet, if it is due, and returns its header and length.
@@ -174,29 +203,29 @@ impl Player {
             c3,
         ];
         self.fill(rest.get_mut(..SAMPLES)?);
-        self.position += SAMPLES;
         self.sequence = self.sequence.wrapping_add(1);
         self.timestamp = self.timestamp.wrapping_add(SAMPLES as u32);
         Some((header, head.len() + SAMPLES))
     }
 
-    fn fill(&self, payload: &mut [u8]) {
-        let law = self.playback.law;
-        let position = self.position;
-        match (&self.playback.sound, &self.prompt) {
-            (Sound::Prompt { .. }, Some(prompt)) => prompt.copy_once(law, position, payload),
-            (Sound::Music { .. }, Some(music)) if music.length() > 0 => {
-                music.copy_repeated(law, position, payload)
-            }
-            // Music that can't be played is replaced by the ringing tone.
-            (Sound::Music { .. }, _) if !self.is_loading => {
-                Prompt::ringing().copy_repeated(law, position, payload)
-            }
-            (Sound::Ringing, _) => Prompt::ringing().copy_repeated(law, position, payload),
-            (Sound::Silence | Sound::Prompt { .. } | Sound::Music { .. }, _) => {
-                payload.fill(encode(law, 0))
-            }
+    /// Fills a payload with the next frame.
+    fn fill(&mut self, payload: &mut [u8]) {
+        // Music that can't be played is replaced by the ringing tone.
+        let may_ring = matches!(self.playback.sound, Sound::Music { .. } | Sound::Ringing);
+        if may_ring && self.clip.is_none() && !self.is_loading {
+            self.begin(Prompt::ringing().clone(), 0, true);
         }
+        let law = self.playback.law;
+        match &self.clip {
+            Some(clip) => clip.fill(law, self.frame, payload),
+            None => payload.fill(encode(law, 0)),
+        }
+        self.frame += 1;
+    }
+
+    /// The clip and the index of the frame that [`Player::poll`] has just written.
+    pub fn last_frame(&self) -> Option<(&Clip, usize)> {
+        Some((self.clip.as_ref()?, self.frame.checked_sub(1)?))
     }
 
     /// Takes a packet from the side that is played to, and returns the digit that begins in it.
@@ -287,6 +316,37 @@ mod tests {
             next_packet(&mut playing(1, 20, &samples), 0).unwrap().2,
             0x55
         );
+    }
+
+    #[test]
+    fn a_lead_in_delays_a_prompt_and_its_end() {
+        let mut player = Player::new(at(0), playback(1, prompt(0)));
+        player.set_lead_in(2);
+        player.load(1, Some(Prompt::new(&[264; 160])));
+        let steps = [0, 20, 40].map(|ms| {
+            (
+                next_packet(&mut player, ms).unwrap().2,
+                player.poll_finished(),
+            )
+        });
+        assert_eq!(steps, [(0xD5, None), (0xD5, None), (0xC5, Some((1, true)))]);
+    }
+
+    #[test]
+    fn music_with_a_lead_in_resumes_at_a_multiple_of_five_seconds() {
+        let start = |lead_in| {
+            let music = Sound::Music {
+                name: "a.wav".into(),
+                tenant: None,
+                from: Duration::from_millis(33_210),
+            };
+            let mut player = Player::new(at(0), playback(1, music));
+            player.set_lead_in(lead_in);
+            player.load(1, Some(Prompt::new(&[264; 160])));
+            next_packet(&mut player, 0);
+            player.last_frame().unwrap().0.start
+        };
+        assert_eq!([start(0), start(2)], [265_680, 240_000]);
     }
 
     #[test]

@@ -29,6 +29,11 @@ impl Prompt {
         Arc::strong_count(&self.octets) > 1
     }
 
+    /// Whether one is a clone of the other.
+    pub(super) fn ptr_eq(&self, other: &Prompt) -> bool {
+        Arc::ptr_eq(&self.octets, &other.octets)
+    }
+
     /// One period of the ringing tone: 425 Hz for one second of five (ETSI TR 101 041-2), at about -16 dBm0.
     pub(super) fn ringing() -> &'static Prompt {
         static RINGING: LazyLock<Prompt> = LazyLock::new(|| {

@@ -36,6 +36,11 @@ impl Inbound {
             .take_if(|(codec, decoder)| Rate::of(*codec, other) != decoder.rate());
     }
 
+    /// Leaves out a packet whose audio is not needed. The next one is decoded as the first of its source.
+    pub const fn skip(&mut self) {
+        self.last = None;
+    }
+
     /// Takes any RTP packet of the peer. `codec` is that of its payload type, if it carries audio.
     pub fn decode(
         &mut self,

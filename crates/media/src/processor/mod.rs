@@ -13,6 +13,7 @@ mod outbound;
 mod recording;
 mod reorder;
 mod reports;
+mod shared_frames;
 mod source;
 mod stream;
 #[cfg(test)]
@@ -29,6 +30,7 @@ use env::{
 };
 use machine::Instant;
 
+use crate::endpoint::Clip;
 use crate::events::Event;
 use crate::packet::{Component, Packet, RtpHeader};
 use attachments::Attachments;
@@ -77,6 +79,8 @@ pub(crate) struct Processor {
     peers: [Peer; 2],
     /// The side that the player sends to.
     listener: Option<RelaySide>,
+    /// Whether the player sends music or the ringing tone. No step takes digits from a caller who waits.
+    is_waiting: bool,
     attachments: Attachments,
     /// Whatever changes the processor calls [`Processor::catch_up`] first.
     deferred: Deferred,
@@ -103,6 +107,7 @@ impl Processor {
             audio: audio.clone(),
             peers: [peer(), peer()],
             listener: None,
+            is_waiting: false,
             attachments: Attachments::default(),
             deferred: Deferred::default(),
             packets: VecDeque::new(),
@@ -198,7 +203,25 @@ impl Processor {
 
     pub fn set_listener(&mut self, listener: Option<RelaySide>) {
         self.catch_up();
+        if let Some(former) = self.listener
+            && listener != Some(former)
+            && let Some(outbound) = &mut of_side(&mut self.peers, former).outbound
+        {
+            outbound.leave_clip();
+        }
         self.listener = listener;
+        self.is_waiting = false;
+    }
+
+    /// The frames of silence with which the listener's clips must begin.
+    pub fn lead_in(&self) -> usize {
+        let [ingress, egress] = &self.peers;
+        let peer = match self.listener {
+            Some(RelaySide::Ingress) => ingress,
+            Some(RelaySide::Egress) => egress,
+            None => return 0,
+        };
+        peer.outbound.as_ref().map_or(0, Outbound::lead_in)
     }
 
     /// Takes a decrypted packet of a peer.
@@ -290,7 +313,7 @@ impl Processor {
     fn process_rtp(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
         let is_carried = self.carries(side);
         let feeds_attachments = !self.plays_to(side.other());
-        let is_played_to = self.plays_to(side);
+        let takes_tones = self.plays_to(side) && !(self.is_waiting && self.listener == Some(side));
         let Processor {
             audio,
             peers: [ingress, egress],
@@ -335,8 +358,10 @@ impl Processor {
             event.and_then(|event| peer.keypad.event(now, header, payload, event.clock_rate));
         let mut is_converted = key.is_some();
         let codec = if event.is_none() { codec } else { None };
-        if let Some(decoded) = peer.inbound.decode(header, payload, codec) {
-            if is_played_to || converts_tones {
+        if !takes_tones && !is_carried && attachments.is_empty() {
+            peer.inbound.skip();
+        } else if let Some(decoded) = peer.inbound.decode(header, payload, codec) {
+            if takes_tones || converts_tones {
                 key = peer
                     .keypad
                     .audio(now, decoded.narrow.samples, format.is_relaxed);
@@ -364,20 +389,33 @@ impl Processor {
         }
     }
 
-    /// Takes a packet of the player, which is G.711.
-    pub fn play(&mut self, now: Instant, header: &RtpHeader, payload: &[u8]) {
+    /// Takes a packet of the player, which is G.711. `frame` is its clip and its index there, if it has one.
+    pub fn play(
+        &mut self,
+        now: Instant,
+        header: &RtpHeader,
+        payload: &[u8],
+        frame: Option<(&Clip, usize)>,
+    ) {
         let law = if header.payload == Law::A.payload() {
             Law::A
         } else {
             Law::Mu
         };
+        self.is_waiting = frame.is_some_and(|(clip, _)| clip.is_repeated);
         if let Some(side) = self.listener {
             let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
-            self.play_samples(now, side, &samples);
+            self.play_samples(now, side, &samples, frame);
         }
     }
 
-    fn play_samples(&mut self, now: Instant, side: RelaySide, samples: &[i16]) {
+    fn play_samples(
+        &mut self,
+        now: Instant,
+        side: RelaySide,
+        samples: &[i16],
+        frame: Option<(&Clip, usize)>,
+    ) {
         let chunk = Chunk {
             samples,
             pause: None,
@@ -385,7 +423,7 @@ impl Processor {
         self.attachments
             .write(now, side.other(), chunk, &mut self.packets);
         if let Some(outbound) = &mut of_side(&mut self.peers, side).outbound {
-            outbound.write(now, chunk, None, false, &mut self.packets);
+            outbound.play(now, chunk, frame, &mut self.packets);
         }
     }
 
@@ -442,7 +480,7 @@ impl Processor {
                 .attachments
                 .tick(now, plays_to_caller, &mut self.packets);
             if let Some(samples) = bot_audio {
-                self.play_samples(now, RelaySide::Ingress, &samples);
+                self.play_samples(now, RelaySide::Ingress, &samples, None);
             }
             for side in SIDES {
                 let is_source = self.transcodes() || self.plays_to(side);

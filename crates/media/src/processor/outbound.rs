@@ -8,11 +8,13 @@ use machine::Instant;
 
 use super::keypad::Key;
 use super::keys::{KeyStep, Keys};
+use super::shared_frames::{FrameFormat, SharedFrames, lead_in};
 use super::source::Source;
 use super::{Chunk, FRAME, Generated};
 use crate::dtmf::converter::event_code;
 use crate::dtmf::segments::Segments;
 use crate::dtmf::tones::tone;
+use crate::endpoint::Clip;
 use crate::packet::Component;
 
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub(super) struct Outbound {
     /// Made with the first audio: most peers of a recorded call are sent none.
     encoder: Option<Encoder>,
     resampler: Option<Resampler>,
+    /// Present in place of both while the last audio was a frame of a clip.
+    shared: Option<SharedFrames>,
     /// Samples that do not fill a packet yet.
     pending: Vec<i16>,
     source: Source,
@@ -51,6 +55,7 @@ impl Outbound {
             rate,
             encoder: None,
             resampler: None,
+            shared: None,
             pending: Vec::new(),
             source,
             next_source: None,
@@ -65,6 +70,7 @@ impl Outbound {
     pub fn update(&mut self, format: &AudioFormat, rate: Rate, ssrc: u32) {
         if (format.codec, format.opus, rate) != (self.format.codec, self.format.opus, self.rate) {
             self.encoder = None;
+            self.shared = None;
             self.rate = rate;
             self.pending.clear();
         }
@@ -131,6 +137,78 @@ impl Outbound {
         self.flush(now, out);
     }
 
+    /// Sends 20 ms of our own audio: the shared frame of a clip if the peer can take it, and else the encoded samples.
+    pub fn play(
+        &mut self,
+        now: Instant,
+        chunk: Chunk<'_>,
+        frame: Option<(&Clip, usize)>,
+        out: &mut VecDeque<Generated>,
+    ) {
+        match (frame, self.frame_format()) {
+            (Some((clip, 0)), Some(format)) if clip.lead_in >= self.lead_in() => {
+                self.pause(self.source.pause_before(now, chunk), out);
+                self.pending.clear();
+                self.encoder = None;
+                self.resampler = None;
+                self.shared = Some(SharedFrames::new(clip, format));
+            }
+            (Some((_, index)), Some(_))
+                if self
+                    .shared
+                    .as_ref()
+                    .is_some_and(|shared| shared.is_at(index)) =>
+            {
+                self.pause(self.source.pause_before(now, chunk), out);
+            }
+            _ => return self.write(now, chunk, None, false, out),
+        }
+        let shared = self.shared.as_mut().expect("a clip's frames have begun");
+        let bytes = self
+            .source
+            .packet(self.format.payload, None, |bytes| shared.write_next(bytes));
+        self.source.advance(FRAME as u32);
+        self.source.touch(now);
+        self.is_interrupted = true;
+        out.push_back(Generated {
+            side: self.side,
+            component: Component::Rtp,
+            to: None,
+            bytes,
+        });
+    }
+
+    /// Continues with an encoder of its own, if it has sent shared frames.
+    pub fn leave_clip(&mut self) {
+        if let Some(shared) = self.shared.take() {
+            let (encoder, resampler) = shared.into_successor();
+            self.encoder = Some(encoder);
+            self.resampler = resampler;
+        }
+    }
+
+    /// The frames of silence with which a clip must begin for the peer to share its frames; 0 if it can't.
+    pub fn lead_in(&self) -> usize {
+        let is_one_frame = self.packet_samples() == 20 * self.rate.per_ms();
+        if is_one_frame {
+            lead_in(self.format.codec)
+        } else {
+            0
+        }
+    }
+
+    /// The format in which the peer can take shared frames now: G.722 or Opus, in packets of 20 ms.
+    fn frame_format(&self) -> Option<FrameFormat> {
+        if self.lead_in() == 0 || self.has_keys() {
+            return None;
+        }
+        Some(FrameFormat {
+            codec: self.format.codec,
+            rate: self.rate,
+            opus: self.format.opus,
+        })
+    }
+
     /// Leaves out so many samples of 8 kHz. Silence fills the packet that was begun.
     fn pause(&mut self, samples: u32, out: &mut VecDeque<Generated>) {
         let factor = self.rate.per_ms() / 8;
@@ -146,6 +224,7 @@ impl Outbound {
     }
 
     fn append(&mut self, narrow: &[i16], wide: Option<&[i16]>) {
+        self.leave_clip();
         match (self.rate, wide) {
             (Rate::Narrow, _) => self.pending.extend_from_slice(narrow),
             (Rate::Wide, Some(wide)) => self.pending.extend_from_slice(wide),

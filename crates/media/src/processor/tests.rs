@@ -4,6 +4,7 @@ use codec::{Decoder, Encoder};
 use env::{AudioCodec, AudioFormat, EventFormat, FileRecording};
 use machine::Rng;
 
+use super::shared_frames::lead_in;
 use super::*;
 use crate::packet::read_rtp;
 
@@ -443,37 +444,135 @@ fn only_a_packet_after_a_gap_waits_and_for_60_ms_at_most() {
     );
 }
 
-/// G.722 and Opus predict from earlier audio, so frames of another encoder would be decoded as bursts of full scale.
-#[test]
-fn music_keeps_its_level_after_silence_and_so_does_the_audio_that_follows_it() {
-    let music: Vec<u8> = tone()
-        .into_iter()
-        .map(|sample| codec::encode(Law::A, sample))
-        .collect();
+/// Plays a clip to the callee during these periods of 20 ms.
+fn play_clip(processor: &mut Processor, clip: &Clip, periods: std::ops::Range<u16>) {
     let header = RtpHeader {
-        payload: 8,
+        payload: 0,
         sequence: 0,
         timestamp: 0,
         ssrc: 5,
     };
+    processor.set_listener(Some(CALLEE));
+    for (index, n) in periods.enumerate() {
+        let mut payload = [0; FRAME];
+        clip.fill(Law::Mu, index, &mut payload);
+        let now = Instant::ZERO + TICK * n.into();
+        processor.play(now, &header, &payload, Some((clip, index)));
+        processor.tick(now);
+    }
+    processor.set_listener(None);
+}
+
+/// A second of [`tone`], repeated.
+fn music(codec: AudioCodec) -> Clip {
+    Clip {
+        prompt: crate::Prompt::new(&tone().repeat(50)),
+        start: 0,
+        is_repeated: true,
+        lead_in: lead_in(codec),
+    }
+}
+
+/// The peak of each packet of audio for the callee, as one decoder gives it.
+fn peaks(codec: AudioCodec, sent: &[Generated]) -> Vec<u16> {
+    let mut decoder = Decoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma)));
+    let mut peaks = Vec::new();
+    for packet in sent {
+        if packet.side == CALLEE
+            && packet.component == Component::Rtp
+            && packet.bytes[1] & 0x7F == 96
+        {
+            let mut samples = Vec::new();
+            assert!(decoder.decode(&packet.bytes[12..], &mut samples));
+            peaks.extend(samples.iter().map(|sample| sample.unsigned_abs()).max());
+        }
+    }
+    peaks
+}
+
+/// G.722 and Opus predict from earlier audio, so frames of another encoder could be decoded as bursts of full scale.
+#[test]
+fn music_keeps_its_level_after_other_audio_and_so_does_the_audio_that_follows_it() {
+    for codec in [AudioCodec::G722, AudioCodec::Opus] {
+        for before in [0, 1, 7, 20] {
+            let mut processor = new_processor(format(codec, 96, 20));
+            let mut sent = send_tone(&mut processor, 0..before);
+            play_clip(&mut processor, &music(codec), before..before + 130);
+            sent.extend(send_tone(&mut processor, before + 130..before + 150));
+            let peaks = peaks(codec, &sent);
+            assert_eq!(peaks.len(), usize::from(before) + 150);
+            assert!(
+                peaks.iter().all(|peak| *peak < 14_000),
+                "{codec:?}: {peaks:?}"
+            );
+            let audible = &peaks[usize::from(before) + lead_in(codec) + 1..];
+            assert!(
+                audible.iter().all(|peak| *peak > 6_000),
+                "{codec:?}: {peaks:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn listeners_of_a_clip_are_sent_the_same_frames_after_different_audio() {
+    for (codec, ticks) in [(AudioCodec::G722, 160), (AudioCodec::Opus, 960)] {
+        let music = music(codec);
+        let listen = |before: u16| -> Vec<Vec<u8>> {
+            let mut processor = new_processor(format(codec, 96, 20));
+            send_tone(&mut processor, 0..before);
+            play_clip(&mut processor, &music, before..before + 100);
+            let sent: Vec<Generated> = std::iter::from_fn(|| processor.poll_packet())
+                .filter(|sent| sent.component == Component::Rtp)
+                .collect();
+            assert_eq!(timestamp_steps(&sent), vec![ticks; 99]);
+            sent.iter().map(|sent| sent.bytes[12..].to_vec()).collect()
+        };
+        assert_eq!(listen(13), listen(0), "{codec:?}");
+    }
+}
+
+#[test]
+fn a_listener_of_a_clip_keeps_another_packet_time() {
+    let mut processor = new_processor(format(AudioCodec::Opus, 96, 40));
+    play_clip(&mut processor, &music(AudioCodec::Opus), 0..20);
+    let sent: Vec<Generated> = std::iter::from_fn(|| processor.poll_packet())
+        .filter(|sent| sent.component == Component::Rtp)
+        .collect();
+    assert_eq!(timestamp_steps(&sent), vec![1_920; 9]);
+}
+
+#[test]
+fn music_continues_at_its_level_after_a_digit() {
     for codec in [AudioCodec::G722, AudioCodec::Opus] {
         let mut processor = new_processor(format(codec, 96, 20));
+        let music = music(codec);
+        let header = RtpHeader {
+            payload: 0,
+            sequence: 0,
+            timestamp: 0,
+            ssrc: 5,
+        };
         processor.set_listener(Some(CALLEE));
-        processor.play(Instant::ZERO, &header, &[0xD5; FRAME]);
-        for n in 1..50 {
-            processor.play(Instant::ZERO + TICK * n, &header, &music);
+        for index in 0..80 {
+            let now = Instant::ZERO + TICK * index as u32;
+            if index == 40 {
+                processor.press(now, CALLEE, ('5', 100), false);
+            }
+            let mut payload = [0; FRAME];
+            music.fill(Law::Mu, index, &mut payload);
+            processor.play(now, &header, &payload, Some((&music, index)));
+            processor.tick(now);
         }
-        processor.set_listener(None);
-        let mut decoder = Decoder::new(codec, Rate::of(codec, Some(AudioCodec::Pcma)));
-        let mut samples = Vec::new();
-        let sent = send_tone(&mut processor, 50..60);
-        let audio = sent.iter().filter(|sent| sent.component == Component::Rtp);
-        for packet in audio.filter(|sent| sent.side == CALLEE) {
-            assert!(decoder.decode(&packet.bytes[12..], &mut samples));
-        }
-        assert_eq!(samples.len(), 60 * 20 * decoder.rate().per_ms());
-        let peak = samples.iter().map(|sample| sample.unsigned_abs()).max();
-        assert!(matches!(peak, Some(6_000..14_000)), "{codec:?}: {peak:?}");
+        let sent: Vec<Generated> = std::iter::from_fn(|| processor.poll_packet()).collect();
+        let peaks = peaks(codec, &sent);
+        assert!(
+            (60..80).contains(&peaks.len()),
+            "{codec:?}: {}",
+            peaks.len()
+        );
+        let is_level = |peak: &u16| (6_000..14_000).contains(peak);
+        assert!(peaks[20..].iter().all(is_level), "{codec:?}: {peaks:?}");
     }
 }
 

@@ -94,6 +94,10 @@ impl RelaySession {
         ) {
             (Some(processor), _) => {
                 processor.set_listener(listener);
+                let lead_in = processor.lead_in();
+                if let Some(player) = self.router.player_mut(PLAYER) {
+                    player.set_lead_in(lead_in);
+                }
                 self.router.link(PLAYER, PROCESSOR);
                 self.update_link_pauses();
             }
