@@ -1,5 +1,6 @@
 //! The client of a WebSocket in Twilio's Media Streams format.
 
+mod message;
 mod stall;
 
 use std::io;
@@ -31,6 +32,7 @@ use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::{Message, protocol::WebSocketConfig};
 use trunk::ServiceUrl;
 
+use message::{Media, MediaMessage, parse_command};
 pub use stall::StallWatch;
 
 /// All streams of a node, on one thread.
@@ -253,42 +255,44 @@ impl Client {
         loop {
             let deadline = watch.poll_timeout();
             tokio::select! {
-                            output = self.outputs.recv() => match output {
-                                Some(output) => if let Some(message) = self.encode(output) { send(&mut socket, message).await? },
-                                None => break,
-                            },
-                            message = socket.next() => match message {
-                                Some(Ok(Message::Close(_))) => {
-                                    let _ = timeout(PING, socket.flush()).await;
-                                    report_close(&self.stream, &*self.feedback);
-                                    return Ok(());
-                                }
-                                Some(Ok(message)) => {
-            received_at = Instant::now();
-            received_bytes += message.len() + 256;
-                                    if message.is_pong() {
-                                        watch.confirmed(received_at);
-                                    }
-                                    if received_bytes > RECEIVED_MAX || !self.execute(&message) {
-                                        return Err(StreamError::Flood);
-                                    }
-                                    tokio::task::yield_now().await;
-                                }
-                                Some(Err(_)) | None => return Err(StreamError::ConnectionLost),
-                            },
-                            () = sleep_until(deadline.unwrap_or(received_at)), if deadline.is_some() => {
-                                if watch.handle_timeout(Instant::now()) {
-                                    send(&mut socket, Message::Ping(Vec::new().into())).await?;
-                                }
-                            }
-                            _ = pings.tick() => {
-                                if received_at.elapsed() > SILENCE_MAX {
-                                    return Err(StreamError::Timeout);
-                                }
-                                received_bytes = 0;
-                                send(&mut socket, Message::Ping(Vec::new().into())).await?;
-                            }
+                output = self.outputs.recv() => {
+                    let Some(output) = output else { break };
+                    if let Some(message) = self.encode(output) {
+                        send(&mut socket, message).await?;
+                    }
+                }
+                message = socket.next() => match message {
+                    Some(Ok(Message::Close(_))) => {
+                        let _ = timeout(PING, socket.flush()).await;
+                        report_close(&self.stream, &*self.feedback);
+                        return Ok(());
+                    }
+                    Some(Ok(message)) => {
+                        received_at = Instant::now();
+                        received_bytes += message.len() + 256;
+                        if message.is_pong() {
+                            watch.confirmed(received_at);
                         }
+                        if received_bytes > RECEIVED_MAX || !self.execute(&message) {
+                            return Err(StreamError::Flood);
+                        }
+                        tokio::task::yield_now().await;
+                    }
+                    Some(Err(_)) | None => return Err(StreamError::ConnectionLost),
+                },
+                () = sleep_until(deadline.unwrap_or(received_at)), if deadline.is_some() => {
+                    if watch.handle_timeout(Instant::now()) {
+                        send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                    }
+                }
+                _ = pings.tick() => {
+                    if received_at.elapsed() > SILENCE_MAX {
+                        return Err(StreamError::Timeout);
+                    }
+                    received_bytes = 0;
+                    send(&mut socket, Message::Ping(Vec::new().into())).await?;
+                }
+            }
         }
         let stop = self.message(
             "stop",
@@ -336,8 +340,20 @@ impl Client {
                     .zip(&mut self.chunks)
                     .nth(usize::from(from == RelaySide::Egress))?;
                 *chunk += 1;
-                let media = json!({ "track": track, "chunk": chunk.to_string(), "timestamp": at_ms.to_string(), "payload": BASE64.encode(audio) });
-                self.message("media", media)
+                self.sequence += 1;
+                let message = MediaMessage {
+                    sequence_number: self.sequence,
+                    media: Media {
+                        track,
+                        chunk: *chunk,
+                        timestamp: at_ms,
+                        payload: &audio,
+                    },
+                    stream_sid: &self.stream.stream,
+                };
+                let mut json = Vec::with_capacity(MEDIA_BYTES);
+                serde_json::to_writer(&mut json, &message).ok()?;
+                Message::text(String::from_utf8(json).ok()?)
             }
             AttachmentOutput::Digit(digit) => {
                 self.message("dtmf", json!({ "track": "inbound_track", "digit": digit }))
@@ -359,22 +375,7 @@ impl Client {
             // A listener has no commands.
             return true;
         }
-        let Ok(json) = message.to_text() else {
-            return true;
-        };
-        let Ok(value) = serde_json::from_str::<Value>(json) else {
-            return true;
-        };
-        let text = |pointer| value.pointer(pointer)?.as_str();
-        let command = match text("/event") {
-            Some("media") => text("/media/payload")
-                .and_then(|payload| BASE64.decode(payload).ok())
-                .map(BotCommand::Play),
-            Some("mark") => text("/mark/name").map(|name| BotCommand::Mark(name.to_owned())),
-            Some("clear") => Some(BotCommand::Clear),
-            _ => None,
-        };
-        match command {
+        match message.to_text().ok().and_then(parse_command) {
             Some(command) => self.feedback.command(command),
             None => true,
         }
@@ -404,6 +405,8 @@ pub const PING: Duration = Duration::from_secs(5);
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// The outputs that may wait to be sent: two tracks for longer than a write may take.
 pub const QUEUED_MAX: usize = 1_024;
+/// Room for a `media` message.
+const MEDIA_BYTES: usize = 384;
 const MESSAGE_MAX: usize = 4 << 20;
 /// Between two pings: several times the audio that a bot may queue.
 const RECEIVED_MAX: usize = 16 << 20;
