@@ -11,8 +11,9 @@ use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
 use crate::wait;
 
 /// The bot. It closes its streams after [`EchoBot::hand_over`].
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct EchoBot {
+    address: SocketAddr,
     starts: Arc<Mutex<Vec<Value>>>,
     is_done: Arc<AtomicBool>,
 }
@@ -24,7 +25,11 @@ impl EchoBot {
     /// When the address is in use.
     pub fn start(at: SocketAddr) -> EchoBot {
         let listener = TcpListener::bind(at).expect("the bot's address");
-        let bot = EchoBot::default();
+        let bot = EchoBot {
+            address: listener.local_addr().expect("it is bound"),
+            starts: Arc::default(),
+            is_done: Arc::default(),
+        };
         let accepting = bot.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -33,6 +38,11 @@ impl EchoBot {
             }
         });
         bot
+    }
+
+    /// The address at which it listens.
+    pub const fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// The content of each `start` message.

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use env::Law;
+use codec::{Encoder, Rate};
+use env::AudioCodec;
 
 use crate::plain_peer::{after, bind};
 use crate::record::Record;
@@ -49,6 +50,18 @@ impl ToneCalls {
     /// # Panics
     /// When a port is taken.
     pub fn start(addresses: Addresses, schedule: &[Range<Duration>]) -> ToneCalls {
+        ToneCalls::start_with(AudioCodec::Pcma, addresses, schedule)
+    }
+
+    /// The same in another codec than PCMA. Each packet is encoded by itself, so only G.711 decodes to the tones.
+    ///
+    /// # Panics
+    /// When a port is taken.
+    pub fn start_with(
+        codec: AudioCodec,
+        addresses: Addresses,
+        schedule: &[Range<Duration>],
+    ) -> ToneCalls {
         let now = wait::now();
         let calls = schedule.iter().enumerate().map(|(index, times)| Call {
             outcome: Outcome {
@@ -63,13 +76,16 @@ impl ToneCalls {
             uri: format!("sip:{}@{}", number(index), addresses.target),
         });
         let packet = |tone| {
-            tone::sine(hertz(tone), 160)
-                .map(|sample| codec::encode(Law::A, sample))
-                .collect()
+            let rate = Rate::of(codec, None);
+            let samples: Vec<i16> = tone::sine(hertz(tone), 20 * rate.per_ms() as u32).collect();
+            let mut payload = Vec::new();
+            Encoder::new(codec, rate).encode(&samples, &mut payload);
+            payload
         };
         let parties = Arc::new(Mutex::new(Parties {
             sip: Sip {
                 addresses,
+                codec,
                 sockets: [addresses.caller, addresses.callee].map(bind),
             },
             payloads: (0..TONES).map(packet).collect(),
@@ -92,6 +108,16 @@ impl ToneCalls {
             .iter()
             .filter(|call| matches!(call.state, State::Talking { .. }))
             .count()
+    }
+
+    /// The number of RTP packets that the callers have received.
+    pub fn received_by_callers(&self) -> usize {
+        let parties = lock(&self.0);
+        parties
+            .calls
+            .iter()
+            .map(|call| call.outcome.relayed[CALLEE])
+            .sum()
     }
 
     /// Ends these calls before their time.
@@ -217,6 +243,7 @@ struct Media {
 /// The SIP sockets of the callers and of the callees.
 struct Sip {
     addresses: Addresses,
+    codec: AudioCodec,
     sockets: [UdpSocket; 2],
 }
 
@@ -278,7 +305,7 @@ impl Call {
                 // After a stall of this thread, the audio that is long overdue is skipped and does not count as sent.
                 let present = ((now - since).as_millis() / PACKET_TIME.as_millis()) as u32;
                 let frame = frame.max(present.saturating_sub(4));
-                self.send_audio(frame, sequence, payloads);
+                self.send_audio(sip.codec, frame, sequence, payloads);
                 self.state = State::Talking {
                     since,
                     frame: frame + 1,
@@ -295,7 +322,7 @@ impl Call {
         }
     }
 
-    fn send_audio(&mut self, frame: u32, sequence: u16, payloads: &[Vec<u8>]) {
+    fn send_audio(&mut self, codec: AudioCodec, frame: u32, sequence: u16, payloads: &[Vec<u8>]) {
         let second = frame as usize / 50;
         self.outcome.sent.resize(second + 1, 0);
         self.outcome.sent[second] += 1;
@@ -303,9 +330,9 @@ impl Call {
             let payload = &payloads[tone_of(self.outcome.index, party, second)];
             let ssrc = [0, 0, 1, party as u8];
             let packet = [
-                &[0x80, 8],
+                &[0x80, format_of(codec).0],
                 &sequence.to_be_bytes()[..],
-                &(frame * 160).to_be_bytes(),
+                &(frame * (codec.clock_rate() / 50)).to_be_bytes(),
                 &ssrc,
                 payload,
             ]
@@ -437,8 +464,9 @@ impl Sip {
             Some(media) => {
                 let ip = at.ip();
                 let port = media.socket.local_addr().expect("it is bound").port();
+                let (payload, attributes) = format_of(self.codec);
                 let sdp = format!(
-                    "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {port} RTP/AVP 8\r\n"
+                    "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {port} RTP/AVP {payload}\r\n{attributes}"
                 );
                 ("Content-Type: application/sdp\r\n", sdp)
             }
@@ -451,6 +479,16 @@ impl Sip {
         self.sockets[party]
             .send_to(message.as_bytes(), to)
             .expect("there is a route");
+    }
+}
+
+/// The payload type of a codec, and the attributes that it needs in SDP.
+const fn format_of(codec: AudioCodec) -> (u8, &'static str) {
+    match codec {
+        AudioCodec::Pcmu => (0, ""),
+        AudioCodec::Pcma => (8, ""),
+        AudioCodec::G722 => (9, ""),
+        AudioCodec::Opus => (111, "a=rtpmap:111 opus/48000/2\r\n"),
     }
 }
 

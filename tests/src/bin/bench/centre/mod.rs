@@ -4,6 +4,7 @@
 //! Nodes and peers share their cores, except in the part `media`.
 
 mod media;
+mod recorder;
 
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ const PARTS: [(&str, Part); 3] = [("nodes", nodes), ("queue", queue), ("media", 
 #[derive(Clone, Debug)]
 pub struct Options {
     parts: Vec<Part>,
+    /// The rows of the part `media`.
+    kinds: Vec<media::Row>,
     rate: u32,
     seconds: u32,
     rounds: usize,
@@ -46,6 +49,7 @@ impl Options {
         let parts = PARTS.map(|(_, part)| part).to_vec();
         let mut options = Options {
             parts,
+            kinds: media::KINDS.to_vec(),
             rate: 30,
             seconds: 10,
             rounds: 3,
@@ -69,6 +73,9 @@ impl Options {
         let positive = |word: &str| word.parse().ok().filter(|number| *number > 0_u32);
         match pair {
             ["--parts", words] => self.parts = words.split(',').map(part).collect::<Option<_>>()?,
+            ["--kinds", words] => {
+                self.kinds = words.split(',').map(media::row).collect::<Option<_>>()?
+            }
             ["--rate", rate] => self.rate = positive(rate)?,
             ["--seconds", seconds] => self.seconds = positive(seconds)?,
             ["--rounds", rounds] => self.rounds = positive(rounds)? as usize,
