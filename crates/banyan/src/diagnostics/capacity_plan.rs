@@ -177,6 +177,11 @@ impl Plan {
             lines += &format!(
                 "recorded   {recorded:>7}  calls at once: {megabits} Mbit/s to the storage, {gigabytes} GB of WAV in a full hour\n"
             );
+            let sent = megabits.div_ceil(nodes - 1);
+            let written = (2 * sent).div_ceil(8);
+            lines += &format!(
+                "spool      {written:>7}  MB/s to the disk of each node, with the second copies; each sends {sent} Mbit/s to another\n"
+            );
         }
         lines
     }
@@ -338,6 +343,20 @@ mod tests {
         assert_eq!(
             (&plan["nodes"], &plan["recording_kbit_per_second"]),
             (&7.into(), &51_200.into())
+        );
+    }
+
+    #[test]
+    fn the_spool_of_a_node_takes_its_own_audio_and_as_much_of_others() {
+        // Each of two surviving nodes records 500 calls of 32 kB/s.
+        let plan = Plan {
+            recorded: 1_000,
+            ..Plan::of(1_000, 2)
+        };
+        let table = plan.table();
+        assert!(
+            table.contains(" 32  MB/s") && table.contains("sends 128 Mbit/s"),
+            "{table}"
         );
     }
 
