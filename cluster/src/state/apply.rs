@@ -55,6 +55,9 @@ impl State {
             .iter()
             .map(|command| self.command(batch, command, deltas))
             .collect();
+        self.calls
+            .queues_mut()
+            .check_limits(|scope| self.slots.free(scope, &self.resources));
         Verdict::Applied(outcomes)
     }
 
@@ -526,14 +529,15 @@ impl State {
                 self.windows = AllWindows::default();
             }
             if self.version().pins_rates() {
-                let mut pins = std::mem::take(&mut self.pins);
-                pins.follow(self.live().iter(), before, &self.resources, self.version());
-                self.pins = pins;
+                let version = self.version();
+                self.pins
+                    .follow(&self.calls, before, &self.resources, version);
             }
             if self.version().keeps_deleted_parties() {
-                let live = self.live();
-                self.deleted_parties.follow(&live, before, &self.resources);
+                self.deleted_parties
+                    .follow(&self.calls, before, &self.resources);
             }
+            self.calls.queues_mut().follow(before, &self.resources);
             Succession { state: self }.follow(before, &trunks);
             self.outbound_registrations.follow(before, &self.resources);
             self.prune_health();

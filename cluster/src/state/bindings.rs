@@ -109,6 +109,12 @@ impl Bindings {
         all
     }
 
+    /// The bindings of all accounts of a trunk.
+    pub(super) fn of_trunk(&self, trunk: &Name) -> impl Iterator<Item = &Arc<Binding>> {
+        let keys = ((trunk.clone(), 0), 0)..=((trunk.clone(), u8::MAX), u32::MAX);
+        self.bound.range(keys).map(|(_, binding)| binding)
+    }
+
     /// All of them, by trunk and account.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &Arc<Binding>)> {
         self.bound

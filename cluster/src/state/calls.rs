@@ -1,13 +1,14 @@
 //! The table of live calls.
 
-use super::queues::Queues;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use machine::WallTime;
 use record::{CallId, CallRecord};
-use trunk::{Name, Slot, SmolStr};
+use trunk::{Name, Scope, Slot, SmolStr};
 
+use super::party_calls::PartyCalls;
+use super::queues::Queues;
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};
 use crate::model::shard::{CallStatus, CallSummary};
 
@@ -19,6 +20,7 @@ pub(super) struct Calls {
     call_counts: LiveCallCounts,
     /// The number of calls from each number, without its plus, to each trunk.
     callers: OrdMap<(SmolStr, Name), u32>,
+    by_party: PartyCalls,
     queues: Queues,
     digest: u64,
 }
@@ -42,6 +44,24 @@ impl Calls {
 
     pub(super) fn queues(&self) -> &Queues {
         &self.queues
+    }
+
+    pub(super) fn queues_mut(&mut self) -> &mut Queues {
+        &mut self.queues
+    }
+
+    /// At least the calls that name one of these trunks and gateways.
+    pub(super) fn of_parties(
+        &self,
+        parties: impl Iterator<Item = Scope>,
+    ) -> impl Iterator<Item = LiveCall<'_>> {
+        self.by_party
+            .of(parties)
+            .into_iter()
+            .map(|id| match self.records.get(&id) {
+                Some(record) => LiveCall::Full(record),
+                None => LiveCall::Summary(&self.summaries[&id]),
+            })
     }
 
     /// The sum of the digests of the records.
@@ -77,8 +97,10 @@ impl Calls {
         let before = digest::of_call(record);
         let home = record.home;
         let was_answered = LiveCall::Full(record).answered_at().is_some();
+        let parties = PartyCalls::parties(LiveCall::Full(record));
         self.queues.remove(LiveCall::Full(record));
         change(Arc::make_mut(record));
+        self.by_party.update(LiveCall::Full(record), parties);
         self.queues.add(LiveCall::Full(record));
         self.call_counts
             .update(LiveCall::Full(record), home, was_answered);
@@ -135,7 +157,7 @@ impl Calls {
         rows.map(|((_, trunk), _)| trunk.clone()).collect()
     }
 
-    /// Whether the counts, the index of callers and the queues agree with the rows.
+    /// Whether the counts, the indexes and the queues agree with the rows.
     pub(super) fn is_consistent(&self) -> bool {
         let mut rebuilt = Calls::default();
         for call in self.live().iter() {
@@ -143,11 +165,13 @@ impl Calls {
         }
         rebuilt.call_counts == self.call_counts
             && rebuilt.callers == self.callers
-            && rebuilt.queues == self.queues
+            && rebuilt.by_party == self.by_party
+            && rebuilt.queues.has_same_callers(&self.queues)
     }
 
     fn count(&mut self, call: LiveCall<'_>) {
         self.call_counts.add(call);
+        self.by_party.add(call);
         self.queues.add(call);
         if let Some(key) = caller_and_callee(call) {
             *self.callers.entry(key).or_default() += 1;
@@ -156,6 +180,7 @@ impl Calls {
 
     fn uncount(&mut self, call: LiveCall<'_>) {
         self.call_counts.remove(call);
+        self.by_party.remove(call);
         self.queues.remove(call);
         let Some(key) = caller_and_callee(call) else {
             return;

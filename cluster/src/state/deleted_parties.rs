@@ -2,9 +2,10 @@
 
 use imbl::OrdMap;
 use record::{CallId, Side};
-use trunk::{Party, PartyResource, Resources};
+use trunk::{Party, PartyResource, Resources, Scope, changed_keys};
 
-use super::{LiveCall, LiveCalls};
+use super::LiveCall;
+use super::calls::Calls;
 
 /// The deleted parties of each call that has any.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +18,7 @@ impl DeletedParties {
     }
 
     /// Keeps the parties of live calls that a change from `before` to `after` has deleted.
-    pub(super) fn follow(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
+    pub(super) fn follow(&mut self, calls: &Calls, before: &Resources, after: &Resources) {
         // One change either deletes resources or puts them.
         if after.trunks.len() >= before.trunks.len()
             && after.gateways.len() >= before.gateways.len()
@@ -28,8 +29,14 @@ impl DeletedParties {
     }
 
     /// Keeps the parties of live calls that a change has deleted or given to another tenant.
-    pub(super) fn keep(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
-        for call in calls.iter() {
+    pub(super) fn keep(&mut self, calls: &Calls, before: &Resources, after: &Resources) {
+        let trunks = changed_keys(&before.trunks, &after.trunks)
+            .cloned()
+            .map(Scope::Trunk);
+        let gateways = changed_keys(&before.gateways, &after.gateways)
+            .cloned()
+            .map(Scope::Gateway);
+        for call in calls.of_parties(trunks.chain(gateways)) {
             for party in parties(call) {
                 let Some(resource) = PartyResource::find(before, party) else {
                     continue;

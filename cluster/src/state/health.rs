@@ -4,7 +4,7 @@
 //! and a report from any other node is refused. Only changes of health are recorded.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use machine::WallTime;
 use record::{HomeId, NodeId};
@@ -163,9 +163,14 @@ impl State {
 
     /// Changes with everything but the resources that determines from which home a REGISTER or a probe is sent.
     pub fn senders_version(&self) -> u64 {
+        self.homes_version()
+            .wrapping_add(self.outbound_registrations.digest())
+    }
+
+    /// The part of [`State::senders_version`] that outbound registrations don't change.
+    pub fn homes_version(&self) -> u64 {
         self.roster
             .digest()
-            .wrapping_add(self.outbound_registrations.digest())
             .wrapping_add(u64::from(self.apply_version))
     }
 
@@ -184,6 +189,40 @@ impl State {
         probed
             .filter_map(|(target, settings)| self.assign_probe(&candidates, target, settings))
             .collect()
+    }
+
+    /// The node that probes each of these targets; `None` for one that is not probed.
+    pub fn probe_assignments_of(
+        &self,
+        targets: BTreeSet<SipTarget>,
+    ) -> BTreeMap<SipTarget, Option<ProbeAssignment>> {
+        if self.apply_version < FIRST || targets.is_empty() {
+            return BTreeMap::new();
+        }
+        let candidates = self.sender_candidates();
+        let assign = |target: SipTarget| {
+            let assignment = self
+                .probed_target(&target)
+                .and_then(|probed| self.assign_probe(&candidates, target.clone(), probed));
+            (target, assignment)
+        };
+        targets.into_iter().map(assign).collect()
+    }
+
+    /// The trunk of an account that is probed at this target; of several, the last by name.
+    pub fn trunk_bound_at(&self, target: &SipTarget) -> Option<&trunk::Name> {
+        let unexpired = self
+            .bindings
+            .at(target)
+            .filter(|(_, binding)| binding.expires > self.time);
+        unexpired.map(|(trunk, _)| trunk).max()
+    }
+
+    /// The targets at which the accounts of a trunk may be probed.
+    pub fn bound_targets(&self, trunk: &trunk::Name) -> impl Iterator<Item = SipTarget> {
+        self.bindings
+            .of_trunk(trunk)
+            .filter_map(|binding| binding.place.probe_target())
     }
 
     fn assign_probe(

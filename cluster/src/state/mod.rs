@@ -28,6 +28,7 @@ mod nodes;
 mod nonce_uses;
 mod outbound_registrations;
 mod owners;
+mod party_calls;
 mod pins;
 mod placed_channel;
 mod placement;
@@ -380,12 +381,9 @@ impl State {
 
     /// The callers in queues whose turn has come.
     pub fn queue_turns(&self) -> Vec<CallId> {
-        let free = |scope: &Scope| {
-            Some(
-                (self.resources.concurrent(scope)? as usize).saturating_sub(self.slots.used(scope)),
-            )
-        };
-        self.calls.queues().turns(free)
+        self.calls
+            .queues()
+            .turns(|scope| self.slots.free(scope, &self.resources))
     }
 
     /// Whether the next free channel of a limit goes to a caller in a queue.

@@ -5,9 +5,10 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use record::CallId;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Party, Resources, Scope, Table, Tariff};
+use trunk::{Kind, Name, Party, Resources, Scope, Table, Tariff, changed_keys};
 
 use super::LiveCall;
+use super::calls::Calls;
 use crate::model::version::Version;
 
 /// What the tariff of a trunk or gateway had for a number.
@@ -25,9 +26,9 @@ pub(super) struct Pins(OrdMap<CallId, Vec<Pin>>);
 
 impl Pins {
     /// Pins the rates that a change from `before` to `after` takes from live calls.
-    pub(super) fn follow<'a>(
+    pub(super) fn follow(
         &mut self,
-        calls: impl Iterator<Item = LiveCall<'a>>,
+        calls: &Calls,
         before: &Resources,
         after: &Resources,
         version: Version,
@@ -36,14 +37,7 @@ impl Pins {
             return;
         }
         let matching = version.matching();
-        let is_same = before.tariffs.ptr_eq(&after.tariffs)
-            && name_same_tariffs(&before.trunks, &after.trunks, |trunk| trunk.tariff.as_ref())
-            && name_same_tariffs(&before.gateways, &after.gateways, |gateway| {
-                gateway.tariff.as_ref()
-            });
-        if is_same {
-            return;
-        }
+        let calls = calls.of_parties(repriced(before, after));
         for call in calls.filter(|call| version.keeps_payers() || call.answered_at().is_some()) {
             for (id, scope, (number, canonical)) in rated_by(call, version) {
                 let old = before.tariff_of(&scope);
@@ -104,16 +98,37 @@ impl Pins {
     }
 }
 
-/// Whether each party names the same tariff in two versions of its table. An absent party names none.
-fn name_same_tariffs<T: PartialEq>(
-    before: &Table<T>,
-    after: &Table<T>,
+/// The trunks and gateways whose tariff has changed, or that name another one.
+fn repriced<'a>(before: &'a Resources, after: &'a Resources) -> impl Iterator<Item = Scope> + 'a {
+    let users = changed_keys(&before.tariffs, &after.tariffs)
+        .flat_map(|name| after.mentions(Kind::Tariff, name));
+    let users = users.filter_map(|user| match user.kind {
+        Kind::Trunk => Some(Scope::Trunk(Name::new(&user.name).ok()?)),
+        Kind::Gateway => Some(Scope::Gateway(Name::new(&user.name).ok()?)),
+        _ => None,
+    });
+    let trunks = with_other_tariff(&before.trunks, &after.trunks, |trunk| trunk.tariff.as_ref());
+    let gateways = with_other_tariff(&before.gateways, &after.gateways, |gateway| {
+        gateway.tariff.as_ref()
+    });
+    users
+        .chain(trunks.map(Scope::Trunk))
+        .chain(gateways.map(Scope::Gateway))
+}
+
+/// The parties that name different tariffs in two versions of their table. An absent party names none.
+fn with_other_tariff<'a, T: PartialEq>(
+    before: &'a Table<T>,
+    after: &'a Table<T>,
     tariff: fn(&T) -> Option<&Name>,
-) -> bool {
-    before.diff(after).all(|item| match item {
-        DiffItem::Add(_, party) => tariff(party).is_none(),
-        DiffItem::Update { old, new } => tariff(old.1) == tariff(new.1),
-        DiffItem::Remove(_, party) => tariff(party).is_none(),
+) -> impl Iterator<Item = Name> + 'a {
+    before.diff(after).filter_map(move |item| {
+        let (name, old, new) = match item {
+            DiffItem::Add(name, party) => (name, None, tariff(party)),
+            DiffItem::Update { old, new } => (new.0, tariff(old.1), tariff(new.1)),
+            DiffItem::Remove(name, party) => (name, tariff(party), None),
+        };
+        (old != new).then(|| name.clone())
     })
 }
 
@@ -183,7 +198,7 @@ mod tests {
     #[test]
     fn a_party_that_gains_loses_or_changes_its_tariff_is_noticed() {
         let is_same = |before: &Table<(Option<Name>, u8)>, after: &Table<(Option<Name>, u8)>| {
-            name_same_tariffs(before, after, |party| party.0.as_ref())
+            with_other_tariff(before, after, |party| party.0.as_ref()).count() == 0
         };
         let priced = table(Some("a"), 0);
         assert!(is_same(&priced, &table(Some("a"), 1)));

@@ -1,12 +1,13 @@
 //! The callers that wait in queues, in the order of their arrival for each limit. Not stored, since it follows from the calls.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{CallId, Limited, LimitedBy, QueueId};
-use trunk::{Resources, Scope};
+use trunk::{Resources, Scope, changed_keys};
 
 use super::LiveCall;
 
@@ -14,12 +15,16 @@ use super::LiveCall;
 pub(super) type Rank = (ClusterTime, CallId);
 
 /// All queues.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Queues {
     /// For each limit and caller: whether a target of the caller rings already.
     by_scope: OrdMap<Scope, OrdMap<Rank, bool>>,
     /// The number of callers in each queue that has any.
     lengths: OrdMap<QueueId, u32>,
+    /// The limits of `by_scope` that were not full when they were last checked. A poll for turns reads no full limit.
+    open: OrdSet<Scope>,
+    /// The limits whose callers, channels or settings have changed since.
+    unchecked: BTreeSet<Scope>,
 }
 
 impl Queues {
@@ -27,6 +32,7 @@ impl Queues {
         let Some(caller) = call.queued() else { return };
         *self.lengths.entry(caller.queue).or_default() += 1;
         for scope in caller.scopes {
+            self.unchecked.insert(scope.clone());
             self.by_scope
                 .entry(scope)
                 .or_default()
@@ -34,7 +40,11 @@ impl Queues {
         }
     }
 
+    /// Removes a call that ends, or that is added again after a change. Either may free its channels.
     pub(super) fn remove(&mut self, call: LiveCall<'_>) {
+        for slot in call.slots() {
+            self.recheck(&slot.scope);
+        }
         let Some(caller) = call.queued() else { return };
         debug_assert!(
             self.lengths.contains_key(&caller.queue),
@@ -50,8 +60,45 @@ impl Queues {
             callers.remove(&(caller.since, call.id()));
             if callers.is_empty() {
                 self.by_scope.remove(scope);
+                self.open.remove(scope);
             }
         }
+    }
+
+    /// Follows a change of the resources, which may raise or remove limits.
+    pub(super) fn follow(&mut self, before: &Resources, after: &Resources) {
+        if self.by_scope.is_empty() {
+            return;
+        }
+        for name in changed_keys(&before.trunks, &after.trunks) {
+            self.recheck(&Scope::Trunk(name.clone()));
+            self.recheck(&Scope::PaidLegs(name.clone()));
+        }
+        for name in changed_keys(&before.gateways, &after.gateways) {
+            self.recheck(&Scope::Gateway(name.clone()));
+        }
+    }
+
+    fn recheck(&mut self, scope: &Scope) {
+        if self.by_scope.contains_key(scope) {
+            self.unchecked.insert(scope.clone());
+        }
+    }
+
+    /// Checks which of the changed limits are full. `free` gives the free channels of a limit.
+    pub(super) fn check_limits(&mut self, free: impl Fn(&Scope) -> Option<usize>) {
+        for scope in std::mem::take(&mut self.unchecked) {
+            if self.by_scope.contains_key(&scope) && free(&scope) != Some(0) {
+                self.open.insert(scope);
+            } else {
+                self.open.remove(&scope);
+            }
+        }
+    }
+
+    /// Whether both have the same callers in the same places.
+    pub(super) fn has_same_callers(&self, other: &Queues) -> bool {
+        self.by_scope == other.by_scope && self.lengths == other.lengths
     }
 
     /// The refusal of a further caller, if a queue has its `max_length`.
@@ -101,8 +148,20 @@ impl Queues {
         if planted("queue-in-any-order") {
             return self.callers();
         }
+        let limits: BTreeSet<&Scope> = self.open.iter().chain(&self.unchecked).collect();
+        debug_assert!(
+            machine::museum::chosen().is_some()
+                || self
+                    .by_scope
+                    .keys()
+                    .all(|scope| limits.contains(scope) || free(scope) == Some(0)),
+            "only full limits are skipped"
+        );
         let mut turns = Vec::new();
-        for (scope, callers) in &self.by_scope {
+        for scope in limits {
+            let Some(callers) = self.by_scope.get(scope) else {
+                continue;
+            };
             let (looked_at, served) = free(scope).map_or((1, 1), |free| (usize::MAX, free));
             turns.extend(
                 callers
@@ -118,8 +177,7 @@ impl Queues {
 
     /// Every queued caller, the first one first.
     pub(super) fn callers(&self) -> Vec<CallId> {
-        let ranks: std::collections::BTreeSet<&Rank> =
-            self.by_scope.values().flat_map(OrdMap::keys).collect();
+        let ranks: BTreeSet<&Rank> = self.by_scope.values().flat_map(OrdMap::keys).collect();
         ranks.into_iter().map(|(_, call)| *call).collect()
     }
 }

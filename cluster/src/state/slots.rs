@@ -88,6 +88,11 @@ impl Slots {
         self.by_scope.get(scope).map_or(0, OrdSet::len)
     }
 
+    /// The number of free slots of a scope; `None` without a limit.
+    pub(super) fn free(&self, scope: &Scope, resources: &Resources) -> Option<usize> {
+        Some((resources.concurrent(scope)? as usize).saturating_sub(self.used(scope)))
+    }
+
     /// The calls that hold the slots of a scope, once for each slot.
     pub(super) fn holders(&self, scope: &Scope) -> impl Iterator<Item = CallId> {
         self.by_scope

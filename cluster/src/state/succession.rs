@@ -35,7 +35,9 @@ impl Succession<'_> {
         }
         let live = self.state.live();
         self.state.former_owners.follow(&live, before, &after);
-        self.state.deleted_parties.keep(&live, before, &after);
+        self.state
+            .deleted_parties
+            .keep(&self.state.calls, before, &after);
         for old in trunks {
             // A trunk that gets its first tenant stays with the same customer.
             let Some(tenant) = &old.tenant else { continue };

@@ -477,3 +477,34 @@ fn a_shard_that_closes_stays_until_its_free_calls_are_known() {
         "its tokens are recalled"
     );
 }
+
+#[test]
+fn a_full_limit_gives_a_turn_when_it_is_raised_or_a_channel_is_freed() {
+    let mut bench = newest_version();
+    with_agents(&mut bench, 1);
+    for number in 1..=3 {
+        for command in [
+            CallCommand::Admit(incoming(number, MIDNIGHT).into()),
+            CallCommand::Change(in_menu()),
+            answered_by_flow(MIDNIGHT),
+            CallCommand::Change(in_queue(MIDNIGHT, false)),
+        ] {
+            bench.call(number, command);
+        }
+    }
+    let [first, second, third] = [0, 1, 2].map(|place| bench.state.queued()[place].0);
+    let connect = |bench: &mut Bench, number| {
+        bench.call(number, CallCommand::Change(in_queue(MIDNIGHT, true)));
+        bench.call(number, CallCommand::Change(to_agent(MIDNIGHT)));
+        bench.call(number, confirm(MIDNIGHT));
+    };
+    assert_eq!(bench.state.queue_turns(), [first]);
+    connect(&mut bench, 1);
+    assert_eq!(bench.state.queue_turns(), []);
+    with_agents(&mut bench, 2);
+    assert_eq!(bench.state.queue_turns(), [second]);
+    connect(&mut bench, 2);
+    assert_eq!(bench.state.queue_turns(), []);
+    bench.call(1, end(200, MIDNIGHT));
+    assert_eq!(bench.state.queue_turns(), [third]);
+}

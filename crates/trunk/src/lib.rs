@@ -44,6 +44,7 @@ pub use billing::tariff::imports::{DeckOptions, Imports};
 pub use billing::tariff::parse_time;
 pub use billing::tariff::rates::Rates;
 pub use change::capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
+pub use change::difference::changed_keys;
 pub use change::draft::{Draft, Row};
 pub use change::handover::hand_over;
 pub use dns::cache::{Answer, Cached, Names};

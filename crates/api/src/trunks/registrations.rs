@@ -257,7 +257,7 @@ pub(crate) fn all(node: &NodeHandle, client: &Client) -> Vec<Registration> {
 }
 
 /// Those of trunks' accounts with us.
-fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
+pub(crate) fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     let bound: Vec<_> = node.cluster().read(|state| {
         let owned = |(trunk, account, binding): (&Name, u8, &Arc<Binding>)| {
             let home = state.home(binding.place.home).map(|home| home.name.clone());
@@ -298,7 +298,7 @@ fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
 }
 
 /// Ours with carriers.
-fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
+pub(crate) fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     let now = node.cluster().time();
     let row = |state: &Replicated,
                gateway: &Name,

@@ -9,6 +9,7 @@ mod origin;
 mod owners;
 mod placement;
 mod probe;
+mod probed_targets;
 mod registration;
 mod registration_session;
 pub(crate) mod services;

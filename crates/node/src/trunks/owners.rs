@@ -19,16 +19,32 @@ pub(super) struct Owners {
 /// A target, the party that names it, and the number in whose delivery list it stands, if any.
 type Reference = (SipTarget, PartyId, Option<Name>);
 
+/// What updates of [`Owners`] have changed.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// The targets whose owner, or whose owner's settings, may differ.
+    pub(super) targets: BTreeSet<SipTarget>,
+    /// The trunks that were changed or removed.
+    pub(super) trunks: BTreeSet<Name>,
+    /// Whether there are too many changes to list.
+    pub(super) is_bulk: bool,
+}
+
 impl Owners {
-    /// Indexes the changes since the last update.
-    pub(super) fn update(&mut self, resources: &Resources, spawn: &dyn Spawn) {
+    /// Indexes the changes since the last update, and adds them to `changes`.
+    pub(super) fn update(
+        &mut self,
+        resources: &Resources,
+        changes: &mut Changes,
+        spawn: &dyn Spawn,
+    ) {
         let current = (
             resources.gateways.clone(),
             resources.trunks.clone(),
             resources.numbers.clone(),
         );
         let old = std::mem::replace(&mut self.indexed, current);
-        let gateway_changes = self.follow(&old.0, &resources.gateways, |_, gateway| {
+        let gateway_changes = self.follow(&old.0, &resources.gateways, changes, |_, gateway| {
             let party = PartyId::Gateway(gateway.name.clone());
             gateway
                 .targets
@@ -36,7 +52,7 @@ impl Owners {
                 .map(|target| (target.peer(), party.clone(), None))
                 .collect()
         });
-        let trunk_changes = self.follow(&old.1, &resources.trunks, |_, trunk| {
+        let trunk_changes = self.follow(&old.1, &resources.trunks, changes, |_, trunk| {
             references(
                 trunk
                     .delivery
@@ -47,7 +63,7 @@ impl Owners {
                 None,
             )
         });
-        let number_changes = self.follow(&old.2, &resources.numbers, |key, number| {
+        let number_changes = self.follow(&old.2, &resources.numbers, changes, |key, number| {
             number
                 .trunk
                 .iter()
@@ -55,7 +71,16 @@ impl Owners {
                 .collect()
         });
         if gateway_changes + trunk_changes + number_changes > BULK {
+            changes.is_bulk = true;
             spawn.spawn_blocking(Box::new(move || drop(old)));
+            return;
+        }
+        // A trunk's settings also count for the targets of its numbers and accounts.
+        for item in old.1.diff(&resources.trunks) {
+            if let DiffItem::Update { old: (name, _), .. } | DiffItem::Remove(name, _) = item {
+                changes.trunks.insert(name.clone());
+                changes.targets.extend(resources.targets_of(name).cloned());
+            }
         }
     }
 
@@ -95,26 +120,32 @@ impl Owners {
         &mut self,
         old: &Table<T>,
         new: &Table<T>,
+        changes: &mut Changes,
         references: impl Fn(&Name, &T) -> Vec<Reference>,
     ) -> usize {
-        let mut changes = 0;
+        let mut rows = 0;
         for item in old.diff(new) {
             let (removed, added) = match item {
                 DiffItem::Add(key, row) => (None, Some((key, row))),
                 DiffItem::Update { old, new } => (Some(old), Some(new)),
                 DiffItem::Remove(key, row) => (Some((key, row)), None),
             };
-            if let Some((key, row)) = removed {
-                for reference in references(key, row) {
-                    self.references.remove(&reference);
-                }
+            let [removed, added] = [removed, added]
+                .map(|row| row.map_or_else(Vec::new, |(key, row)| references(key, row)));
+            rows += 1;
+            if rows <= BULK {
+                let targets = removed
+                    .iter()
+                    .chain(&added)
+                    .map(|(target, ..)| target.clone());
+                changes.targets.extend(targets);
             }
-            if let Some((key, row)) = added {
-                self.references.extend(references(key, row));
+            for reference in &removed {
+                self.references.remove(reference);
             }
-            changes += 1;
+            self.references.extend(added);
         }
-        changes
+        rows
     }
 }
 
@@ -134,5 +165,5 @@ fn references<'a>(
         .collect()
 }
 
-/// After more changes than this, the old tables are freed off the main thread.
+/// After more changes than this, they are not listed, and the old tables are freed off the main thread.
 const BULK: usize = 4_096;

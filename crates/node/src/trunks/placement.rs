@@ -1,14 +1,11 @@
 //! Which node registers each account of a gateway, according to the replicated state (`cluster::State::registration_homes`).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use call::{Epoch, HomeId, NodeId};
 use cluster::State;
 use machine::museum::planted;
 use trunk::{Account, Gateway};
-
-use super::PartyId;
 
 /// An account of a gateway, and the home from which it is registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,61 +86,53 @@ pub(super) fn stop_of(running: &AccountHome, placements: &[Placement]) -> Option
     }
 }
 
-/// The placement of every account that must be registered and has a home, by gateway.
-pub(super) fn all(
+/// The placement of each account of a gateway that must be registered and has a home.
+pub(super) fn of_gateway(
     state: &State,
+    gateway: &Arc<Gateway>,
     node: NodeId,
     is_local: impl Fn(HomeId, Epoch) -> bool,
-) -> BTreeMap<PartyId, Vec<Placement>> {
-    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+) -> Vec<Placement> {
+    let mut placements = Vec::new();
     // An older node could not apply the claim.
-    if !state.version().records_registrations() {
-        return all;
+    if !gateway.register || !state.version().records_registrations() {
+        return placements;
     }
-    for gateway in state
-        .resources()
-        .gateways
-        .values()
-        .filter(|gateway| gateway.register)
-    {
-        let mut homes = state.registration_homes(gateway);
-        if planted("everyone-registers") {
-            homes.fill(
-                state
-                    .homes()
-                    .find(|(_, home)| home.holder == Some(node))
-                    .map(|(id, _)| id),
-            );
-        }
-        for (home, account) in homes.into_iter().zip(1u8..) {
-            let Some((home, held)) = home.and_then(|home| Some((home, state.home(home)?))) else {
-                continue;
-            };
-            let registration = state.outbound_registration(&gateway.name, account);
-            let claim = match registration.filter(|registration| state.is_claimed(registration)) {
-                Some(registration) if registration.node == node => {
-                    Claim::Local(registration.home, registration.epoch)
-                }
-                Some(_) => Claim::Remote,
-                None => Claim::None,
-            };
-            let wanted = AccountHome {
-                gateway: gateway.clone(),
-                account,
-                home,
-                epoch: held.epoch,
-            };
-            let placement = Placement {
-                wanted,
-                is_local: is_local(home, held.epoch),
-                claim,
-            };
-            all.entry(PartyId::Gateway(gateway.name.clone()))
-                .or_default()
-                .push(placement);
-        }
+    let mut homes = state.registration_homes(gateway);
+    if planted("everyone-registers") {
+        homes.fill(
+            state
+                .homes()
+                .find(|(_, home)| home.holder == Some(node))
+                .map(|(id, _)| id),
+        );
     }
-    all
+    for (home, account) in homes.into_iter().zip(1u8..) {
+        let Some((home, held)) = home.and_then(|home| Some((home, state.home(home)?))) else {
+            continue;
+        };
+        let registration = state.outbound_registration(&gateway.name, account);
+        let claim = match registration.filter(|registration| state.is_claimed(registration)) {
+            Some(registration) if registration.node == node => {
+                Claim::Local(registration.home, registration.epoch)
+            }
+            Some(_) => Claim::Remote,
+            None => Claim::None,
+        };
+        let wanted = AccountHome {
+            gateway: gateway.clone(),
+            account,
+            home,
+            epoch: held.epoch,
+        };
+        let placement = Placement {
+            wanted,
+            is_local: is_local(home, held.epoch),
+            claim,
+        };
+        placements.push(placement);
+    }
+    placements
 }
 
 #[cfg(test)]

@@ -8,19 +8,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{Epoch, HomeId};
-use cluster::ProbeAssignment;
 use machine::Instant;
 use ractor::{
     Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, SpawnErr,
     SupervisionEvent,
 };
-use trunk::{Gateway, SipTarget, Table};
+use trunk::{Gateway, Name, SipTarget, Table, changed_keys};
 
 use super::PartyId;
 use super::actor::{Assignment, Msg, PartyActor, State};
-use super::owners::Owners;
 use super::placement::{self, Placement};
 use super::probe::Probe;
+use super::probed_targets::ProbedTargets;
 use super::services::{ProbeResult, Services};
 use crate::lock;
 use crate::observe::metrics::{add, sub};
@@ -37,10 +36,8 @@ pub(crate) struct Trunks {
 #[derive(Default)]
 struct Work {
     placements: BTreeMap<PartyId, Vec<Placement>>,
-    targets: BTreeMap<PartyId, Vec<ProbeAssignment>>,
-    owners: Owners,
+    targets: ProbedTargets,
     placements_read: Option<PlacementInputs>,
-    targets_read: Option<ReadVersions>,
 }
 
 /// Everything from which the placements follow. They don't depend on time.
@@ -49,22 +46,6 @@ struct PlacementInputs {
     senders_version: u64,
     /// The homes from which this node registers: none unless it is active.
     local: Vec<(HomeId, Epoch)>,
-}
-
-impl PlacementInputs {
-    fn is_same(&self, other: &PlacementInputs) -> bool {
-        self.gateways.ptr_eq(&other.gateways)
-            && self.senders_version == other.senders_version
-            && self.local == other.local
-    }
-}
-
-/// The versions of the state from which the targets were read.
-struct ReadVersions {
-    version: (u64, u64),
-    bindings: u64,
-    is_active: bool,
-    at: Instant,
 }
 
 /// The running actors.
@@ -119,7 +100,7 @@ impl Trunks {
         for (party, follows_failure) in actors.take_due(self.services.site().now()) {
             let assignment = Assignment {
                 placements: work.placements.get(&party).cloned().unwrap_or_default(),
-                targets: work.targets.get(&party).cloned().unwrap_or_default(),
+                targets: work.targets.of(&party),
                 follows_failure,
                 suspended: actors.take_suspended(&party),
             };
@@ -173,7 +154,7 @@ impl Trunks {
 }
 
 impl Work {
-    /// Reads the placements of all accounts, if they may have changed. Returns the gateways for which they have.
+    /// Reads the placements that may have changed. Returns the gateways for which they have.
     fn read_placements(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
         let node = site.cluster.node();
@@ -186,105 +167,58 @@ impl Work {
             .map(|home| (home.id, home.epoch))
             .collect();
         let last = self.placements_read.take();
-        let (inputs, placements) = site.cluster.read(|state| {
+        site.cluster.read(|state| {
             let inputs = PlacementInputs {
                 gateways: state.resources().gateways.clone(),
                 senders_version: state.senders_version(),
                 local,
             };
-            if last.as_ref().is_some_and(|last| last.is_same(&inputs)) {
-                return (inputs, None);
+            let mut changed = BTreeSet::new();
+            for name in inputs.affected_gateways(last.as_ref()) {
+                let is_local = |home, epoch| inputs.local.contains(&(home, epoch));
+                let placements = inputs.gateways.get(name).map_or_else(Vec::new, |gateway| {
+                    placement::of_gateway(state, gateway, node, is_local)
+                });
+                let party = PartyId::Gateway(name.clone());
+                if self.placements.remove(&party).unwrap_or_default() != placements {
+                    changed.insert(party.clone());
+                }
+                if !placements.is_empty() {
+                    self.placements.insert(party, placements);
+                }
             }
-            let placements = placement::all(state, node, |home, epoch| {
-                inputs.local.contains(&(home, epoch))
-            });
-            (inputs, Some(placements))
-        });
-        self.placements_read = Some(inputs);
-        match placements {
-            Some(placements) => replace(&mut self.placements, placements),
-            None => BTreeSet::new(),
-        }
+            self.placements_read = Some(inputs);
+            changed
+        })
     }
 
     /// Reads the targets that this node probes, if they may have changed. Returns the parties for which they have.
     fn read_targets(&mut self, services: &Services) -> BTreeSet<PartyId> {
         let site = services.site();
-        let node = site.cluster.node();
-        let is_active = site.readiness.is_active();
+        let node = site.readiness.is_active().then(|| site.cluster.node());
         let now = site.now();
-        self.owners
-            .update(&site.cluster.resources(), &*site.world.spawn);
-        let (version, bindings) = site
-            .cluster
-            .read(|state| (state.probe_assignments_version(), state.bindings_version()));
-        let is_current = self.targets_read.as_ref().is_some_and(|read| {
-            (read.version, read.is_active) == (version, is_active)
-                && (read.bindings == bindings || now.since(read.at) < BINDINGS_INTERVAL)
-        });
-        if is_current {
-            return BTreeSet::new();
-        }
-        self.targets_read = Some(ReadVersions {
-            version,
-            bindings,
-            is_active,
-            at: now,
-        });
-        let targets = site.cluster.read(|state| {
-            let all = if is_active {
-                state.probe_assignments()
-            } else {
-                Vec::new()
-            };
-            let own = all.into_iter().filter(|watched| watched.node == node);
-            by_owner(state, &self.owners, own)
-        });
-        replace(&mut self.targets, targets)
+        self.targets
+            .follow(&site.cluster.resources(), &*site.world.spawn);
+        site.cluster
+            .read(|state| self.targets.update(now, state, node))
     }
 }
 
-/// Groups targets by the party that owns their probe. A target that no resource names is the address of a registered account,
-/// and belongs to that account's trunk.
-fn by_owner(
-    state: &cluster::State,
-    owners: &Owners,
-    targets: impl Iterator<Item = ProbeAssignment>,
-) -> BTreeMap<PartyId, Vec<ProbeAssignment>> {
-    let registered = std::cell::LazyCell::new(|| -> BTreeMap<_, _> {
-        state
-            .bindings()
-            .filter_map(|(trunk, _, binding)| Some((binding.place.probe_target()?, trunk)))
-            .collect()
-    });
-    let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for watched in targets {
-        let account = || Some(PartyId::Trunk((*registered.get(&watched.target)?).clone()));
-        let owner = owners.of(&watched.target, state.resources());
-        if let Some(party) = owner.cloned().or_else(account) {
-            grouped
-                .entry(party)
-                .or_insert_with(|| Vec::with_capacity(1))
-                .push(watched);
+impl PlacementInputs {
+    /// The gateways whose placements may differ from those that followed from `last`.
+    fn affected_gateways<'a>(&'a self, last: Option<&'a PlacementInputs>) -> BTreeSet<&'a Name> {
+        let mut names = BTreeSet::new();
+        if last.is_none_or(|last| {
+            last.senders_version != self.senders_version || last.local != self.local
+        }) {
+            let registering = self.gateways.values().filter(|gateway| gateway.register);
+            names.extend(registering.map(|gateway| &gateway.name));
         }
+        if let Some(last) = last {
+            names.extend(changed_keys(&last.gateways, &self.gateways));
+        }
+        names
     }
-    grouped
-}
-
-/// Replaces a map. Returns the keys that were added, changed or removed.
-fn replace<K: Ord + Clone, V: PartialEq>(
-    map: &mut BTreeMap<K, V>,
-    new: BTreeMap<K, V>,
-) -> BTreeSet<K> {
-    let old = std::mem::replace(map, new);
-    let changed = map
-        .iter()
-        .filter(|(key, value)| old.get(key) != Some(value))
-        .map(|(key, _)| key);
-    changed
-        .chain(old.keys().filter(|key| !map.contains_key(key)))
-        .cloned()
-        .collect()
 }
 
 impl Actors {
@@ -397,21 +331,37 @@ const RESIDENT_MAX: usize = if cfg!(test) { 4 } else { 1_024 };
 const BURST: usize = 1_024;
 /// The time before its next OPTIONS at which a suspended probe is resumed: two periods of `reconcile`.
 const WAKE_AHEAD: Duration = Duration::from_millis(500);
-/// The minimum interval between two reads that only new bindings cause. With many accounts, bindings change all the time.
-const BINDINGS_INTERVAL: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_added_changed_and_removed_parties_get_an_assignment() {
-        let mut map = BTreeMap::from([("same", 1), ("changed", 1), ("removed", 1)]);
-        let new = BTreeMap::from([("same", 1), ("changed", 2), ("added", 1)]);
-        assert_eq!(
-            replace(&mut map, new.clone()),
-            BTreeSet::from(["added", "changed", "removed"])
-        );
-        assert!(replace(&mut map, new).is_empty());
+    fn a_changed_gateway_affects_no_other_and_changed_senders_all_that_register() {
+        let gateway = |text: &str, register| {
+            let name = Name::new(text).expect("a name");
+            let gateway = Gateway {
+                register,
+                ..Gateway::new(name.clone())
+            };
+            (name, Arc::new(gateway))
+        };
+        let inputs = |gateways: &Table<Gateway>, senders_version| PlacementInputs {
+            gateways: gateways.clone(),
+            senders_version,
+            local: Vec::new(),
+        };
+        let before: Table<Gateway> = [gateway("a", true), gateway("b", true), gateway("c", false)]
+            .into_iter()
+            .collect();
+        let after = before.without("b");
+        let last = inputs(&before, 1);
+        let affected = |new: PlacementInputs| -> Vec<String> {
+            let names = new.affected_gateways(Some(&last));
+            names.into_iter().map(ToString::to_string).collect()
+        };
+        assert!(affected(inputs(&before, 1)).is_empty());
+        assert_eq!(affected(inputs(&after, 1)), ["b"]);
+        assert_eq!(affected(inputs(&after, 2)), ["a", "b"]);
     }
 }

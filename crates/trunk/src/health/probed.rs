@@ -23,6 +23,11 @@ impl Resources {
         self.index.probes.probed()
     }
 
+    /// The distinct targets, without user part, in the delivery lists of a trunk and of its numbers.
+    pub fn targets_of(&self, trunk: &Name) -> impl Iterator<Item = &SipTarget> {
+        self.index.probes.named_by(trunk)
+    }
+
     /// The outbound proxy through which a target is probed: that of the first party, by name, that has both.
     pub fn proxy_to(&self, target: &SipTarget) -> Option<&SipTarget> {
         self.index.probes.proxy_to(target)
@@ -46,6 +51,22 @@ mod tests {
             interval: Duration::from_secs(seconds),
             ..Probe::default()
         }
+    }
+
+    /// Nodes resolve host names again when the version rises.
+    #[test]
+    fn the_version_rises_with_a_gateway_and_not_with_a_plain_number() {
+        let built = Set::new().trunk(trunk("pbx", "10.0.0.0/8")).build();
+        let mut resources = Resources::clone(&built);
+        let version = resources.probes_version();
+        let plain = crate::Resource::Number(number("+31207000001", "pbx"));
+        resources.put(plain).unwrap();
+        assert_eq!(resources.probes_version(), version);
+        let carrier = gateway("carrier", "sip:carrier.example", &[]);
+        resources
+            .put(crate::Resource::Gateway(Box::new(carrier)))
+            .unwrap();
+        assert!(resources.probes_version() > version);
     }
 
     #[test]

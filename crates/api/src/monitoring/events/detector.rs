@@ -46,11 +46,46 @@ pub(super) struct Detector {
     /// The number of the last order of each call that has any.
     orders: BTreeMap<CallId, u32>,
     visits: ReportedVisits,
-    registrations: BTreeMap<String, Registration>,
-    /// Version counters that change when the registrations may have changed.
-    registration_versions: Option<(u64, (u64, u64))>,
+    /// Those of trunks' accounts, and ours with carriers.
+    registrations: [KnownRegistrations; 2],
     down: BTreeMap<SipTarget, u16>,
     alerts: BTreeSet<Alert>,
+}
+
+/// The last known registrations of one direction.
+#[derive(Default)]
+struct KnownRegistrations {
+    by_key: BTreeMap<String, Registration>,
+    /// Counters that change when they may have changed.
+    versions: Option<(u64, u64)>,
+}
+
+impl KnownRegistrations {
+    /// Reads the registrations again, unless `versions` are the known ones. Returns those whose state has changed.
+    fn update(
+        &mut self,
+        versions: (u64, u64),
+        read: impl FnOnce() -> Vec<Registration>,
+    ) -> Vec<Registration> {
+        if self.versions.replace(versions) == Some(versions) {
+            return Vec::new();
+        }
+        let keyed = read()
+            .into_iter()
+            .map(|registration| (registration.key(), registration));
+        let mut before = std::mem::replace(&mut self.by_key, keyed.collect());
+        let mut changed = Vec::new();
+        for (key, registration) in &self.by_key {
+            if before
+                .remove(key)
+                .is_none_or(|was| !was.has_same_state(registration))
+            {
+                changed.push(registration.clone());
+            }
+        }
+        changed.extend(before.into_values().map(Registration::gone));
+        changed
+    }
 }
 
 impl Detector {
@@ -63,12 +98,9 @@ impl Detector {
     pub(super) fn restart(&mut self, node: &NodeHandle) {
         let calls = node.cluster().read(cluster::State::live);
         self.alerts = current_alerts(node);
-        self.registrations = known_registrations(node);
-        let (down, versions) = node
-            .cluster()
-            .read(|state| (targets_down(state), versions(state)));
-        self.down = down;
-        self.registration_versions = Some(versions);
+        self.registrations = Default::default();
+        self.changed_registrations(node);
+        self.down = node.cluster().read(targets_down);
         self.calls.clear();
         self.orders.clear();
         self.visits = ReportedVisits::default();
@@ -224,40 +256,33 @@ impl Detector {
     /// Polls for changes that have no notification.
     pub(super) fn poll(&mut self, node: &NodeHandle) {
         let alerts = current_alerts(node);
-        let (down, versions, resources) = node.cluster().read(|state| {
-            (
-                targets_down(state),
-                versions(state),
-                state.resources().clone(),
-            )
-        });
-        if self.registration_versions != Some(versions) {
-            self.registration_versions = Some(versions);
-            self.update_registrations(known_registrations(node), &resources);
+        let (down, resources) = node
+            .cluster()
+            .read(|state| (targets_down(state), state.resources().clone()));
+        for registration in self.changed_registrations(node) {
+            let tenant = registration
+                .tenant(&resources)
+                .map(|name| resources.tenant_id(name));
+            self.events
+                .push(Event::new("registration", tenant, &registration));
         }
         self.update_health(down, &resources);
         self.update_alerts(alerts, &resources);
     }
 
-    fn update_registrations(&mut self, now: BTreeMap<String, Registration>, resources: &Resources) {
-        let mut before = std::mem::replace(&mut self.registrations, now);
-        let mut changed: Vec<Registration> = Vec::new();
-        for (key, registration) in &self.registrations {
-            if before
-                .remove(key)
-                .is_none_or(|was| !was.has_same_state(registration))
-            {
-                changed.push(registration.clone());
-            }
-        }
-        changed.extend(before.into_values().map(Registration::gone));
-        for registration in changed {
-            let tenant = registration
-                .tenant(resources)
-                .map(|name| resources.tenant_id(name));
-            self.events
-                .push(Event::new("registration", tenant, &registration));
-        }
+    /// The registrations whose state has changed since the last call. A changed gateway causes no read of the bindings.
+    fn changed_registrations(&mut self, node: &NodeHandle) -> Vec<Registration> {
+        let (inbound_versions, outbound_versions) = node.cluster().read(|state| {
+            let inbound = (state.bindings_version(), state.homes_version());
+            (inbound, state.probe_assignments_version())
+        });
+        let client = unrestricted_client();
+        let [inbound, outbound] = &mut self.registrations;
+        let mut changed =
+            inbound.update(inbound_versions, || registrations::inbound(node, &client));
+        changed
+            .extend(outbound.update(outbound_versions, || registrations::outbound(node, &client)));
+        changed
     }
 
     fn update_health(&mut self, now: BTreeMap<SipTarget, u16>, resources: &Resources) {
@@ -337,17 +362,6 @@ fn targets_down(state: &cluster::State) -> BTreeMap<SipTarget, u16> {
     state
         .down_targets()
         .map(|(target, down)| (target.clone(), down.status))
-        .collect()
-}
-
-fn versions(state: &cluster::State) -> (u64, (u64, u64)) {
-    (state.bindings_version(), state.probe_assignments_version())
-}
-
-fn known_registrations(node: &NodeHandle) -> BTreeMap<String, Registration> {
-    registrations::all(node, &unrestricted_client())
-        .into_iter()
-        .map(|registration| (registration.key(), registration))
         .collect()
 }
 

@@ -31,6 +31,10 @@ impl Probes {
         &self.probed
     }
 
+    pub(crate) fn named_by(&self, trunk: &Name) -> impl Iterator<Item = &SipTarget> {
+        self.named.get(trunk).into_iter().flat_map(OrdMap::keys)
+    }
+
     pub(crate) fn proxy_to(&self, target: &SipTarget) -> Option<&SipTarget> {
         if self.proxies.is_empty() {
             return None;
