@@ -79,7 +79,7 @@ impl Prepaid {
             rates,
             ..Default::default()
         };
-        [Resource::Tenant(tenant), Resource::Tariff(tariff)]
+        [Resource::Tenant(Box::new(tenant)), Resource::Tariff(tariff)]
     }
 }
 

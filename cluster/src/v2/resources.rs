@@ -34,7 +34,7 @@ impl Frozen for Resource {
 }
 
 frozen_enum! { Any = trunk::Resource {
-    Region(region: Region), Tenant(tenant: Tenant), Gateway(gateway: Box<Gateway>),
+    Region(region: Region), Tenant(tenant: Box<Tenant>), Gateway(gateway: Box<Gateway>),
     Trunk(trunk: Box<Trunk>), Number(number: Number), Flow(flow: Flow), Tariff(tariff: Tariff),
     Emergency(emergency: Emergency), Cnam(cnam: Cnam), Stir(stir: Stir), Sink(sink: Box<Sink>),
     Route(route: Route)
@@ -226,7 +226,7 @@ impl Frozen for Rates {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Resources {
     version: u64,
-    tenants: BTreeMap<Name, Tenant>,
+    tenants: BTreeMap<Name, Box<Tenant>>,
     trunks: BTreeMap<Name, Box<Trunk>>,
     gateways: BTreeMap<Name, Box<Gateway>>,
     numbers: BTreeMap<Name, Number>,

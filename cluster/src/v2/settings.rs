@@ -20,10 +20,58 @@ unchanged! {
     UnsupportedMethod, Untrusted
 }
 
-frozen! { Settings = live::Settings {
-    access: Access, identity: Identity, headers | trace: Headers, limits: Limits, destinations: Destinations, media: Media,
-    timers: Timers, probe: Probe, delivery: Delivery, redirect: Redirect, answers: Answers
-} ..older }
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    pub(super) access: Access,
+    pub(super) identity: Identity,
+    pub(super) headers: Headers,
+    pub(super) limits: Limits,
+    pub(super) destinations: Destinations,
+    pub(super) media: Media,
+    pub(super) timers: Timers,
+    pub(super) probe: Probe,
+    pub(super) delivery: Delivery,
+    pub(super) redirect: Redirect,
+    pub(super) answers: Answers,
+}
+
+impl Frozen for Settings {
+    type Live = live::Settings;
+
+    fn of(live: &live::Settings) -> Option<Settings> {
+        Some(Settings {
+            access: Frozen::of(&live.access)?,
+            identity: Frozen::of(&live.identity)?,
+            headers: Frozen::of(&(live.headers.clone(), live.trace))?,
+            limits: Frozen::of(&live.limits)?,
+            destinations: Frozen::of(&live.destinations)?,
+            media: Frozen::of(&live.media)?,
+            timers: Frozen::of(&live.timers)?,
+            probe: Frozen::of(&live.probe)?,
+            delivery: Frozen::of(&live.delivery)?,
+            redirect: Frozen::of(&live.redirect)?,
+            answers: Frozen::of(&live.answers)?,
+        })
+    }
+
+    fn into_live(self) -> live::Settings {
+        let mut live: live::Settings = super::older();
+        let (headers, trace) = self.headers.into_live();
+        live.trace = trace;
+        live.access = self.access.into_live();
+        live.identity = self.identity.into_live();
+        live.headers = headers;
+        live.limits = self.limits.into_live();
+        live.destinations = self.destinations.into_live();
+        live.media = self.media.into_live();
+        live.timers = self.timers.into_live();
+        live.probe = self.probe.into_live();
+        live.delivery = self.delivery.into_live();
+        live.redirect = self.redirect.into_live();
+        live.answers = self.answers.into_live();
+        live
+    }
+}
 
 frozen! { Access = live::Access {
     networks: Vec<IpNet>, hosts: Vec<String>, ports: Vec<u16>, transports: Vec<Transport>, ipv6: bool, auth: Vec<AuthMethod>,

@@ -12,13 +12,13 @@ use crate::test_cluster::TestCluster;
 
 fn tenant(called: &str, domain: Option<&str>) -> Resource {
     let domain = domain.map(str::to_owned);
-    Resource::Tenant(Tenant {
+    Resource::Tenant(Box::new(Tenant {
         name: name(called),
         account_sid: None,
         domain,
         credit: None,
         ..Default::default()
-    })
+    }))
 }
 
 fn token(called: &str, tenant: Option<&str>) -> Token {

@@ -17,13 +17,13 @@ fn money(text: &str) -> Money {
 
 pub fn tenant(credit: Option<&str>) -> Resource {
     let credit = credit.map(money);
-    Resource::Tenant(Tenant {
+    Resource::Tenant(Box::new(Tenant {
         name: name("house"),
         account_sid: None,
         domain: None,
         credit,
         ..Default::default()
-    })
+    }))
 }
 
 pub fn tariff(increments: [u32; 2], per_minute: &str, setup: &str) -> Resource {
@@ -652,12 +652,12 @@ impl Prepaid {
 fn capped(per_hour: &str, per_day: &str) -> Resource {
     let cap_per_hour = Some(money(per_hour));
     let cap_per_day = Some(money(per_day));
-    Resource::Tenant(Tenant {
+    Resource::Tenant(Box::new(Tenant {
         name: name("house"),
         cap_per_hour,
         cap_per_day,
         ..Tenant::default()
-    })
+    }))
 }
 
 #[test]

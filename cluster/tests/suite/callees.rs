@@ -17,10 +17,10 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         trunk.settings.limits.concurrent = Some(concurrent);
     });
     bench.put(vec![
-        Resource::Tenant(Tenant {
+        Resource::Tenant(Box::new(Tenant {
             name: name("barn"),
             ..Tenant::default()
-        }),
+        })),
         trunk("shop", |_| ()),
         yard,
     ]);

@@ -707,7 +707,7 @@ fn a_tenant_is_stored_as_it_was_before_there_was_credit() {
             credit,
             ..Default::default()
         };
-        Command::PutResources(vec![Resource::Tenant(tenant)])
+        Command::PutResources(vec![Resource::Tenant(Box::new(tenant))])
     };
     small(put(None, None), &[2, 1, 1, 1, b't', 0, 0]);
     small(put(Some("d"), None), &[2, 1, 1, 1, b't', 0, 1, 1, b'd']);

@@ -48,7 +48,7 @@ fn credit_and_incoming_are_fields_of_their_own() {
         ..Tenant::default()
     };
     assert_eq!(
-        numbered(put(Resource::Tenant(tenant))),
+        numbered(put(Resource::Tenant(Box::new(tenant)))),
         [2, 1, 1, 2, 1, 1, 1, b't', 4, 1, 1, 5]
     );
     let rates = vec![Rate {

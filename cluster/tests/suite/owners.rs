@@ -17,7 +17,7 @@ fn customer(tenant: &str) -> Vec<Resource> {
         trunk.tenant = Some(name(tenant));
         trunk.tariff = Some(name("retail"));
     });
-    vec![Resource::Tenant(prepaid), trunk]
+    vec![Resource::Tenant(Box::new(prepaid)), trunk]
 }
 
 /// A cluster with the shop, and the admission of one of its calls that is not applied yet.

@@ -225,7 +225,11 @@ fn a_snapshot_of_80f8b23_with_all_resources_in_one_section_above_64_mib_is_read(
     };
     cluster.propose(
         1,
-        Command::PutResources((0..9).map(tenant).map(Resource::Tenant).collect()),
+        Command::PutResources(
+            (0..9)
+                .map(|n| Resource::Tenant(Box::new(tenant(n))))
+                .collect(),
+        ),
     );
     let bytes = cluster
         .state

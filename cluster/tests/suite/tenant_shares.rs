@@ -8,10 +8,10 @@ use crate::nodes::Nodes;
 use crate::support::{name, pause, virtually};
 
 pub fn tenant(called: &str) -> Resource {
-    Resource::Tenant(Tenant {
+    Resource::Tenant(Box::new(Tenant {
         name: name(called),
         ..Tenant::default()
-    })
+    }))
 }
 
 fn token(tenant: &str, number: u16) -> Token {

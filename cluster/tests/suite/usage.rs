@@ -32,7 +32,7 @@ async fn nodes_with_tenant(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes
         trunk.tariff = Some(name("nl"));
     });
     let set = vec![
-        Resource::Tenant(tenant),
+        Resource::Tenant(Box::new(tenant)),
         tariff([1, 1], "0.6", "0"),
         line,
         gateway("g", None),

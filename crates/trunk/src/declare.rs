@@ -11,7 +11,7 @@
 /// If the default would change what older data means, `older VALUE` before `since` gives the value that such data has.
 /// The default then applies only to new resources, and a file that omits the key keeps the stored value.
 ///
-/// A table of which a cluster has millions is declared as `Name with RareName`, and `rare true` after `since` moves a setting into
+/// A table of which a cluster has very many is declared as `Name with RareName`, and `rare true` after `since` moves a setting into
 /// the second struct. That takes no room while all its settings have their defaults, and is reached through `Deref`.
 macro_rules! settings {
     ($(#[doc = $about:literal])+ $name:ident $(with $rare_name:ident)? { $(

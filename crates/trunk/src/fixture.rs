@@ -69,7 +69,7 @@ impl Set {
     }
 
     pub(crate) fn tenant(mut self, tenant: Tenant) -> Set {
-        self.0.push(Resource::Tenant(tenant));
+        self.0.push(Resource::Tenant(Box::new(tenant)));
         self
     }
 

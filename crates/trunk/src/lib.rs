@@ -61,8 +61,8 @@ pub use model::owners::{ForeignUse, Owners};
 pub use model::party_resource::PartyResource;
 pub use model::references::Reference;
 pub use model::resource::{
-    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number, Rate,
-    Region, Resource, Stir, Sum, Tariff, Tenant, Trunk,
+    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number,
+    RareNumberSettings, Rate, Region, Resource, Stir, Sum, Tariff, Tenant, Trunk,
 };
 pub use model::resources::{
     Applied, ApplyError, Change, DeleteError, ResourceRef, Resources, Table,

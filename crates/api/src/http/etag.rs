@@ -110,13 +110,13 @@ mod tests {
 
     fn tenant(domain: &str) -> Resource {
         let name = Name::new("house").unwrap();
-        Resource::Tenant(Tenant {
+        Resource::Tenant(Box::new(Tenant {
             name,
             account_sid: None,
             domain: Some(domain.to_owned()),
             credit: None,
             ..Default::default()
-        })
+        }))
     }
 
     fn holds(name: HeaderName, value: &str, stored: Option<&Resource>) -> bool {

@@ -295,10 +295,10 @@ pub(crate) fn empty_resource(kind: Kind) -> Resource {
             name,
             ..Region::default()
         }),
-        Kind::Tenant => Resource::Tenant(Tenant {
+        Kind::Tenant => Resource::Tenant(Box::new(Tenant {
             name,
             ..Tenant::default()
-        }),
+        })),
         Kind::Gateway => Resource::Gateway(Box::new(Gateway::new(name))),
         Kind::Trunk => Resource::Trunk(Box::new(Trunk::new(name))),
         Kind::Number => Resource::Number(Number {

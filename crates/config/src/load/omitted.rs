@@ -1,7 +1,7 @@
 //! The keys that a set of files leaves as they are stored.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use trunk::{Kind, Resource, Word};
 
@@ -10,23 +10,41 @@ use crate::load::profiles;
 
 /// The kept keys that each resource of a set omits, by its position in the set.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Omitted(BTreeMap<usize, Vec<&'static str>>);
+pub(crate) struct Omitted(BTreeMap<usize, Arc<[&'static str]>>);
 
 impl Omitted {
     pub(crate) fn of(items: &[Item]) -> Omitted {
-        let keys = items.iter().map(omitted_by).enumerate();
-        Omitted(keys.filter(|(_, keys)| !keys.is_empty()).collect())
+        let mut omitted = BTreeMap::new();
+        // Neighbours mostly omit the same keys, and share their list.
+        let mut last: Arc<[&str]> = Arc::default();
+        for (position, item) in items.iter().enumerate() {
+            let keys = omitted_by(item);
+            if *last != *keys {
+                last = keys.into();
+            }
+            if !last.is_empty() {
+                omitted.insert(position, last.clone());
+            }
+        }
+        Omitted(omitted)
     }
 
     /// Those of one resource.
     pub(crate) fn keys(&self, position: usize) -> &[&'static str] {
-        self.0.get(&position).map(Vec::as_slice).unwrap_or_default()
+        self.0.get(&position).map_or(&[], Arc::as_ref)
     }
 
     /// Forgets the keys that the resource at the same position of another set has.
     pub(crate) fn intersect(&mut self, other: &Omitted) {
         for (position, keys) in &mut self.0 {
-            keys.retain(|key| other.keys(*position).contains(key));
+            let others = other.keys(*position);
+            if **keys != *others {
+                *keys = keys
+                    .iter()
+                    .copied()
+                    .filter(|key| others.contains(key))
+                    .collect();
+            }
         }
     }
 
@@ -44,7 +62,7 @@ impl Omitted {
             };
             let stored = stored(resource.kind(), resource.name());
             let mut as_new = resource.clone();
-            for key in keys {
+            for key in keys.iter() {
                 keep(resource, key, stored.as_ref(), version);
                 keep(&mut as_new, key, None, version);
             }
@@ -61,7 +79,7 @@ impl Omitted {
             let Some(resource) = set.get(*position) else {
                 continue;
             };
-            for key in keys {
+            for key in keys.iter() {
                 let mut as_new = resource.clone();
                 keep(&mut as_new, key, None, version);
                 if as_new != *resource {

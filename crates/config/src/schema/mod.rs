@@ -29,7 +29,7 @@ use crate::schema::visit::{Diagnostic, Visit};
 pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
     match resource {
         Resource::Region(region) => walk::<Keys, _, _>(region, v),
-        Resource::Tenant(tenant) => walk::<Keys, _, _>(tenant, v),
+        Resource::Tenant(tenant) => walk::<Keys, _, _>(&mut **tenant, v),
         Resource::Gateway(gateway) => visit_gateway(gateway, v),
         Resource::Trunk(trunk) => {
             walk::<Keys, _, _>(&mut **trunk, v);

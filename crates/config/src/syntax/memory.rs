@@ -2,7 +2,8 @@
 //! before the memory is allocated.
 
 use toml_parser::lexer::TokenKind;
-use trunk::{Gateway, Kind, Resource, Trunk};
+use trunk::settings::RareSettings;
+use trunk::{Gateway, Kind, RareNumberSettings, Resource, Trunk};
 
 /// Takes bytes from a memory budget, or says why it has too few.
 pub type Reserve<'a> = &'a dyn Fn(usize) -> Result<(), String>;
@@ -52,9 +53,9 @@ pub(crate) fn of_toml_errors(text: &str) -> usize {
 /// For a resource with its defaults.
 pub(crate) fn of_resource(kind: Kind) -> usize {
     let boxed = match kind {
-        Kind::Number => 0,
-        Kind::Trunk => 2 * size_of::<Trunk>(),
-        Kind::Gateway => 2 * size_of::<Gateway>(),
+        Kind::Number => size_of::<RareNumberSettings>(),
+        Kind::Trunk => 2 * (size_of::<Trunk>() + size_of::<RareSettings>()),
+        Kind::Gateway => 2 * (size_of::<Gateway>() + size_of::<RareSettings>()),
         _ => TABLE_BYTES,
     };
     RESOURCE_COPIES * (size_of::<Resource>() + boxed)

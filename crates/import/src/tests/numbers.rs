@@ -10,10 +10,10 @@ use crate::{NumberOptions, Reading};
 fn resources() -> Resources {
     let name = |text: &str| Name::new(text).expect("a name");
     let tenant = |text: &str| {
-        Resource::Tenant(Tenant {
+        Resource::Tenant(Box::new(Tenant {
             name: name(text),
             ..Tenant::default()
-        })
+        }))
     };
     let trunk = |text: &str, of: &str| {
         Resource::Trunk(Box::new(Trunk {

@@ -71,6 +71,7 @@ impl Resource {
             Resource::Route(route) => route.copy_key(key, source!(Route)),
             Resource::Schedule(schedule) => schedule.copy_key(key, source!(Schedule)),
         }
+        self.shrink();
     }
 
     /// The entries of a trunk's or number's delivery lists.
@@ -114,6 +115,7 @@ impl Resource {
             Resource::Number(number) => number.provider_targets = stored,
             _ => {}
         }
+        self.shrink();
     }
 
     /// Records the provider's flows and schedules that a tenant has taken out of a trunk or number that replaces `old`.
@@ -136,6 +138,7 @@ impl Resource {
             Resource::Number(number) => number.removed_by_tenant = removed,
             _ => {}
         }
+        self.shrink();
     }
 
     /// The provider's flows and schedules that its tenant may put back into its targets.

@@ -155,10 +155,10 @@ mod tests {
 
     fn create(resources: &mut Resources) -> String {
         resources
-            .put(Resource::Tenant(Tenant {
+            .put(Resource::Tenant(Box::new(Tenant {
                 name: bakery(),
                 ..Tenant::default()
-            }))
+            })))
             .expect("a tenant");
         resources.tenant_id(&bakery()).to_string()
     }

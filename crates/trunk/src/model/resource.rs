@@ -99,7 +99,7 @@ pub enum Resource {
     /// `[[region]]`.
     Region(Region),
     /// `[[tenant]]`.
-    Tenant(Tenant),
+    Tenant(Box<Tenant>),
     /// `[[gateway]]`.
     Gateway(Box<Gateway>),
     /// `[[trunk]]`.
@@ -257,6 +257,16 @@ impl Resource {
             Resource::Number(number) => has_service(&number.delivery),
             Resource::Flow(flow) => flow.typed_steps().iter().any(in_step),
             _ => false,
+        }
+    }
+
+    /// Frees the rare settings, if a change has left them at their defaults.
+    pub(crate) fn shrink(&mut self) {
+        match self {
+            Resource::Number(number) => number.rare.shrink(),
+            Resource::Trunk(trunk) => trunk.settings.rare.shrink(),
+            Resource::Gateway(gateway) => gateway.settings.rare.shrink(),
+            _ => {}
         }
     }
 
@@ -527,21 +537,16 @@ impl Trunk {
     /// Earlier formats store none of these settings, and a trunk in such a format has the values of its profile.
     #[must_use]
     pub fn with_implied_exchanged(mut self) -> Trunk {
-        let Settings {
-            access,
-            limits,
-            media,
-            ..
-        } = &mut self.settings;
+        let settings = &mut self.settings;
         match self.profile.as_str() {
-            "flowroute" => media.t38_9600 ^= true,
+            "flowroute" => settings.media.t38_9600 ^= true,
             "kwebbl" => {
-                access.challenge_options ^= true;
-                limits.count_incoming ^= true;
+                settings.access.challenge_options ^= true;
+                settings.limits.count_incoming ^= true;
             }
             "exotel" => {
-                media.srtp_with_tls ^= true;
-                access.from_account = match access.from_account.take() {
+                settings.media.srtp_with_tls ^= true;
+                settings.access.from_account = match settings.access.from_account.take() {
                     None => Some("pstn".to_owned()),
                     other => other.filter(|label| label != "pstn"),
                 };

@@ -133,10 +133,16 @@ impl ServiceAddress<'_> {
     /// Those in the delivery lists and the recorders of a resource. A flow lists its own in `tenant_addresses`.
     pub fn all_of(resource: &mut Resource) -> Vec<ServiceAddress<'_>> {
         let (lists, recorders) = match resource {
-            Resource::Number(number) => (
-                vec![&mut number.rare.get_mut().forward, &mut number.delivery],
-                None,
-            ),
+            Resource::Number(number) => {
+                // A mutable borrow would give the rare settings their memory.
+                let has_forward = !number.forward.is_empty();
+                let mut lists = Vec::with_capacity(2);
+                if has_forward {
+                    lists.push(&mut number.rare.get_mut().forward);
+                }
+                lists.push(&mut number.delivery);
+                (lists, None)
+            }
             Resource::Trunk(trunk) => ServiceAddress::lists(&mut trunk.settings),
             Resource::Gateway(gateway) => ServiceAddress::lists(&mut gateway.settings),
             _ => return Vec::new(),
@@ -161,12 +167,13 @@ impl ServiceAddress<'_> {
     fn lists(
         settings: &mut crate::Settings,
     ) -> (Vec<&mut Vec<TargetSpec>>, Option<&mut Vec<RecorderUri>>) {
+        let has_recorders = !settings.recording.siprec.is_empty();
         (
             vec![
                 &mut settings.delivery.targets,
                 &mut settings.delivery.failover,
             ],
-            Some(&mut settings.recording.siprec),
+            has_recorders.then(|| &mut settings.rare.get_mut().recording.siprec),
         )
     }
 }

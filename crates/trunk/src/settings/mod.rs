@@ -37,40 +37,40 @@ pub use tls::Tls;
 
 settings! {
     /// The settings that trunks and gateways share. A profile is one such set of values.
-    Settings {
+    Settings with RareSettings {
         /// Storage of its calls' SIP messages for `banyan trace`: `memory` keeps the latest messages of all calls,
         /// `disk` also keeps them on disk, for the time set in `[trace]` of the node file.
         1 trace: Trace = Trace::Memory, OneOf, since 13;
         /// `[trunk.access]`.
         2 access: Access = Access::default(), Table;
         /// `[trunk.identity]`.
-        3 identity: Identity = Identity::default(), Table;
+        3 identity: Identity = Identity::default(), Table, rare true;
         /// `[trunk.headers]`.
-        4 headers: Headers = Headers::default(), Table;
+        4 headers: Headers = Headers::default(), Table, rare true;
         /// `[trunk.limits]`.
         5 limits: Limits = Limits::default(), Table;
         /// `[trunk.destinations]`.
-        6 destinations: Destinations = Destinations::default(), Table;
+        6 destinations: Destinations = Destinations::default(), Table, rare true;
         /// `[trunk.media]`.
-        7 media: Media = Media::default(), Table;
+        7 media: Media = Media::default(), Table, rare true;
         /// `[trunk.timers]`.
-        8 timers: Timers = Timers::default(), Table;
+        8 timers: Timers = Timers::default(), Table, rare true;
         /// `[trunk.probe]`.
         9 probe: Probe = Probe::default(), Table;
         /// `[trunk.delivery]`.
         10 delivery: Delivery = Delivery::default(), Table;
         /// `[trunk.redirect]`.
-        11 redirect: Redirect = Redirect::default(), Table;
+        11 redirect: Redirect = Redirect::default(), Table, rare true;
         /// `[trunk.answers]`.
-        12 answers: Answers = Answers::default(), Table;
+        12 answers: Answers = Answers::default(), Table, rare true;
         /// `[trunk.transfer]`.
-        13 transfer: Transfer = Transfer::default(), Table;
+        13 transfer: Transfer = Transfer::default(), Table, rare true;
         /// `[trunk.outbound]`.
-        14 outbound: Outbound = Outbound::default(), Table;
+        14 outbound: Outbound = Outbound::default(), Table, rare true;
         /// `[trunk.tls]`.
-        15 tls: Tls = Tls::default(), Table;
+        15 tls: Tls = Tls::default(), Table, rare true;
         /// `[trunk.recording]`.
-        16 recording: Recording = Recording::default(), Table;
+        16 recording: Recording = Recording::default(), Table, rare true;
     }
 }
 

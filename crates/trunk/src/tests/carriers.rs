@@ -345,7 +345,7 @@ fn fl9_a_tenants_route_is_for_its_calls_alone() {
     mine.tenant = Some(name("house"));
     let others = route("others", &["+31"], &["other"]);
     let house: Vec<Resource> = vec![
-        Resource::Tenant(tenant("house", "1")),
+        Resource::Tenant(Box::new(tenant("house", "1"))),
         Resource::Trunk(Box::new(owned("office"))),
         Resource::Route(mine),
         Resource::Route(others),
@@ -363,7 +363,7 @@ fn fl9_a_tenants_route_is_for_its_calls_alone() {
 
 #[test]
 fn ambiguous_routing_is_refused() {
-    let house = || Resource::Tenant(tenant("house", "1"));
+    let house = || Resource::Tenant(Box::new(tenant("house", "1")));
     let own = || Gateway {
         tenant: Some(name("house")),
         ..priced("own", 1, None)

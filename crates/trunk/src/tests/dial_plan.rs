@@ -310,7 +310,7 @@ fn a_country_brings_its_emergency_numbers_and_public_short_numbers() {
                 pbx.settings.destinations.deny_prefixes = vec!["+98".into()];
             },
             vec![
-                Resource::Tenant(tenant),
+                Resource::Tenant(Box::new(tenant)),
                 carrier("us", &["+1"]),
                 carrier("area", &["+19", "+331", "+491"]),
             ],
@@ -752,10 +752,10 @@ fn a_branch_presents_its_own_number_in_any_form() {
 #[test]
 fn a_tenant_does_not_reach_another_tenants_extension() {
     let tenant = |tenant: &str| {
-        Resource::Tenant(Tenant {
+        Resource::Tenant(Box::new(Tenant {
             name: name(tenant),
             ..Tenant::default()
-        })
+        }))
     };
     for (owner, is_reached) in [(Some("acme"), true), (None, true), (Some("rival"), false)] {
         let other = Trunk {

@@ -55,7 +55,7 @@ fn a_dangling_reference_applies_nothing() {
         name: "+31201234567".into(),
     };
     let set = vec![
-        Resource::Tenant(tenant("t", "s")),
+        Resource::Tenant(Box::new(tenant("t", "s"))),
         Resource::Number(number("+31201234567", "gone")),
     ];
     assert_eq!(
@@ -159,4 +159,34 @@ fn two_trunks_may_not_share_a_username() {
         second: name("b"),
     };
     assert_eq!(resources.apply(vec![with("a"), with("b")]), Err(shared));
+}
+
+#[test]
+fn default_settings_take_no_room_and_equal_ones_are_shared() {
+    let mut set = Set::new();
+    for (index, name) in ["plain", "first", "second"].into_iter().enumerate() {
+        let mut new = trunk(name, &format!("10.0.0.{index}/32"));
+        // Writing a default must not cost memory either.
+        new.settings.media.t38_9600 = index > 0;
+        set = set.trunk(new);
+    }
+    let resources = set.build();
+    let media = |name: &str| &resources.trunks[name].media;
+    let defaults = crate::Settings::default();
+    assert!(std::ptr::eq(media("plain"), &raw const defaults.media));
+    assert!(std::ptr::eq(media("first"), media("second")));
+    assert!(media("second").t38_9600 && !media("plain").t38_9600);
+}
+
+#[test]
+fn preparing_a_number_for_storage_gives_its_rare_settings_no_room() {
+    let defaults = crate::Number::default();
+    let takes_no_room = |resource: &Resource| matches!(resource, Resource::Number(number) if std::ptr::eq(&raw const number.forward, &raw const defaults.forward));
+    let mut new = Resource::Number(number("+31207000001", "pbx"));
+    new.keep("forward", None, 16);
+    assert!(takes_no_room(&new));
+    assert!(crate::ServiceAddress::all_of(&mut new).is_empty());
+    assert!(takes_no_room(&new));
+    new.record_authors(None, false);
+    assert!(takes_no_room(&new));
 }

@@ -18,8 +18,9 @@ use crate::model::route::Route;
 use crate::numbering::dial_plan::NationalPlan;
 use crate::policy::suspension::Suspended;
 use crate::routing::carriers::Carriers;
-use crate::settings::Trace;
+use crate::settings::{RareSettings, Trace};
 use crate::value::name::Name;
+use crate::value::rare::Rare;
 
 pub(crate) use ranges::span;
 pub use sources::Hosts;
@@ -41,6 +42,8 @@ pub(crate) struct Index {
     /// The gateways for numbers that are not ours.
     pub(crate) carriers: Carriers,
     pub(crate) routing_changes: routing_changes::RoutingChanges,
+    /// The last rare settings of trunks. Trunks of one profile or one file mostly have the same, and share them.
+    pub(crate) recent_settings: Vec<Rare<RareSettings>>,
     /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
     accounts: OrdMap<(String, Name), u8>,
     /// User names that were given to a second trunk since the last check.

@@ -128,7 +128,7 @@ impl Resources {
             Kind::Tenant => self
                 .tenants
                 .get(name)
-                .map(|tenant| Resource::Tenant((**tenant).clone())),
+                .map(|tenant| Resource::Tenant(Box::new((**tenant).clone()))),
             Kind::Gateway => self
                 .gateways
                 .get(name)
@@ -409,7 +409,9 @@ impl Resources {
         }
         match kind {
             Kind::Region => page(&self.regions, after, limit, Resource::Region),
-            Kind::Tenant => page(&self.tenants, after, limit, Resource::Tenant),
+            Kind::Tenant => page(&self.tenants, after, limit, |tenant| {
+                Resource::Tenant(Box::new(tenant))
+            }),
             Kind::Gateway => page(&self.gateways, after, limit, |gateway| {
                 Resource::Gateway(Box::new(gateway))
             }),
@@ -511,12 +513,16 @@ impl Resources {
             ),
             None => {}
         }
-        if let Resource::Number(number) = &mut resource {
-            number.rare.shrink();
-            // The numbers of a trunk share one copy of its name.
-            if let Some(trunk) = self.trunk_of(number) {
-                number.trunk = Some(trunk.name.clone());
+        resource.shrink();
+        match &mut resource {
+            Resource::Number(number) => {
+                // The numbers of a trunk share one copy of its name.
+                if let Some(trunk) = self.trunk_of(number) {
+                    number.trunk = Some(trunk.name.clone());
+                }
             }
+            Resource::Trunk(trunk) => trunk.settings.rare.share(&mut self.index.recent_settings),
+            _ => {}
         }
         self.store(resource.clone());
         self.index.add(
@@ -615,7 +621,7 @@ impl Resources {
                 self.regions.insert(region.name.clone(), Arc::new(region));
             }
             Resource::Tenant(tenant) => {
-                self.tenants.insert(tenant.name.clone(), Arc::new(tenant));
+                self.tenants.insert(tenant.name.clone(), Arc::from(tenant));
             }
             Resource::Gateway(gateway) => {
                 self.gateways
