@@ -14,6 +14,8 @@ use crate::rate::Rate;
 pub struct Encoder {
     rate: Rate,
     state: State,
+    /// The number of samples in the last packet.
+    last_length: Option<usize>,
 }
 
 enum State {
@@ -36,7 +38,11 @@ impl Encoder {
             (None, AudioCodec::G722) => State::G722(Box::default()),
             (None, _) => State::Opus(None, parameters),
         };
-        Encoder { rate, state }
+        Encoder {
+            rate,
+            state,
+            last_length: None,
+        }
     }
 
     /// The rate of the samples that it takes.
@@ -46,10 +52,20 @@ impl Encoder {
 
     /// Appends the payload for one packet's samples: for Opus, those of 10, 20, 40 or 60 ms.
     pub fn encode(&mut self, samples: &[i16], out: &mut Vec<u8>) {
+        let last_length = self.last_length.replace(samples.len());
         match &mut self.state {
             State::G711(law) => out.extend(samples.iter().map(|sample| encode(*law, *sample))),
             State::G722(encoder) => out.extend(encoder.encode(samples)),
             State::Opus(encoder, parameters) => {
+                // After a change of the packet time, the library encodes only noise. A new encoder begins with
+                // silence, which brings the peer's decoder to its state.
+                let silence;
+                let mut samples = samples;
+                if last_length.is_some_and(|length| length != samples.len()) {
+                    *encoder = None;
+                    silence = vec![0; samples.len()];
+                    samples = &silence;
+                }
                 if encoder.is_none() {
                     *encoder = new_opus_encoder(self.rate, *parameters);
                 }

@@ -142,3 +142,26 @@ fn the_laws_are_translated_by_table() {
         [0xFE, 0x80, 0x00]
     );
 }
+
+#[test]
+fn opus_keeps_its_level_when_the_packet_time_changes() {
+    for rate in [Rate::Narrow, Rate::Wide] {
+        let mut encoder = Encoder::new(AudioCodec::Opus, rate);
+        let mut decoder = Decoder::new(AudioCodec::Opus, rate);
+        for ptime in [20, 40, 20, 60, 10] {
+            let mut out = Vec::new();
+            for frame in tone(rate, 600).chunks(ptime * rate.per_ms()) {
+                let mut packet = Vec::new();
+                encoder.encode(frame, &mut packet);
+                assert!(decoder.decode(&packet, &mut out));
+            }
+            let peak = out.iter().map(|sample| sample.unsigned_abs()).max();
+            assert!(peak < Some(12_000), "{rate:?} {ptime} ms: {peak:?}");
+            let level = level(rate, &out[out.len() / 2..]);
+            assert!(
+                (6_500.0..9_000.0).contains(&level),
+                "{rate:?} {ptime} ms: {level}"
+            );
+        }
+    }
+}
