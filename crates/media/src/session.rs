@@ -75,13 +75,21 @@ impl RelaySession {
         if let Some(capture) = self.router.capture_mut() {
             capture.set_tap(entry.tap);
         }
+        let listener = self.playback_side();
+        let mut is_listener_resumed = false;
         for (side, config) in sides(&entry) {
             if let Some(endpoint) = self.router.udp_mut(endpoint_of(side)) {
+                is_listener_resumed |=
+                    listener == Some(side) && config.receives && !endpoint.receives();
                 let resumed = resumed(&entry, side);
                 endpoint.update(now, entry.kind, config, entry.silence, resumed);
             }
         }
         self.apply_formats(now, entry);
+        // During hold, the listener's decoder has missed frames.
+        if is_listener_resumed && let Some(player) = self.router.player_mut(PLAYER) {
+            player.repeat_lead_in();
+        }
     }
 
     fn apply_formats(&mut self, now: Instant, entry: RelayEntry) {

@@ -44,7 +44,7 @@ impl Clip {
     }
 
     /// The first sample of a frame; `None` during the lead-in.
-    fn position(&self, frame: usize) -> Option<usize> {
+    pub fn position(&self, frame: usize) -> Option<usize> {
         Some(self.start + frame.checked_sub(self.lead_in)? * SAMPLES)
     }
 }

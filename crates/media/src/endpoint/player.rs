@@ -137,10 +137,7 @@ impl Player {
             Sound::Music { from, .. } => (from, true),
             Sound::Silence | Sound::Ringing => return,
         };
-        let mut start = from.as_millis() as usize * (RATE as usize / 1000);
-        if is_music && self.lead_in > 0 {
-            start -= start % RESUME_STEP;
-        }
+        let start = from.as_millis() as usize * (RATE as usize / 1000);
         self.is_loading = false;
         self.clip = None;
         if let Some(prompt) = prompt.filter(|prompt| prompt.length() > 0) {
@@ -148,7 +145,20 @@ impl Player {
         }
     }
 
-    fn begin(&mut self, prompt: Prompt, start: usize, is_repeated: bool) {
+    /// Continues the clip after another lead-in, if the listener needs one.
+    pub fn repeat_lead_in(&mut self) {
+        if self.lead_in > 0
+            && let Some(clip) = self.clip.take()
+        {
+            let start = clip.position(self.frame).unwrap_or(clip.start);
+            self.begin(clip.prompt, start, clip.is_repeated);
+        }
+    }
+
+    fn begin(&mut self, prompt: Prompt, mut start: usize, is_repeated: bool) {
+        if is_repeated && self.lead_in > 0 {
+            start -= start % RESUME_STEP;
+        }
         self.frame = 0;
         self.clip = Some(Clip {
             prompt,

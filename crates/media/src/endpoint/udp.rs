@@ -78,6 +78,11 @@ impl UdpEndpoint {
         self.latch.update(now, config);
     }
 
+    /// Whether the peer is sent RTP. It is not during hold.
+    pub const fn receives(&self) -> bool {
+        self.receives
+    }
+
     /// Validates a datagram from the network and decrypts it in place.
     #[inline]
     pub fn receive(

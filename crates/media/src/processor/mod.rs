@@ -40,6 +40,7 @@ use keypad::Keypad;
 use outbound::Outbound;
 use reorder::{Arrival, Reorder};
 use reports::Reports;
+pub(crate) use shared_frames::lead_in;
 
 /// A packet that the processor has generated.
 #[derive(Debug)]
@@ -211,17 +212,6 @@ impl Processor {
         }
         self.listener = listener;
         self.is_waiting = false;
-    }
-
-    /// The frames of silence with which the listener's clips must begin.
-    pub fn lead_in(&self) -> usize {
-        let [ingress, egress] = &self.peers;
-        let peer = match self.listener {
-            Some(RelaySide::Ingress) => ingress,
-            Some(RelaySide::Egress) => egress,
-            None => return 0,
-        };
-        peer.outbound.as_ref().map_or(0, Outbound::lead_in)
     }
 
     /// Takes a decrypted packet of a peer.

@@ -146,7 +146,7 @@ impl Outbound {
         out: &mut VecDeque<Generated>,
     ) {
         match (frame, self.frame_format()) {
-            (Some((clip, 0)), Some(format)) if clip.lead_in >= self.lead_in() => {
+            (Some((clip, 0)), Some(format)) if clip.lead_in >= lead_in(format.codec) => {
                 self.pause(self.source.pause_before(now, chunk), out);
                 self.pending.clear();
                 self.encoder = None;
@@ -187,19 +187,10 @@ impl Outbound {
         }
     }
 
-    /// The frames of silence with which a clip must begin for the peer to share its frames; 0 if it can't.
-    pub fn lead_in(&self) -> usize {
-        let is_one_frame = self.packet_samples() == 20 * self.rate.per_ms();
-        if is_one_frame {
-            lead_in(self.format.codec)
-        } else {
-            0
-        }
-    }
-
     /// The format in which the peer can take shared frames now: G.722 or Opus, in packets of 20 ms.
     fn frame_format(&self) -> Option<FrameFormat> {
-        if self.lead_in() == 0 || self.has_keys() {
+        let is_one_frame = self.packet_samples() == 20 * self.rate.per_ms();
+        if !is_one_frame || self.format.codec.law().is_some() || self.has_keys() {
             return None;
         }
         Some(FrameFormat {

@@ -94,7 +94,7 @@ pub(super) struct FrameFormat {
 }
 
 /// The frames of silence after which a decoder in any state follows a new encoder. With fewer, G.722 has bursts of full scale.
-pub(super) const fn lead_in(codec: AudioCodec) -> usize {
+pub(crate) const fn lead_in(codec: AudioCodec) -> usize {
     match codec {
         AudioCodec::Pcma | AudioCodec::Pcmu => 0,
         AudioCodec::G722 => 15,

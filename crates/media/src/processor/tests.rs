@@ -4,7 +4,6 @@ use codec::{Decoder, Encoder};
 use env::{AudioCodec, AudioFormat, EventFormat, FileRecording};
 use machine::Rng;
 
-use super::shared_frames::lead_in;
 use super::*;
 use crate::packet::read_rtp;
 

@@ -12,6 +12,7 @@ use crate::dtmf::tones::tone;
 /// A session and its time.
 struct Caller {
     session: RelaySession,
+    entry: RelayEntry,
     ms: u64,
     playbacks: u32,
 }
@@ -39,7 +40,8 @@ impl Caller {
             ..entry()
         };
         Caller {
-            session: RelaySession::new(at(0), ID, entry),
+            session: RelaySession::new(at(0), ID, entry.clone()),
+            entry,
             ms: 0,
             playbacks: 0,
         }
@@ -153,7 +155,7 @@ fn a_caller_whose_music_has_ended_keeps_nothing_of_it() {
 }
 
 #[test]
-fn only_a_caller_that_shares_frames_waits_for_a_prompt() {
+fn a_prompt_begins_after_300_ms_at_any_packet_time() {
     let periods_until_finished = |ptime_ms| {
         let mut caller = Caller::new(ptime_ms);
         let sound = Sound::Prompt {
@@ -167,7 +169,7 @@ fn only_a_caller_that_shares_frames_waits_for_a_prompt() {
             caller.session.poll_event().is_some()
         })
     };
-    assert_eq!([20, 40].map(periods_until_finished), [Some(115), Some(100)]);
+    assert_eq!([20, 40].map(periods_until_finished), [Some(115); 2]);
 }
 
 #[test]
@@ -177,4 +179,17 @@ fn tones_of_a_caller_are_ignored_during_music_and_are_digits_after_it() {
     assert!(!caller.press());
     caller.play(Sound::Silence, None);
     assert!(caller.press());
+}
+
+#[test]
+fn music_begins_again_with_its_lead_in_after_hold() {
+    let mut caller = Caller::new(20);
+    caller.play(music(), Some(&recording()));
+    let first = caller.pass(40);
+    let mut held = caller.entry.clone();
+    held.ingress.receives = false;
+    caller.session.update(at(caller.ms), held);
+    assert!(caller.pass(35).is_empty());
+    caller.session.update(at(caller.ms), caller.entry.clone());
+    assert_eq!(caller.pass(40), first);
 }

@@ -8,7 +8,7 @@ use machine::Instant;
 use super::{EGRESS, INGRESS, PLAYER, PROCESSOR, RelaySession, endpoint_of};
 use crate::endpoint::Endpoint;
 use crate::packet::{Component, Packet, read_rtp};
-use crate::processor::Processor;
+use crate::processor::{Processor, lead_in};
 use crate::translation::Translation;
 
 /// A generated packet at the start of a buffer.
@@ -83,9 +83,12 @@ impl RelaySession {
     pub(super) fn relink(&mut self, now: Instant) {
         let listener = self.playback_side();
         // The player generates G.711, so any other codec needs the processor.
-        let format = listener.and_then(|side| self.audio.as_ref()?.of(side));
-        if format.is_some_and(|format| format.codec.law().is_none()) {
+        let codec = listener.and_then(|side| Some(self.audio.as_ref()?.of(side)?.codec));
+        if codec.is_some_and(|codec| codec.law().is_none()) {
             self.ensure_processor(now);
+        }
+        if let Some(player) = self.router.player_mut(PLAYER) {
+            player.set_lead_in(codec.map_or(0, lead_in));
         }
         self.router.unlink(PLAYER);
         match (
@@ -94,10 +97,6 @@ impl RelaySession {
         ) {
             (Some(processor), _) => {
                 processor.set_listener(listener);
-                let lead_in = processor.lead_in();
-                if let Some(player) = self.router.player_mut(PLAYER) {
-                    player.set_lead_in(lead_in);
-                }
                 self.router.link(PLAYER, PROCESSOR);
                 self.update_link_pauses();
             }
