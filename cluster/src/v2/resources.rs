@@ -88,9 +88,42 @@ impl Frozen for Owner {
     }
 }
 
-frozen! { Number = trunk::Number {
-    e164: Name, trunk: Owner, delivery: Vec<TargetSpec>, cnam: Option<String>, cnam_lookup: bool
-} ..older }
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Number {
+    pub(super) e164: Name,
+    pub(super) trunk: Owner,
+    pub(super) delivery: Vec<TargetSpec>,
+    pub(super) cnam: Option<String>,
+    pub(super) cnam_lookup: bool,
+}
+
+impl Frozen for Number {
+    type Live = trunk::Number;
+
+    fn of(live: &trunk::Number) -> Option<Number> {
+        Some(Number {
+            e164: live.e164.clone(),
+            trunk: Frozen::of(&live.trunk)?,
+            delivery: live.delivery.clone(),
+            cnam: live.cnam.clone(),
+            cnam_lookup: live.cnam_lookup,
+        })
+    }
+
+    fn into_live(self) -> trunk::Number {
+        let mut live = trunk::Number {
+            e164: self.e164,
+            trunk: self.trunk.into_live(),
+            delivery: self.delivery,
+            cnam_lookup: self.cnam_lookup,
+            ..super::older()
+        };
+        if self.cnam.is_some() {
+            live.cnam = self.cnam;
+        }
+        live
+    }
+}
 
 frozen! { Flow = trunk::Flow { name: Name, fallout: Option<String>, fallout_via: FalloutVia, steps: Vec<FlowValue> } ..older }
 

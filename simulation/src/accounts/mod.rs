@@ -229,10 +229,7 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
                 .map(|call| {
                     let e164 = Name::new(&format!("{PREFIX}{:07}", call.number)).expect("digits");
                     let trunk = name.clone();
-                    Resource::Number(Number {
-                        cnam: None,
-                        ..Number::new(e164, trunk)
-                    })
+                    Resource::Number(Number::new(e164, trunk))
                 }),
         );
     }

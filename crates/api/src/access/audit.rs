@@ -76,19 +76,20 @@ impl Client {
         what: &str,
         all: &[(String, String, Option<Name>)],
     ) {
-        self.audit_with_keys(node, what, all, &[]).await;
+        self.audit_with_keys(node, what, all, all.len(), &[]).await;
     }
 
-    /// The same, with the keys that changed in each of the first ones.
+    /// Records `count` changes, with the keys that changed in each. `first` need not have more than [`AUDITED_MAX`] of them.
     pub(crate) async fn audit_with_keys(
         &self,
         node: &NodeHandle,
         what: &str,
-        all: &[(String, String, Option<Name>)],
+        first: &[(String, String, Option<Name>)],
+        count: usize,
         keys: &[Vec<String>],
     ) {
         let version = node.cluster().read(cluster::State::version);
-        if all.is_empty() || !version.has_tokens() {
+        if first.is_empty() || !version.has_tokens() {
             return;
         }
         let deed = |kind: &str, name: &str, tenant: &Option<Name>| Deed {
@@ -100,7 +101,7 @@ impl Client {
             name: trunk::clipped(name),
             tenant: tenant.clone(),
         };
-        let mut deeds: Vec<Deed> = all
+        let mut deeds: Vec<Deed> = first
             .iter()
             .take(AUDITED_MAX)
             .map(|(kind, name, tenant)| deed(kind, name, tenant))
@@ -112,8 +113,8 @@ impl Client {
                 }
             }
         }
-        if all.len() > AUDITED_MAX {
-            let more = format!("{} more", all.len() - AUDITED_MAX);
+        if count > AUDITED_MAX {
+            let more = format!("{} more", count - AUDITED_MAX);
             deeds.push(deed("resources", &more, &self.tenant));
         }
         // The change is already applied, so the request succeeds even if the audit entry fails.
@@ -247,4 +248,4 @@ const KEYS_MAX: usize = 20;
 /// The default `limit`.
 const LIMIT_DEFAULT: usize = 100;
 /// The maximum number of changes of one request that get their own audit entry.
-const AUDITED_MAX: usize = 50;
+pub(crate) const AUDITED_MAX: usize = 50;

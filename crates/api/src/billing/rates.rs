@@ -219,11 +219,11 @@ pub(crate) async fn amend(
                 .map(|after| (Some(before.clone()), after.clone()));
             let keys = crate::access::audit::changed_keys(pairs).await;
             client
-                .audit_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], &keys)
+                .audit_with_keys(&node, "put", &[("tariff".to_owned(), name, None)], 1, &keys)
                 .await;
         }
         return Ok(Json(apply::report(
-            &applied,
+            applied,
             &[Some(Box::new(before))],
             &set,
             dry_run,

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use cluster::Refused;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Applied, ApplyError, Change, Owners, Resource, Resources};
+use trunk::{Applied, ApplyError, Change, Owners, Resource, Resources, Word as _};
 use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
@@ -43,10 +43,10 @@ pub(crate) struct Applications {
 /// The result for one resource.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Application {
-    pub(super) kind: String,
+    pub(super) kind: &'static str,
     pub(super) name: String,
     /// created, changed, unchanged or deleted
-    pub(super) change: String,
+    pub(super) change: &'static str,
     /// With `dry_run`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) differences: Option<Vec<KeyChange>>,
@@ -222,13 +222,12 @@ pub(crate) async fn put_all(
         if !dry_run {
             audit_changes(node, client, &applied, &before, &set.resources).await;
         }
-        let mut report = report(&applied, &before, &set, dry_run);
+        let reused_names = crate::billing::reused_name_warnings(node, &applied, &resources);
+        let mut report = report(applied, &before, &set, dry_run);
         report.warnings.extend(known_mistakes);
         report.warnings.extend(conflicts);
         report.warnings.extend(mixed_currencies);
-        report.warnings.extend(crate::billing::reused_name_warnings(
-            node, &applied, &resources,
-        ));
+        report.warnings.extend(reused_names);
         report.warnings.extend(handover_warnings);
         report
             .warnings
@@ -279,15 +278,20 @@ async fn audit_changes(
     after: &[Resource],
 ) {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let mut changed = Vec::new();
-    for (one, new) in applied.iter().zip(after) {
-        if one.change != Change::Unchanged {
-            let owner = access::owner(new, &resources).cloned();
-            changed.push((one.kind.to_string(), one.name.clone(), owner));
-        }
+    let mut changed = applied
+        .iter()
+        .zip(after)
+        .filter(|(one, _)| one.change != Change::Unchanged);
+    let mut first = Vec::new();
+    for (one, new) in changed.by_ref().take(audit::AUDITED_MAX) {
+        let owner = access::owner(new, &resources).cloned();
+        first.push((one.kind.to_string(), one.name.clone(), owner));
     }
+    let count = first.len() + changed.count();
     let keys = audit::changed_keys(changes(applied, before, after)).await;
-    client.audit_with_keys(node, "put", &changed, &keys).await;
+    client
+        .audit_with_keys(node, "put", &first, count, &keys)
+        .await;
 }
 
 /// The old and the new form of each resource that has changed.
@@ -319,16 +323,16 @@ pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
 }
 
 pub(crate) fn report(
-    applied: &[Applied],
+    applied: Vec<Applied>,
     before: &[Stored],
     set: &config::ResourceSet,
     dry_run: bool,
 ) -> Applications {
-    let rows = applied.iter().zip(before.iter().zip(&set.resources));
+    let rows = applied.into_iter().zip(before.iter().zip(&set.resources));
     let results = rows.map(|(one, (old, new))| Application {
-        kind: one.kind.to_string(),
-        name: one.name.clone(),
-        change: one.change.to_string(),
+        kind: one.kind.word(),
+        name: one.name,
+        change: one.change.word(),
         differences: dry_run.then(|| differences(old.as_deref(), new)),
         warnings: None,
     });

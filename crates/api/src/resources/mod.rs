@@ -140,9 +140,9 @@ pub(crate) async fn delete(
             _ => Vec::new(),
         };
         return Ok(Json(Application {
-            kind: kind.to_string(),
+            kind: trunk::Word::word(kind),
             name,
-            change: "deleted".to_owned(),
+            change: "deleted",
             differences: None,
             warnings: (!warnings.is_empty()).then_some(warnings),
         }));

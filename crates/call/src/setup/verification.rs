@@ -259,12 +259,10 @@ mod tests {
         let number = |e164, cnam: Option<&str>, cnam_lookup| {
             let e164 = name(e164);
             let trunk = name("desk");
-            let cnam = cnam.map(str::to_owned);
-            Resource::Number(Number {
-                cnam,
-                cnam_lookup,
-                ..Number::new(e164, trunk)
-            })
+            let mut number = Number::new(e164, trunk);
+            number.cnam = cnam.map(str::to_owned);
+            number.cnam_lookup = cnam_lookup;
+            Resource::Number(number)
         };
         let mut set = vec![
             Resource::Gateway(Box::new(Gateway::new(name("carrier")))),

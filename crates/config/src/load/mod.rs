@@ -215,6 +215,7 @@ fn load_entry(
     }
     match entry.node.value {
         Value::List(items) => {
+            loaded.items.reserve_exact(items.len());
             for item in items {
                 load_one(kind, item, reporter, passwords, loaded);
             }

@@ -211,13 +211,10 @@ impl<'a> Handover<'a> {
                 .push(format!("`forward` {}", redacted(&target)));
         }
         self.clean_list("delivery", &mut new.delivery, new_owner);
+        let rare = new.rare.get_mut();
         let names = [
-            ("cnam", &old.cnam, &mut new.cnam),
-            (
-                "display_name",
-                &old.display_name,
-                &mut new.rare.get_mut().display_name,
-            ),
+            ("cnam", &old.cnam, &mut rare.cnam),
+            ("display_name", &old.display_name, &mut rare.display_name),
         ];
         for (key, old, new) in names {
             if old.is_some() && old == new {

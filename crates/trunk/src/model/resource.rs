@@ -598,7 +598,7 @@ settings! {
         6 forward: Vec<TargetSpec> = Vec::new(), Any, since 16, rare true;
         /// Its stored name: what its calls show where `identity.display_name` is `cnam`. There is none for toll-free and
         /// Canadian numbers and iNums.
-        4 cnam: Option<String> = None, Text(TextKind::NotEmpty);
+        4 cnam: Option<String> = None, Text(TextKind::NotEmpty), rare true;
         /// Whether calls from gateways to it show a name that is looked up by `[cnam]`.
         5 cnam_lookup: bool = false, Any;
         /// The SIP targets that the provider has set, once a tenant has changed them. None: those that it has.
