@@ -27,6 +27,8 @@ pub(super) struct Outbound {
     resampler: Option<Resampler>,
     /// Present in place of both while the last audio was a frame of a clip.
     shared: Option<SharedFrames>,
+    /// Whether the next packet of its own encoder is silence.
+    mutes_next_packet: bool,
     /// Samples that do not fill a packet yet.
     pending: Vec<i16>,
     source: Source,
@@ -56,6 +58,7 @@ impl Outbound {
             encoder: None,
             resampler: None,
             shared: None,
+            mutes_next_packet: false,
             pending: Vec::new(),
             source,
             next_source: None,
@@ -180,11 +183,17 @@ impl Outbound {
 
     /// Continues with an encoder of its own, if it has sent shared frames.
     pub fn leave_clip(&mut self) {
-        if let Some(shared) = self.shared.take() {
-            let (encoder, resampler) = shared.into_successor();
-            self.encoder = Some(encoder);
-            self.resampler = resampler;
+        let Some(shared) = self.shared.take() else {
+            return;
+        };
+        // An Opus decoder can amplify a small difference of state for seconds, but one silent packet removes it.
+        if self.format.codec == AudioCodec::Opus {
+            self.mutes_next_packet = true;
+            return;
         }
+        let (encoder, resampler) = shared.into_successor();
+        self.encoder = Some(encoder);
+        self.resampler = resampler;
     }
 
     /// The format in which the peer can take shared frames now: G.722 or Opus, in packets of 20 ms.
@@ -250,6 +259,11 @@ impl Outbound {
 
     fn send_full(&mut self, out: &mut VecDeque<Generated>) {
         let length = self.packet_samples();
+        if let Some(first) = self.pending.get_mut(..length)
+            && std::mem::take(&mut self.mutes_next_packet)
+        {
+            first.fill(0);
+        }
         for frame in self.pending.chunks_exact(length) {
             let encoder = self.encoder.get_or_insert_with(|| {
                 Encoder::with_parameters(self.format.codec, self.rate, self.format.opus)

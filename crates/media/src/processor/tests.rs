@@ -570,8 +570,17 @@ fn music_continues_at_its_level_after_a_digit() {
             "{codec:?}: {}",
             peaks.len()
         );
-        let is_level = |peak: &u16| (6_000..14_000).contains(peak);
-        assert!(peaks[20..].iter().all(is_level), "{codec:?}: {peaks:?}");
+        assert!(
+            peaks.iter().all(|peak| *peak < 14_000),
+            "{codec:?}: {peaks:?}"
+        );
+        // A new Opus encoder begins with one packet of silence.
+        let quiet = peaks[20..].iter().filter(|peak| **peak < 6_000).count();
+        assert_eq!(
+            quiet,
+            usize::from(codec == AudioCodec::Opus),
+            "{codec:?}: {peaks:?}"
+        );
     }
 }
 
