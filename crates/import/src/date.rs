@@ -1,5 +1,7 @@
 //! Dates and times as they stand in cells: `2027-01-08`, `08.01.2027`, `1/8/2027 0:00`, `8-Jan-27`, `20270108`, `46395`.
 
+use std::collections::BTreeSet;
+
 use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use machine::WallTime;
@@ -15,10 +17,14 @@ pub(crate) enum DateOrder {
 }
 
 /// Reads the dates of one file.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct DateParser {
     order: Option<DateOrder>,
     zone: Option<TimeZone>,
+    /// Whether `27/01/08` is in 2027.
+    is_year_first: bool,
+    /// Whether `02.03.2027` is in February.
+    has_month_before_dot: bool,
 }
 
 impl DateParser {
@@ -43,7 +49,22 @@ impl DateParser {
         Ok(DateParser {
             order,
             zone: zone.map(named).transpose()?,
+            ..DateParser::default()
         })
+    }
+
+    /// Follows a heading such as `Date (MM/DD/YYYY)`. The cells come first: a spreadsheet may have rewritten them.
+    pub(crate) fn with_format_of(mut self, heading: &str) -> DateParser {
+        let words = cell::words(heading).join(" ");
+        if words.contains("dd mm yy") {
+            self.order = self.order.or(Some(DateOrder::DayFirst));
+        } else if words.contains("mm dd yy") {
+            self.order = self.order.or(Some(DateOrder::MonthFirst));
+            self.has_month_before_dot = heading.to_lowercase().contains("mm.dd.");
+        } else {
+            self.is_year_first = words.contains("yy mm dd") && !words.contains("yyyy");
+        }
+        self
     }
 
     /// When a rate begins; `None`: at once.
@@ -54,6 +75,17 @@ impl DateParser {
     /// When a rate ends. A date without a time includes its day, and `23:59:59` its second. `None`: never.
     pub(crate) fn end(&self, text: &str) -> Result<Option<WallTime>, RowError> {
         self.read(text, true)
+    }
+
+    /// Whether one of these cells has two readings.
+    pub(crate) fn has_ambiguous<'a>(&self, cells: impl Iterator<Item = &'a str>) -> bool {
+        if self.order.is_some() {
+            return false;
+        }
+        let distinct: BTreeSet<&str> = cells.collect();
+        distinct
+            .iter()
+            .any(|text| matches!(self.start(text), Err(RowError::AmbiguousDate { .. })))
     }
 
     fn read(&self, text: &str, is_end: bool) -> Result<Option<WallTime>, RowError> {
@@ -115,6 +147,10 @@ impl DateParser {
             ([year, day], Some(month)) if year.len() == 4 => (*year, month, number(day)),
             ([day, year], Some(month)) => (*year, month, number(day)),
             ([year, month, day], None) if year.len() == 4 => (*year, number(month), number(day)),
+            ([year, month, day], None) if self.is_year_first => (*year, number(month), number(day)),
+            ([month, day, year], None) if text.contains('.') && self.has_month_before_dot => {
+                (*year, number(month), number(day))
+            }
             ([day, month, year], None) if text.contains('.') => (*year, number(month), number(day)),
             ([first, second, year], None) => {
                 let first = number(first);
@@ -141,27 +177,48 @@ impl DateParser {
 
 /// Whether a cell has the form of a date, and not only that of a number.
 pub(crate) fn is_date(text: &str) -> bool {
-    let is_in_order = |order| {
-        DateParser {
-            order: Some(order),
-            zone: None,
-        }
-        .start(text)
-        .is_ok_and(|start| start.is_some())
-    };
-    !cell::is_digits(text)
-        && (is_in_order(DateOrder::DayFirst) || is_in_order(DateOrder::MonthFirst))
+    !cell::is_digits(text) && readings(text).next().is_some()
+}
+
+/// Whether a cell is a date that has passed in each order of day and month, and in each time zone.
+pub(crate) fn has_passed(text: &str, now: WallTime) -> bool {
+    readings(text)
+        .max()
+        .is_some_and(|latest| latest.0 + ZONE_MS_MAX <= now.0)
+}
+
+/// Whether a cell is a date such as 9999-12-31, which stands for no end.
+pub(crate) fn is_never(text: &str) -> bool {
+    ORDERS
+        .into_iter()
+        .any(|order| in_order(order).end(text) == Ok(None))
+}
+
+/// Whether a cell is a date of this century such as `20270108`, which no prefix is likely to be.
+pub(crate) fn is_eight_digit_date(text: &str) -> bool {
+    text.len() == 8 && text.starts_with("20") && is_compact_date(text)
+}
+
+/// The times that a cell may stand for.
+fn readings(text: &str) -> impl Iterator<Item = WallTime> {
+    ORDERS
+        .into_iter()
+        .filter_map(move |order| in_order(order).start(text).ok()?)
+}
+
+fn in_order(order: DateOrder) -> DateParser {
+    DateParser {
+        order: Some(order),
+        ..DateParser::default()
+    }
 }
 
 /// Whether it is a date such as `20270108`.
 pub(crate) fn is_compact_date(text: &str) -> bool {
     cell::is_digits(text)
-        && DateParser {
-            order: None,
-            zone: None,
-        }
-        .start(text)
-        .is_ok_and(|start| start.is_some())
+        && DateParser::default()
+            .start(text)
+            .is_ok_and(|start| start.is_some())
 }
 
 fn proven_order(text: &str) -> Option<DateOrder> {
@@ -274,6 +331,9 @@ fn offset(zone: &str) -> Option<Offset> {
     Offset::from_seconds(minutes * if rest.starts_with('-') { -60 } else { 60 }).ok()
 }
 
+const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
+/// No time zone is further behind UTC.
+const ZONE_MS_MAX: i64 = 12 * 3_600_000;
 const FIRST_YEAR: i16 = 1900;
 /// A later end, such as 9999-12-31, means none.
 const LAST_YEAR: i16 = 2999;

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::budget::{Budget, SHEET_BYTES};
 use crate::cell::quoted;
 use crate::error::FileError;
 use crate::options::Layout;
-use crate::sheet::Sheet;
+use crate::sheet::{Row, Sheet};
 
 /// The number of known headings in a sheet.
 pub(crate) type HeadingCount<'a> = &'a dyn Fn(&Sheet) -> usize;
@@ -101,7 +101,13 @@ fn decode<'a>(
                 rest.get(..SAMPLE_BYTES).unwrap_or(rest),
                 rest.len() <= SAMPLE_BYTES,
             );
-            detector.guess(None, Utf8Detection::Allow)
+            let guess = detector.guess(None, Utf8Detection::Allow);
+            // The detector takes a lone pound sign for the letter that has its byte in Central Europe.
+            if guess.is_single_byte() && has_pound_signs(bytes) {
+                WINDOWS_1252
+            } else {
+                guess
+            }
         }
     };
     if encoding != UTF_8 || std::str::from_utf8(bytes).is_err() {
@@ -125,6 +131,13 @@ fn decode<'a>(
     Ok((text, encoding))
 }
 
+/// Whether the byte of `£` in Windows-1252 occurs, and never inside a word.
+fn has_pound_signs(bytes: &[u8]) -> bool {
+    let is_letter = |byte: u8| byte.is_ascii_alphabetic() || byte >= 0xc0;
+    let mut places = bytes.windows(3).filter(|three| three[1] == 0xa3).peekable();
+    places.peek().is_some() && places.all(|three| !is_letter(three[0]) && !is_letter(three[2]))
+}
+
 /// The separator that gives the most known headings, and then the most rows of one width.
 fn detect_separator(start: &str, count_headings: HeadingCount<'_>) -> u8 {
     let score = |separator: &u8| {
@@ -135,13 +148,20 @@ fn detect_separator(start: &str, count_headings: HeadingCount<'_>) -> u8 {
             &mut Budget::new(&|_| Ok(())),
         );
         let sheet = sheet.unwrap_or_default();
-        let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
-        for row in sheet.rows(0).filter(|row| row.width() > 1) {
-            *widths.entry(row.width()).or_default() += 1;
-        }
-        (count_headings(&sheet), widths.into_values().max())
+        // A spreadsheet pads some rows with empty cells, and others have empty cells of their own.
+        let padded = most_rows_of_one_width(sheet.rows(0).map(Row::width));
+        let filled = most_rows_of_one_width(sheet.rows(0).map(|row| row.filled().count()));
+        (count_headings(&sheet), padded.max(filled))
     };
     SEPARATORS.into_iter().max_by_key(score).unwrap_or(b',')
+}
+
+fn most_rows_of_one_width(widths: impl Iterator<Item = usize>) -> Option<usize> {
+    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+    for width in widths.filter(|width| *width > 1) {
+        *counts.entry(width).or_default() += 1;
+    }
+    counts.into_values().max()
 }
 
 /// The text with `\n` as its only line end, and without spaces before an opening quote. With it, whether the parser can

@@ -82,6 +82,15 @@ pub enum ReadError {
     )]
     AmbiguousPrefixColumn { column: String, letter: String },
     #[error(
+        "{area} may follow the codes in {prefix}, or be a part of them: decide with --column \
+         country_code={letter} or --column prefix={letter}"
+    )]
+    AmbiguousAreaColumn {
+        area: String,
+        prefix: String,
+        letter: String,
+    },
+    #[error(
         "the median price of a minute would be {median} {currency}, and {expected}: decide with \
          --unit cents, --unit per-second, or --unit whole if it is right"
     )]
@@ -298,6 +307,12 @@ pub enum RowError {
     PrefixWithThousands { text: Quoted },
     #[error("{text} has more than {max} prefixes")]
     TooManyPrefixesInCell { text: Quoted, max: usize },
+    #[error("{text} may be a range or one prefix: write {range} or {prefix}")]
+    AmbiguousBrackets {
+        text: Quoted,
+        range: Quoted,
+        prefix: Quoted,
+    },
     #[error("{text} may be a range or one prefix: write `{first} - {last}` or `{first}{last}`")]
     AmbiguousDash {
         text: Quoted,

@@ -1,4 +1,4 @@
-//! Prefixes as they stand in cells: `0049`, `+49 151`, `151, 160, 170-172`, `4917*`.
+//! Prefixes as they stand in cells: `0049`, `+49 151`, `151, 160, 170-172`, `49 (151, 160)`, `4917*`.
 
 use crate::cell::{self, is_digits, quoted};
 use crate::error::RowError;
@@ -33,6 +33,9 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>, RowError> {
     if part == Part::Whole && has_thousands(&plain) {
         return Err(RowError::PrefixWithThousands { text: quoted(text) });
     }
+    if part != Part::Exchange && has_list_in_brackets(&plain) {
+        return with_area_lists(&plain, part);
+    }
     let items = plain
         .split([',', ';', '|', '\n', '/', ':'])
         .map(|item| item.trim_matches([' ', '"', '\t', '\r']));
@@ -53,6 +56,62 @@ pub(crate) fn list(text: &str, part: Part) -> Result<Vec<String>, RowError> {
         }
     }
     Ok(all)
+}
+
+/// Whether a code is followed by a list or a range in brackets. `(+1-264)` is only a prefix.
+fn has_list_in_brackets(text: &str) -> bool {
+    let mut groups = text
+        .split('(')
+        .skip(1)
+        .map(|rest| rest.split(')').next().unwrap_or_default());
+    !text.starts_with('(') && groups.any(|inner| inner.contains([',', ';', '|', '/', '-']))
+}
+
+/// The prefixes of a cell such as `7 (495-497, 499), 380 (44)`: each code is followed by its area codes.
+fn with_area_lists(text: &str, part: Part) -> Result<Vec<String>, RowError> {
+    let invalid = || RowError::NotAPrefix { text: quoted(text) };
+    let is_list = text.contains([',', ';', '|', '/']);
+    let mut all = Vec::new();
+    for group in text.split_inclusive(')') {
+        let (code, areas) = group
+            .strip_suffix(')')
+            .and_then(|rest| rest.split_once('('))
+            .filter(|(_, areas)| !areas.contains('('))
+            .ok_or_else(invalid)?;
+        let code = digits(code.trim_matches([' ', ',', ';']), part)?;
+        if !is_list {
+            return dashed_pair(&code, areas, text, part).map(|prefix| vec![prefix]);
+        }
+        for area in list(areas, Part::Area)? {
+            // A national zero is dialled from abroad only in some countries.
+            if area.starts_with('0') && part != Part::Area {
+                return Err(invalid());
+            }
+            all.push(format!("{code}{area}"));
+        }
+        if all.len() > OF_A_CELL_MAX {
+            return Err(RowError::TooManyPrefixesInCell {
+                text: quoted(text),
+                max: OF_A_CELL_MAX,
+            });
+        }
+    }
+    Ok(all)
+}
+
+/// The prefix of a cell such as `49 (30-1234)`. One such as `1 (201-555)` may be a range too.
+fn dashed_pair(code: &str, pair: &str, text: &str, part: Part) -> Result<String, RowError> {
+    if let Some((first, last)) = pair.split_once('-')
+        && first.trim().len() == last.trim().len()
+        && first.trim() <= last.trim()
+    {
+        return Err(RowError::AmbiguousBrackets {
+            text: quoted(text),
+            range: quoted(&format!("{code}{} - {code}{}", first.trim(), last.trim())),
+            prefix: quoted(&format!("{code}{}{}", first.trim(), last.trim())),
+        });
+    }
+    digits(text, part)
 }
 
 /// The texts from `first` to `last`, which have equal lengths. `None` if they are more than `most`.

@@ -1,7 +1,7 @@
 //! The prefixes and origins of a row, from whichever columns a deck has for them.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trunk::SmolStr;
 
@@ -27,6 +27,8 @@ pub(super) struct Destinations {
     /// Whether a dash stands between a country code and the rest, and marks no range.
     dash_joins: bool,
     groups: BTreeMap<String, Vec<String>>,
+    /// The lines whose area code `0` is a digit: another row has their whole country for the same calls.
+    zero_lines: BTreeSet<u32>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -86,6 +88,7 @@ impl Destinations {
             origins: table.column("origins"),
             exact: table.column("exact_prefix"),
             groups,
+            zero_lines: zero_lines(table, form),
         })
     }
 
@@ -110,9 +113,11 @@ impl Destinations {
                 )?
             }
             Form::Whole(at) => prefix::list(&self.with_end(row.get(at), row), Part::Whole)?,
-            Form::Split { code, area } => {
-                self.joined(row.get(code), &self.with_end(row.get(area), row))?
-            }
+            Form::Split { code, area } => self.joined(
+                row.get(code),
+                &self.with_end(row.get(area), row),
+                row.line(),
+            )?,
             Form::Exchange { .. } if !is_blank(row.get(self.end)) => {
                 return Err(RowError::ExchangeWithRangeEnd);
             }
@@ -172,7 +177,7 @@ impl Destinations {
         Ok(Origins::Listed(origins))
     }
 
-    fn joined(&self, code: &str, area: &str) -> Result<Vec<String>, RowError> {
+    fn joined(&self, code: &str, area: &str, line: u32) -> Result<Vec<String>, RowError> {
         let codes = match &self.code {
             Some(given) if code.is_empty() => vec![given.clone()],
             _ => prefix::list(code, Part::Whole)?,
@@ -187,15 +192,14 @@ impl Destinations {
         if area.starts_with('+') {
             return prefix::list(area, Part::Whole);
         }
-        if matches!(area, "" | "-" | "0" | "*") {
+        if matches!(area, "" | "-" | "*") || (area == "0" && !self.zero_lines.contains(&line)) {
             return Ok(codes);
         }
         let joined = |area: String| match area.strip_prefix('0') {
-            Some(rest) if rest.is_empty() || rest.starts_with('0') => {
-                Err(RowError::NotAnAreaCode {
-                    text: quoted(&area),
-                })
-            }
+            Some("") => Ok(format!("{code}0")),
+            Some(rest) if rest.starts_with('0') => Err(RowError::NotAnAreaCode {
+                text: quoted(&area),
+            }),
             Some(rest) if phone::drops_zero(code) => Ok(format!("{code}{rest}")),
             _ => Ok(format!("{code}{area}")),
         };
@@ -238,6 +242,26 @@ fn form(table: &Table, is_decided: bool, code: Option<&str>) -> Result<Form, Rea
             }),
         },
     }
+}
+
+fn zero_lines(table: &Table, form: Form) -> BTreeSet<u32> {
+    let Form::Split { code, area } = form else {
+        return BTreeSet::new();
+    };
+    let [start, origins, direction] =
+        ["effective_from", "origins", "direction"].map(|role| table.column(role));
+    let key_columns = [code, start, origins, direction];
+    let rows_with = |text: &'static str| table.body().filter(move |row| row.get(area) == text);
+    if rows_with("0").next().is_none() {
+        return BTreeSet::new();
+    }
+    let whole: BTreeSet<[&str; 4]> = rows_with("")
+        .map(|row| key_columns.map(|at| row.get(at)))
+        .collect();
+    rows_with("0")
+        .filter(|row| whole.contains(&key_columns.map(|at| row.get(at))))
+        .map(Row::line)
+        .collect()
 }
 
 /// The form of a column that is called a prefix. US decks leave out the 1 without saying so.

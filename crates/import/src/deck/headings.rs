@@ -1,10 +1,9 @@
 //! The roles of a deck's columns, and their headings in English, German, Dutch, French and Spanish.
 
-use super::{cgrates, headless, increments};
+use super::{cgrates, code_columns, headless, increments, unknown_headings};
 use crate::cell::{self, is_in, words};
 use crate::error::ReadError;
-use crate::sheet::Row;
-use crate::table::{Table, Vocabulary, letter};
+use crate::table::{Table, Vocabulary};
 use crate::{date, money};
 
 /// A table needs one of these roles.
@@ -129,6 +128,9 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
             table.set(at, Some("prefix"));
         }
     }
+    if table.has_header() {
+        unknown_headings::infer_roles(table);
+    }
     for at in inferred(table, "next_increment") {
         if table.column("increments").is_none()
             && table.most_values_are(at, increments::is_usual_pair)
@@ -146,7 +148,7 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
     if !has_increments && let Some(at) = pairs {
         table.set(at, Some("increments"));
     }
-    codes(table)
+    code_columns::refine(table)
 }
 
 /// Corrects the roles that depend on which column has the price.
@@ -197,41 +199,9 @@ fn price_columns(table: &mut Table) {
     }
 }
 
-/// Decides whether the prefix column repeats the country code, or follows it.
-fn codes(table: &mut Table) -> Result<(), ReadError> {
-    let Some(code) = table.column("country_code") else {
-        return Ok(());
-    };
-    let prefix = table.column("prefix");
-    let area = table.column("area_code");
-    let Some(other) = prefix.or(area).filter(|at| !table.is_given(*at)) else {
-        return Ok(());
-    };
-    fn bare(text: &str) -> &str {
-        text.trim_start_matches(['+', '0']).trim_end_matches(".0")
-    }
-    let rows = table.body().filter(|row| cell::is_numeric(row.get(code)));
-    let has_code = |row: &Row<'_>| bare(row.get(other)).starts_with(bare(row.get(code)));
-    let all = rows.clone().count();
-    let repeating = rows.filter(has_code).count();
-    let is_whole = repeating * 10 >= all * 9;
-    let is_area = repeating * 2 <= all;
-    match (prefix, area) {
-        (Some(_), _) if is_whole => Ok(()),
-        (None, _) if !is_whole || all < 2 => Ok(()),
-        (Some(_), None) if is_area => {
-            table.set(other, Some("area_code"));
-            Ok(())
-        }
-        _ => Err(ReadError::AmbiguousPrefixColumn {
-            column: table.describe(other),
-            letter: letter(other),
-        }),
-    }
-}
-
 /// Words that do not change the meaning of a heading.
-const NOISE: &str = "in en per pro par por de du d del la le of the a net netto ht excl exkl ex vat btw mwst iva sin us utc gmt";
+const NOISE: &str = "in en per pro par por de du d del la le of the a net netto ht excl exkl ex vat btw mwst iva sin us utc gmt \
+    dd mm mmm yy yyyy";
 const SECONDS: &str = "s sec secs second seconds sek sekunden seconden secondes segundos seg";
 const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bisher oud oude vorig ancien anterior change \
     difference diff status internal pvt";
@@ -241,10 +211,11 @@ const HEADINGS: [(&str, &str, &str); 33] = [
     (
         "prefix",
         "prefix prefixes code codes dialcode dialcodes dialingcode dialingcodes diallingcode diallingcodes dialprefix \
-         dialingprefix diallingprefix destinationprefix destinationprefixes destinationcode destinationcodes destprefix \
-         destcode dstcode dstprefix numberprefix e164 e164prefix e164code fullcode fullprefix dialstring digits dialeddigits \
-         dialdigits breakoutcode breakoutcodes completecode numberingplan vorwahl vorwahlen prafix praefix zielvorwahl rufnummerngasse gasse \
-         kengetal kengetallen prefixen prefixe indicatif indicatifs prefijo prefijos codigo codigos",
+         dialingprefix diallingprefix destinationprefix destinationprefixes destinationcode destinationcodes destprefix destcode \
+         dstcode dstprefix numberprefix e164 e164prefix e164code fullcode fullprefix dialstring digits dialeddigits dialdigits \
+         breakoutcode breakoutcodes completecode numberingplan phonenumbersthatstartwith vorwahl vorwahlen prafix praefix \
+         zielvorwahl rufnummerngasse gasse kengetal kengetallen prefixen prefixe indicatif indicatifs prefijo prefijos codigo \
+         codigos",
         "number numbers pattern numberrange nummer rufnummer nummerreeks numero prefixfrom codefrom prefixstart startprefix \
          rangestart firstprefix",
     ),
@@ -323,8 +294,8 @@ const HEADINGS: [(&str, &str, &str); 33] = [
     ),
     (
         "increments",
-        "increments billingincrements billing billingterms rounding roundingrules pulse taktung takt abrechnungstakt afronding \
-         tarificatie facturation paliers palier cadence tarificacion facturacion incrementos",
+        "increments billingincrements billing billingterms rounding roundingrules roundrules pulse taktung takt abrechnungstakt \
+         afronding tarificatie facturation paliers palier cadence tarificacion facturacion incrementos",
         "",
     ),
     (
@@ -338,10 +309,10 @@ const HEADINGS: [(&str, &str, &str); 33] = [
     ),
     (
         "next_increment",
-        "intervaln interval2 interval nextinterval subsequentinterval billinginterval increment nextincrement \
-         subsequentincrement additionalincrement billingincrement billingincrementseconds subsequent subsequentbilling incdur \
-         inc succduration rateincrement billingblock step nextstep chargeperiod secgranularity granularity ibseconds folgetakt \
-         vervolginterval paliersuivant incremento intervalo",
+        "intervaln interval2 interval nextinterval subsequentinterval subinterval subincrement billinginterval increment \
+         nextincrement subsequentincrement additionalincrement billingincrement billingincrementseconds subsequent \
+         subsequentbilling incdur inc succduration rateincrement billingblock step nextstep chargeperiod secgranularity \
+         granularity ibseconds folgetakt vervolginterval paliersuivant incremento intervalo",
         "resolution resolutiontime",
     ),
     (

@@ -2,7 +2,7 @@
 
 use trunk::NationalPlan;
 
-use super::increments;
+use super::{code_columns, increments};
 use crate::cell;
 use crate::sheet::Row;
 use crate::table::Table;
@@ -31,27 +31,11 @@ pub(super) fn infer_roles(table: &mut Table) {
         return;
     }
 
-    let matching = |table: &Table, test: fn(&str) -> bool| -> Vec<usize> {
-        table
-            .unused()
-            .into_iter()
-            .filter(|at| table.most_values_are(*at, test))
-            .collect()
-    };
     if !has_price && let [at] = decimal_columns(table).as_slice() {
         table.set(*at, Some("per_minute"));
     }
-    let mut numbers = matching(table, |text| {
-        cell::integer_text(text.trim_start_matches('+')).is_ok_and(|text| cell::is_digits(&text))
-    });
-    // Increments and fees of zero follow the prefix. A small number before it may be its country code.
-    if let Some(&first) = numbers.first() {
-        let is_increment =
-            |text: &str| increments::seconds(text) == Ok(None) || increments::is_usual(text);
-        numbers.retain(|at| *at == first || !table.values(*at).all(is_increment));
-    }
-    if !has_prefix && let [at] = numbers.as_slice() {
-        table.set(*at, Some("prefix"));
+    if !has_prefix {
+        infer_prefix(table);
     }
     let names = matching(table, |text| {
         text.contains(char::is_alphabetic) && !date::is_date(text)
@@ -64,8 +48,66 @@ pub(super) fn infer_roles(table: &mut Table) {
     table.set_layout("no headings");
 }
 
+/// Takes the only column of codes, or a column of country codes and the next.
+fn infer_prefix(table: &mut Table) {
+    let mut codes = matching(table, |text| {
+        cell::is_numeric(text)
+            && text.contains(|c| ('1'..='9').contains(&c))
+            && !money::has_decimals(text)
+            && !date::is_date(text)
+            && !date::is_never(text)
+            && !increments::is_usual_pair(text)
+    });
+    codes.retain(|at| !table.values(*at).all(date::is_eight_digit_date));
+    // Increments and fees of zero follow the prefix. A small number before it may be its country code.
+    if let Some(&first) = codes.first() {
+        let is_increment =
+            |text: &str| increments::seconds(text) == Ok(None) || increments::is_usual(text);
+        codes.retain(|at| *at == first || !table.values(*at).all(is_increment));
+    }
+    match *codes.as_slice() {
+        [at] => table.set(at, Some("prefix")),
+        [code, next] if next == code + 1 && is_code_and_rest(table, code, next) => {
+            table.set(code, Some("country_code"));
+            table.set(next, Some("prefix"));
+        }
+        _ => {}
+    }
+}
+
+/// Whether a column has country codes, and the next has whole prefixes or area codes. Identifiers have no lists, and
+/// origins are country codes themselves.
+fn is_code_and_rest(table: &Table, code: usize, next: usize) -> bool {
+    let mut rows = table.body().filter(|row| cell::is_numeric(row.get(code)));
+    if !rows
+        .clone()
+        .all(|row| code_columns::is_country_code(row.get(code)))
+    {
+        return false;
+    }
+    if rows
+        .clone()
+        .all(|row| row.get(next).starts_with(row.get(code)))
+    {
+        return true;
+    }
+    let is_origin = |text: &str| {
+        text.split([',', ';', ' '])
+            .filter(|item| !item.is_empty())
+            .all(code_columns::is_country_code)
+    };
+    rows.any(|row| row.get(next).contains([',', ';'])) && !table.most_values_are(next, is_origin)
+}
+
+/// The unused columns in which most values pass a test.
+fn matching(table: &Table, test: fn(&str) -> bool) -> Vec<usize> {
+    let mut columns = table.unused();
+    columns.retain(|at| table.most_values_are(*at, test));
+    columns
+}
+
 /// The unused columns of prices, of which some have decimals.
-fn decimal_columns(table: &Table) -> Vec<usize> {
+pub(super) fn decimal_columns(table: &Table) -> Vec<usize> {
     let is_price = |text: &str| money::is_price(text) && !date::is_date(text);
     let has_prices = |at: &usize| {
         table.most_values_are(*at, is_price) && table.values(*at).any(money::has_decimals)

@@ -3,8 +3,9 @@
 use crate::cell::{self, quoted};
 use crate::error::RowError;
 
-/// The increments of one cell: `60/1`, `60+1`, `30-6`, or `60` for both. `None` if it is empty or zero.
+/// The increments of one cell: `60/1`, `60+1`, `30-6`, `0-30-6`, or `60` for both. `None` if it is empty or zero.
 pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>, RowError> {
+    let text = without_free_seconds(text).unwrap_or(text);
     let (first, next) = match text.split_once(SEPARATORS) {
         Some(pair) if !cell::is_blank(text) => pair,
         _ => (text, text),
@@ -49,8 +50,17 @@ pub(super) fn of_two(
 
 /// Whether a cell has the form `60/60`, which almost always means increments.
 pub(super) fn is_usual_pair(text: &str) -> bool {
-    text.split_once(['/', '+'])
-        .is_some_and(|(first, next)| is_usual(first) && is_usual(next))
+    let pair = match without_free_seconds(text) {
+        Some(rest) => rest.split_once(SEPARATORS),
+        None => text.split_once(['/', '+']),
+    };
+    pair.is_some_and(|(first, next)| is_usual(first) && is_usual(next))
+}
+
+/// The rest of a cell such as `0-30-6`, whose first number says that no seconds are free.
+fn without_free_seconds(text: &str) -> Option<&str> {
+    let rest = text.strip_prefix('0')?.strip_prefix(SEPARATORS)?;
+    rest.contains(SEPARATORS).then_some(rest)
 }
 
 /// Whether it is a number of seconds that carriers use as an increment.

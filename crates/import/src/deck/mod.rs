@@ -2,6 +2,7 @@
 
 mod assumptions;
 mod cgrates;
+mod code_columns;
 mod destinations;
 mod duplicates;
 mod headings;
@@ -10,11 +11,13 @@ mod increments;
 mod kept;
 mod median;
 mod notes;
+mod past_dates;
 mod prices;
 mod rows;
 mod settled;
 mod status;
 mod unit;
+mod unknown_headings;
 mod unused;
 
 use std::collections::BTreeSet;
@@ -110,7 +113,7 @@ pub fn read_deck(
     ];
     let keep = options::choice("--duplicates", options.duplicates.as_deref(), &keeps)?;
     let mut settled = Settled::new(stored);
-    unused::check(&table, given, &options, &mut settled, reading)?;
+    unused::check(target.now, &table, given, &options, &mut settled, reading)?;
 
     let destinations = Destinations::new(&table, &options)?;
     let keys = destinations.columns();

@@ -9,10 +9,10 @@ use super::destinations::{Destinations, Origins};
 use super::notes::{self, Notes};
 use super::prices::{Findings, PriceReader};
 use super::status::{self, State, States};
-use super::{Deck, Entry, EntryKind, increments};
+use super::{Deck, Entry, EntryKind, increments, past_dates};
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank};
-use crate::date::{DateOrder, DateParser};
+use crate::date::{self, DateOrder, DateParser};
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -78,7 +78,8 @@ impl<'a> RowReader<'a> {
         Ok(RowReader {
             destinations,
             prices,
-            dates: DateParser::new(order, options.time_zone.as_deref(), date_cells)?,
+            dates: DateParser::new(order, options.time_zone.as_deref(), date_cells)?
+                .with_format_of(table.heading(columns.dates[0])),
             states: States::new(table),
             checked_starts: BTreeSet::new(),
             last_start: (String::new(), None),
@@ -107,6 +108,18 @@ impl<'a> RowReader<'a> {
         reading: &mut Reading,
     ) -> Result<(), ReadError> {
         let date_column = self.columns.dates[0];
+        if let Some(at) = date_column
+            && options.effective.is_none()
+            && self.has_needless_ambiguous_dates(table, at, now)
+        {
+            self.columns.dates = [None; 3];
+            reading.warn(&format!(
+                "{} may have the day or the month first. Its dates have passed either way, so the rates take effect now; \
+                 --date-order keeps the dates",
+                table.describe(at)
+            ));
+            return Ok(());
+        }
         if let (Some(at), None) = (date_column, &options.time_zone) {
             notes::check_zone(notes.titles().chain([table.heading(at)]))?;
         }
@@ -128,6 +141,16 @@ impl<'a> RowReader<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the starts can't be read without an option, and no reading would change today's price of a call.
+    fn has_needless_ambiguous_dates(&self, table: &Table, starts: usize, now: WallTime) -> bool {
+        let has_ends =
+            self.columns.dates[2].is_some_and(|at| !table.values(at).all(date::is_never));
+        !has_ends
+            && self.dates.has_ambiguous(table.values(starts))
+            && past_dates::have_all_passed(table, starts, now)
+            && past_dates::are_unique(table, self.destinations.columns())
     }
 
     /// The deck, with the price information from its table.

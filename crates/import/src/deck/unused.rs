@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::increments;
+use machine::WallTime;
+
 use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
+use super::{increments, past_dates};
 use crate::cell::{self, is_in};
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
@@ -15,6 +17,7 @@ use crate::{date, money};
 
 /// Checks all unused columns, and names the first that needs a decision. `options` are `given` and the kept ones.
 pub(super) fn check(
+    now: WallTime,
     table: &Table,
     given: &RateOptions,
     options: &RateOptions,
@@ -28,7 +31,8 @@ pub(super) fn check(
         if column.values.is_empty() {
             continue;
         }
-        if let Some((what, roles)) = column.possible_content(given, options, settled, reading) {
+        if let Some((what, roles)) = column.possible_content(now, given, options, settled, reading)
+        {
             let letter = letter(at);
             let choices: Vec<String> = roles
                 .iter()
@@ -100,17 +104,15 @@ impl<'a> Column<'a> {
 
     fn possible_content(
         &self,
+        now: WallTime,
         given: &RateOptions,
         options: &RateOptions,
         settled: &mut Settled,
         reading: &mut Reading,
     ) -> Option<PossibleContent> {
         let table = self.table;
-        if table.most_values_are(self.at, date::is_date) {
-            let has_start = table.column("effective_from").is_some() || options.effective.is_some();
-            let may_be_end = table.column("effective_until").is_none() && self.has_word(ENDS);
-            let is_doubtful =
-                (!has_start || may_be_end) && !self.has_word("created modified old previous");
+        if self.has_dates(now) {
+            let is_doubtful = self.may_limit_rates(now, options);
             return is_doubtful.then_some(("has dates", &["effective_from", "effective_until"]));
         }
         if self.has_word(FORMER) {
@@ -153,6 +155,42 @@ impl<'a> Column<'a> {
             ));
         }
         None
+    }
+
+    /// Numbers such as `20270108` count only if one is still to come: they may be identifiers.
+    fn has_dates(&self, now: WallTime) -> bool {
+        if self.distinct_values().all(date::is_eight_digit_date) {
+            return !self.is_identifier()
+                && !self
+                    .distinct_values()
+                    .all(|text| date::has_passed(text, now));
+        }
+        let is_date_or_never = |text: &str| date::is_date(text) || date::is_never(text);
+        self.distinct_values().any(date::is_date)
+            && self.table.most_values_are(self.at, is_date_or_never)
+    }
+
+    /// Whether its dates may say that a rate is not in force now, or will end.
+    fn may_limit_rates(&self, now: WallTime, options: &RateOptions) -> bool {
+        let table = self.table;
+        if self.has_word("created modified updated old previous")
+            || table.values(self.at).all(date::is_never)
+        {
+            return false;
+        }
+        if table.column("effective_until").is_none() && self.has_word(ENDS) {
+            return true;
+        }
+        let has_start = table.column("effective_from").is_some() || options.effective.is_some();
+        if has_start {
+            return false;
+        }
+        // Without headings, a deck's only dates are its starts.
+        let has_other_dates = table
+            .unused()
+            .into_iter()
+            .any(|at| at != self.at && table.values(at).any(date::is_date));
+        table.has_header() || has_other_dates || !past_dates::have_all_passed(table, self.at, now)
     }
 
     /// Whether the user has chosen another price of a minute in a file with this column.
@@ -280,7 +318,12 @@ impl<'a> Column<'a> {
             return values.all(|text| increments::pair(text).is_ok());
         }
         // A column of ones alone is more often a flag.
-        let are_usual = |text: &str| text.split(['/', '+', '-', ':']).all(increments::is_usual);
+        let are_usual = |text: &str| {
+            let parts = text.split(['/', '+', '-', ':']);
+            // The first of three numbers gives the free seconds.
+            let free = usize::from(parts.clone().count() == 3);
+            parts.skip(free).all(increments::is_usual)
+        };
         values.clone().all(are_usual) && values.any(|text| increments::seconds(text) != Ok(Some(1)))
     }
 
@@ -305,6 +348,12 @@ impl<'a> Column<'a> {
             .any(|text| money::is_price(text) && money::has_decimals(text));
         if has_decimals {
             return !self.distinct_values().any(|text| text.ends_with('%')) || self.has_word(FEES);
+        }
+        if self.words.is_empty() {
+            // Without a heading, only its zeros tell `1.00` from a flag.
+            return self
+                .distinct_values()
+                .any(|text| text.ends_with(".00") || text.ends_with(",00"));
         }
         (self.has_word(PRICES) || self.has_word(FEES)) && !self.has_word(INCREMENTS)
     }

@@ -5,6 +5,7 @@ mod decks;
 mod doubts;
 mod files;
 mod history;
+mod inference;
 mod kept_options;
 mod layouts;
 mod memory;
