@@ -155,7 +155,15 @@ impl Cluster {
             snapshot,
         };
         let raft = Raft::start(params, replica.clone(), &config.peers, waiting.clone()).await?;
-        let main = MainGroup::new(&config, &seams, &raft.group, &replica, &proposer, listeners);
+        let main = MainGroup::new(
+            &config,
+            &seams,
+            &raft.group,
+            &replica,
+            &proposer,
+            &projection,
+            listeners,
+        );
         log.syncs().count_in(&main.syncs);
         let dispatch = Dispatch::open(main, raft.clone(), frames).await;
         let leases = dispatch.leases.clone();

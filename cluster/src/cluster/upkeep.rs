@@ -10,7 +10,7 @@ use record::NodeId;
 use super::{Health, REPORT_MAX, Shared};
 use crate::command::Command;
 use crate::log::LogHealth;
-use crate::raft::{Leader, removal, report_durable};
+use crate::raft::{Compaction, Leader, removal, report_durable};
 use crate::replica::proposer::Urgency;
 use crate::seams::Seams;
 use crate::state::State;
@@ -123,6 +123,16 @@ impl Shared {
         }
     }
 
+    /// Removes the calls of deleted CDRs from the log.
+    async fn compact(&self, compaction: &mut Compaction) {
+        let now = self.seams.clock.now();
+        let deleted = self.projection.removed_since_start();
+        let released = self.replica.read(State::cdrs_released);
+        compaction
+            .advance(now, &self.raft.group, deleted, released)
+            .await;
+    }
+
     /// The leader's periodic work.
     fn lead(&self) {
         if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
@@ -169,6 +179,7 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
     let mut reported = 0;
     let mut ticks_until_report = 0;
     let mut cdrs_due = Instant::ZERO;
+    let mut compaction = Compaction::default();
     loop {
         seams
             .spawn
@@ -207,6 +218,7 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
         shared.log.retry();
         shared.report_durable_cdrs();
         shared.snapshot_if_due().await;
+        shared.compact(&mut compaction).await;
     }
 }
 

@@ -7,6 +7,7 @@ mod format;
 mod fuzz;
 mod metrics;
 mod recover;
+mod removal;
 
 use std::collections::VecDeque;
 use std::io;
@@ -22,6 +23,7 @@ pub use fuzz::fuzz;
 pub use metrics::{SYNC_BOUNDS_US, SyncMetrics, SyncSample};
 pub use recover::LogError;
 pub(crate) use recover::{LOST_DISK_ADVICE, perform, read_file};
+pub(crate) use removal::Removal;
 
 use format::{BLOCK, begin_group, header_block, push_entry, push_record, seal_group};
 
@@ -88,6 +90,8 @@ struct Inner {
     end: u64,
     next_group: u64,
     next: Next,
+    /// Whether the segment ends as soon as the next is ready, although it has room.
+    is_closing: bool,
     segments: VecDeque<Segment>,
     /// The group being filled, and its callbacks.
     filling: Vec<u8>,
@@ -244,9 +248,11 @@ impl Log {
         inner.purge(at);
         push_record(&mut inner.filling, &Record::Purged(at));
         let shared = self.shared.clone();
+        // The header of this segment is durable before the record is. That of a later one may not be.
+        let written_to = inner.segment;
         let removing: Done = Box::new(move |result| {
             if result.is_ok() {
-                shared.remove_purged();
+                shared.remove_purged(at, written_to);
             }
             done(result);
         });
@@ -331,6 +337,15 @@ impl Appender<'_> {
 
 impl Inner {
     fn truncate(&mut self, from: u64) {
+        let voids_entries = self
+            .locations
+            .back()
+            .is_some_and(|location| location.at.index >= from);
+        if voids_entries {
+            for segment in &mut self.segments {
+                segment.last = segment.last.min(from.checked_sub(1));
+            }
+        }
         while self
             .locations
             .back()
@@ -362,7 +377,8 @@ impl Inner {
         let mut bytes = std::mem::replace(&mut self.filling, spare);
         begin_group(&mut self.filling);
         let needed = bytes.len().next_multiple_of(BLOCK) as u64;
-        if self.end + needed > segment_len && self.next == Next::Ready {
+        if (self.is_closing || self.end + needed > segment_len) && self.next == Next::Ready {
+            self.is_closing = false;
             self.segment += 1;
             self.end = 0;
             self.next = Next::Missing;
@@ -449,21 +465,25 @@ impl Shared {
             None => self.submit(group),
         }
         if inner.next == Next::Missing && inner.end > self.segment_len / 2 {
-            inner.next = Next::Allocating;
-            let file = recover::segment_name(inner.segment + 1).into();
-            let shared = self.clone();
-            let len = self.segment_len;
-            let done = move |result: io::Result<()>, _| {
-                // Without a next segment this one grows; the next write asks again.
-                shared.lock().next = if result.is_ok() {
-                    Next::Ready
-                } else {
-                    Next::Missing
-                };
-            };
-            self.disk
-                .submit(Lane::Bulk, DiskOp::Allocate { file, len }, Box::new(done));
+            self.allocate_next(inner);
         }
+    }
+
+    fn allocate_next(self: &Arc<Self>, inner: &mut Inner) {
+        inner.next = Next::Allocating;
+        let file = recover::segment_name(inner.segment + 1).into();
+        let shared = self.clone();
+        let len = self.segment_len;
+        let done = move |result: io::Result<()>, _| {
+            // Without a next segment this one grows; the next write asks again.
+            shared.lock().next = if result.is_ok() {
+                Next::Ready
+            } else {
+                Next::Missing
+            };
+        };
+        self.disk
+            .submit(Lane::Bulk, DiskOp::Allocate { file, len }, Box::new(done));
     }
 
     fn submit(self: &Arc<Self>, op: DiskOp) {
@@ -543,15 +563,13 @@ impl Shared {
         }
     }
 
-    fn remove_purged(&self) {
+    /// Removes the segments before `written_to` that have no entry beyond `purged`.
+    fn remove_purged(&self, purged: Position, written_to: u64) {
+        let is_unused = |segment: &Segment| {
+            segment.number < written_to && segment.last.is_none_or(|last| last <= purged.index)
+        };
         let mut inner = self.lock();
-        let Some(purged) = inner.purged else { return };
-        while inner.segments.len() > 1
-            && inner
-                .segments
-                .front()
-                .is_some_and(|segment| segment.last.is_none_or(|last| last <= purged.index))
-        {
+        while inner.segments.front().is_some_and(is_unused) {
             if let Some(segment) = inner.segments.pop_front() {
                 let file = recover::segment_name(segment.number).into();
                 let done = move |result: io::Result<()>, _| {

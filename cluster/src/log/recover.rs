@@ -71,6 +71,7 @@ impl Log {
             end: 0,
             next_group: 1,
             next: Next::Missing,
+            is_closing: false,
             segments: VecDeque::new(),
             filling: Vec::new(),
             waiting: Vec::new(),

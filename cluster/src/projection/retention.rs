@@ -25,6 +25,8 @@ pub struct Retention {
 pub(super) struct RetentionState {
     /// CDRs up to this number were removed here.
     removed: u64,
+    /// The number of the last CDR that this process has removed.
+    removed_since_start: u64,
     /// The value of `removed` that is on disk. Without it, a restarted node would request the removed CDRs from its peers.
     noted: u64,
     /// Every sink has the CDRs up to this number. `None` if no delivery is awaited.
@@ -103,6 +105,11 @@ impl Projection {
     /// The total size of the files and their indexes, in bytes.
     pub fn bytes(&self) -> u64 {
         self.lock().bytes()
+    }
+
+    /// The number of the last CDR that this process has removed; 0 if it has removed none.
+    pub(crate) fn removed_since_start(&self) -> u64 {
+        self.lock().retention.removed_since_start
     }
 
     /// Records that every sink has the CDRs up to this number; later ones are kept regardless of age. Until this is
@@ -207,6 +214,7 @@ impl Projection {
         let mut inner = self.lock();
         inner.files.remove(&part.first);
         inner.retention.removed = inner.retention.removed.max(part.last);
+        inner.retention.removed_since_start = part.last;
         inner.gaps.close(part.last);
         drop(inner);
         self.note_removed();

@@ -40,7 +40,7 @@ pub(crate) struct Group {
     pub(super) ambient: Arc<Ambient>,
     pub(super) exchange: Arc<Exchange>,
     pub(super) server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
-    log: Log,
+    pub(super) log: Log,
     inbox: Inbox,
     node: NodeId,
 }

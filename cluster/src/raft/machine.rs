@@ -2,12 +2,14 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use env::{Disk, DiskOp, Lane};
 use futures::{Stream, StreamExt};
 use openraft::storage::{
     EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot, SnapshotMeta,
 };
+use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::{EntryPayload, OptionalSend};
 use serde::{Deserialize, Serialize};
@@ -226,21 +228,16 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, io::Error> {
-        // Both are taken without a pause in between, so no entry is applied meanwhile.
-        let label = self.with_progress(|progress| progress.label.clone());
-        let mut encoded = Vec::new();
-        codec::encode(&label, &mut encoded);
-        let name = name_of(&label);
-        let chunks = self.replica.pack(encoded);
-        perform(
-            &*self.disk,
-            Lane::Bulk,
-            DiskOp::WriteWhole {
-                file: name.clone(),
-                chunks,
-            },
-        )
-        .await?;
+        // An error would stop Raft, and the log still has all that the snapshot would hold.
+        let (label, name) = loop {
+            match self.write_snapshot().await {
+                Err(error) if is_disk_full(&error) => {
+                    tracing::warn!(%error, "can't write a snapshot, so the log keeps growing: free some disk space");
+                    TypeConfig::sleep(FULL_DISK_PAUSE).await;
+                }
+                written => break written?,
+            }
+        };
         let file = SnapshotFile {
             name,
             unpacked: None,
@@ -251,6 +248,21 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
 }
 
 impl Machine {
+    /// Writes the present state to a file, and returns its label and name.
+    async fn write_snapshot(&self) -> io::Result<(Label, Arc<str>)> {
+        // Both are taken without a pause in between, so no entry is applied meanwhile.
+        let label = self.with_progress(|progress| progress.label.clone());
+        let mut encoded = Vec::new();
+        codec::encode(&label, &mut encoded);
+        let name = name_of(&label);
+        let op = DiskOp::WriteWhole {
+            file: name.clone(),
+            chunks: self.replica.pack(encoded),
+        };
+        perform(&*self.disk, Lane::Bulk, op).await?;
+        Ok((label, name))
+    }
+
     /// Makes a snapshot the newest and removes the one before it.
     fn keep(&self, label: Label, file: SnapshotFile) {
         let name = file.name.clone();
@@ -282,3 +294,13 @@ fn snapshot(label: Label, file: SnapshotFile) -> SnapshotOf<TypeConfig, Snapshot
 fn is_snapshot(name: &str) -> bool {
     name.starts_with("snapshot-") && name.ends_with(".snap")
 }
+
+fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
+/// Each attempt fills the disk for a moment, which delays the log's writes.
+const FULL_DISK_PAUSE: Duration = Duration::from_secs(60);

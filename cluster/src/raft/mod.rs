@@ -3,6 +3,7 @@
 //! `enable_leader_restore` is off: a restarted leader that skips its election may have lost entries that it
 //! had sent before its own write, and would write others at their indexes.
 
+mod compaction;
 mod election;
 mod election_timer;
 mod exchange;
@@ -54,6 +55,7 @@ use newcomer::Newcomer;
 use rollback_guard::RollbackGuard;
 use types::TypeConfig;
 
+pub(crate) use compaction::Compaction;
 pub(crate) use frame::of_shard;
 pub(crate) use group::{Group, GroupParams};
 

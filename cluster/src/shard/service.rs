@@ -20,6 +20,7 @@ use crate::command::Command;
 use crate::config::Config;
 use crate::log::{SyncMetrics, SyncSample};
 use crate::model::shard::RECORDS_MAX;
+use crate::projection::Projection;
 use crate::raft::{Group, Leader};
 use crate::replica::Replica;
 use crate::replica::proposer::{Backlog, Proposer, Urgency};
@@ -34,6 +35,7 @@ pub(crate) struct MainGroup {
     pub(crate) group: Group,
     pub(crate) replica: Arc<Replica>,
     pub(crate) proposer: Proposer,
+    pub(crate) projection: Arc<Projection>,
     pub(crate) listeners: Listeners,
     /// The writes of its log and of theirs.
     pub(crate) syncs: Arc<SyncMetrics>,
@@ -47,6 +49,7 @@ impl MainGroup {
         group: &Group,
         replica: &Arc<Replica>,
         proposer: &Proposer,
+        projection: &Arc<Projection>,
         listeners: Listeners,
     ) -> MainGroup {
         MainGroup {
@@ -55,6 +58,7 @@ impl MainGroup {
             group: group.clone(),
             replica: replica.clone(),
             proposer: proposer.clone(),
+            projection: projection.clone(),
             listeners,
             syncs: Arc::default(),
             leases: OnceLock::new(),

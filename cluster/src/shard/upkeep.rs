@@ -14,7 +14,7 @@ use super::router::Router;
 use super::{BATCH_INTERVAL, MainGroup, ShardCommand, ShardId, files};
 use crate::model::shard::RECORDS_MAX;
 
-use crate::raft::Leader;
+use crate::raft::{Compaction, Group, Leader};
 use crate::state::{LiveCall, Shard, State, is_orphan};
 
 /// The latest frames for shards that this node has not opened yet. If they were dropped, their senders would time out.
@@ -100,6 +100,7 @@ impl Upkeep {
         let mut write_due = Instant::ZERO;
         let mut upkeep_due = Instant::ZERO;
         let mut snapshot_at = 0;
+        let mut compaction = Compaction::default();
         let mut linked = 0;
         member.probe();
         if rank == 0 && member.log.last().is_none() {
@@ -160,10 +161,23 @@ impl Upkeep {
                     // If it has stopped, the node ends.
                     main.with_timeout(config.detect, group.snapshot()).await;
                 }
+                self.compact(group, &mut compaction).await;
             }
             main.with_timeout(now.next_tick(BATCH_INTERVAL).since(main.now()), woken)
                 .await;
         }
+    }
+
+    /// Removes the calls of deleted CDRs from the shard's log.
+    async fn compact(&self, group: &Group, compaction: &mut Compaction) {
+        let main = &self.main;
+        let deleted = main.projection.removed_since_start();
+        if deleted == 0 {
+            return;
+        }
+        let released = main.replica.read(State::cdrs_released);
+        let step = compaction.advance(main.now(), group, deleted, released);
+        main.with_timeout(main.config.detect, step).await;
     }
 
     fn campaign(&self, member: &Member) {

@@ -300,6 +300,31 @@ fn a_crash_at_any_moment_loses_nothing_acknowledged_and_invents_nothing() {
 }
 
 #[test]
+fn a_purged_segment_stays_until_the_next_has_the_vote() {
+    let vote = Vote {
+        term: 3,
+        node: 2,
+        committed: true,
+    };
+    // With one of these lengths, the write after the purge begins a new segment.
+    for last in 0..16 {
+        let disk = MemDisk::default();
+        let log = open(&disk).unwrap();
+        let observed = Completions::default();
+        log.save_vote(vote, Box::new(|_| {}));
+        for index in 0..=last {
+            append(&log, index, &observed);
+            disk.settle();
+        }
+        log.purge(position(last), Box::new(|_| {}));
+        append(&log, last + 1, &observed);
+        disk.step(Lane::Log);
+        while disk.step(Lane::Bulk) {}
+        assert_eq!(open(&disk.copy()).unwrap().vote(), Some(vote), "{last}");
+    }
+}
+
+#[test]
 fn a_full_disk_delays_and_does_not_fail() {
     let disk = MemDisk::default();
     let log = open(&disk).unwrap();

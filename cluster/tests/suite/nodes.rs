@@ -12,6 +12,7 @@ use crate::support::{MemDisk, Observed, World, name, pause, trunk};
 /// Nodes and their network.
 pub struct Nodes {
     pub net: Net,
+    pub segment_len: u64,
     pub snapshot_every: u64,
     pub shard_size: u8,
     pub supports: u32,
@@ -40,6 +41,7 @@ impl Nodes {
         let supports = cluster::APPLY_VERSION;
         let mut nodes = Nodes {
             net,
+            segment_len: 128 << 10,
             snapshot_every,
             shard_size: 0,
             supports,
@@ -88,7 +90,7 @@ impl Nodes {
         let mut world = World::new(disk, self.seed);
         world.seams.frames = Some(self.net.link(id));
         let mut config = Config::alone(NodeId(id), name(&format!("n{id}")));
-        config.segment_len = 128 << 10;
+        config.segment_len = self.segment_len;
         config.cdr_file_len = 8 << 10;
         config.snapshot_every = self.snapshot_every;
         config.shard_size = self.shard_size;

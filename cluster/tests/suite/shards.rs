@@ -66,7 +66,7 @@ pub fn pbx() -> Scope {
 }
 
 /// Proposes a command for a node's call of this number, and waits for the outcome.
-async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> CallOutcome {
+pub async fn ask(nodes: &Nodes, node: u64, number: u64, command: CallCommand) -> CallOutcome {
     let cluster = nodes.node(node);
     let home = cluster
         .read(|state| state.held(NodeId(node)))
