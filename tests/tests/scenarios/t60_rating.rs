@@ -46,7 +46,9 @@ fn t60_a_record_has_the_price_of_its_call_whichever_node_dies() {
         let price = ["tariff", "amount", "currency"].map(|field| record.text(field));
         assert_eq!(price, ["nl", "0.11", "EUR"], "{record:?}");
     }
-    assert_eq!(rated(&trio, &[]).0, Vec::<Value>::new());
+    let (differing, printed) = rated(&trio, &[]);
+    assert_eq!(differing, Vec::<Value>::new());
+    assert!(!printed.contains("warning"), "{printed}");
     // By a price of next year: 20 × 0.11 and 20 × 0.12.
     let file = trio.node(3).dir().join("next-year.toml");
     std::fs::write(&file, tariff("0.07")).expect("it is written");

@@ -61,6 +61,13 @@ fn run(node: &Node, command: &str) -> String {
     .into_owned()
 }
 
+/// Standard error of a command that succeeds.
+fn warnings(node: &Node, command: &str) -> String {
+    let output = node.banyan(command.split(' '));
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
 fn get(node: &Node, path: &str) -> String {
     http::get(node.http(), path).expect("the node answers").body
 }
@@ -141,7 +148,8 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
         close(&node, "--calls").contains("cafe@1: the records of some of its calls are deleted")
     );
 
-    run(&node, "backup backup");
+    assert_deleted_records_are_reported(&node);
+
     lose_disk(&mut node);
     node.start();
     run(&node, "restore backup");
@@ -178,6 +186,24 @@ fn t60_a_closed_statement_is_the_same_after_new_terms_retention_and_a_restore() 
     assert_tenant_token_is_confined(&node);
 }
 
+/// `rate` and a first backup count the three deleted records.
+fn assert_deleted_records_are_reported(node: &Node) {
+    for (command, warning) in [
+        ("rate", "3 record(s) of this period are deleted"),
+        (
+            "rate --tenant shop",
+            "2 record(s) of this period are deleted",
+        ),
+        (
+            "backup backup --records records",
+            "3 record(s) are no longer in the cluster",
+        ),
+    ] {
+        let printed = warnings(node, command);
+        assert!(printed.contains(warning), "{printed}");
+    }
+}
+
 /// A tenant's token lists only its own statements and cannot close a month.
 fn assert_tenant_token_is_confined(node: &Node) {
     let token = parse(&run(
@@ -203,6 +229,7 @@ fn t60_records_are_restored_at_one_node_and_reach_all() {
         run(&old, &save).contains("up to seq 3")
     });
     assert!(run(&old, &save).contains("0 new record(s), up to seq 3"));
+    assert!(!warnings(&old, &save).contains("no longer"));
     let restore_records = |node: &Node| {
         run(
             node,

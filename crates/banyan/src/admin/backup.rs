@@ -45,7 +45,15 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
             saved.added,
             saved.last_seq
         );
-        object["records"] = json!({"added": saved.added, "last_seq": saved.last_seq});
+        object["records"] =
+            json!({"added": saved.added, "last_seq": saved.last_seq, "missed": saved.missed});
+        if saved.missed > 0 {
+            eprintln!(
+                "warning: {} record(s) are no longer in the cluster, and the folder lacks them: back up more often than \
+                 [records] deletes",
+                saved.missed
+            );
+        }
     }
     report.print(&text, &object);
     if usage_since.is_none() {

@@ -37,6 +37,8 @@ pub struct Saved {
     pub added: u64,
     /// The number of the last record that it has, or has the sum of.
     pub last_seq: u64,
+    /// The number of records after the folder's last one that the cluster no longer has.
+    pub missed: u64,
 }
 
 /// Adds the records and rollups that the folder lacks.
@@ -58,6 +60,8 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
         writer.last.max(summed),
         last_line.as_deref(),
     )?;
+
+    let saved_before = writer.last;
 
     // Rollups come first, so that none sums a record that is newer than the folder's last.
     let mut lines = Lines::open(client, "usage", summed)?;
@@ -91,9 +95,11 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
         }
         writer.finish().map_err(failed)?;
         if lines.complete_seq >= end {
+            let last_seq = writer.last.max(summed);
             return Ok(Saved {
                 added,
-                last_seq: writer.last.max(summed),
+                last_seq,
+                missed: (last_seq - saved_before).saturating_sub(added),
             });
         }
         std::thread::sleep(PAUSE);

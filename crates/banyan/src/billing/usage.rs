@@ -7,6 +7,7 @@ use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::Result;
 use crate::output::{self, Column, column};
+use crate::resources::get::GetArgs;
 
 #[derive(Debug, Args)]
 pub struct UsageArgs {
@@ -150,6 +151,20 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
     }
     warn_if_incomplete(&response);
     Ok(())
+}
+
+/// The number of CDRs that a filter's period has had, including those that retention has deleted.
+pub fn record_count(client: &Client, filter: &GetArgs) -> Result<u64> {
+    let given = [
+        ("since", &filter.since),
+        ("until", &filter.until),
+        ("tenant", &filter.tenant),
+        ("trunk", &filter.trunk),
+        ("by", &Some("direction".to_owned())),
+    ];
+    let response = client.get(&format!("/v1/usage?{}", query(given.into_iter())))?;
+    let items = response["items"].as_array().into_iter().flatten();
+    Ok(items.filter_map(|item| item["calls"].as_u64()).sum())
 }
 
 /// `banyan statement`.

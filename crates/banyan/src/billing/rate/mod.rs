@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use trunk::Money;
 
 use self::tariffs::Tariffs;
+use crate::billing::usage;
 use crate::calls::cdrs;
 use crate::cli::Format;
 use crate::client::Client;
@@ -47,7 +48,12 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     let tariffs = Tariffs::load(client, args)?;
     let mut totals = Totals::default();
     let mut differing = Vec::new();
-    cdrs::each_record(client, &cdr_filter(args), &mut |record| {
+    let filter = cdr_filter(args);
+    // Counted first, so that a call that ends meanwhile does not look deleted.
+    let made = usage::record_count(client, &filter);
+    let mut found = 0;
+    cdrs::each_record(client, &filter, &mut |record| {
+        found += 1;
         // The called trunk's view of a call that another trunk pays for.
         if text_of(&record, "callee_trunk")
             .is_some_and(|callee| text_of(&record, "trunk") == Some(callee))
@@ -64,6 +70,16 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     })?;
     if args.output != Format::Table || !differing.is_empty() {
         output::list("rate", &differing, args.output, COLUMNS)?;
+    }
+    match made {
+        Ok(made) if made > found => eprintln!(
+            "warning: {} record(s) of this period are deleted, and are not rated: `banyan usage` still has their sums",
+            made - found
+        ),
+        Ok(_) => {}
+        Err(error) => {
+            eprintln!("warning: can't check whether the period has all its records: {error}")
+        }
     }
     for line in totals.lines() {
         eprintln!("{line}");
