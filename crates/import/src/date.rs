@@ -9,11 +9,12 @@ use machine::WallTime;
 use crate::cell::{self, is_in, quoted};
 use crate::error::{OptionError, RowError};
 
-/// The order of day and month in a date that ends with its year.
+/// The order in a date that does not begin with a year of four digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DateOrder {
-    DayFirst,
-    MonthFirst,
+    DayMonthYear,
+    MonthDayYear,
+    YearMonthDay,
 }
 
 /// Reads the dates of one file.
@@ -21,8 +22,8 @@ pub(crate) enum DateOrder {
 pub(crate) struct DateParser {
     order: Option<DateOrder>,
     zone: Option<TimeZone>,
-    /// Whether `27/01/08` is in 2027.
-    is_year_first: bool,
+    /// Whether the heading gives an order.
+    is_order_stated: bool,
     /// Whether `02.03.2027` is in February.
     has_month_before_dot: bool,
 }
@@ -56,13 +57,14 @@ impl DateParser {
     /// Follows a heading such as `Date (MM/DD/YYYY)`. The cells come first: a spreadsheet may have rewritten them.
     pub(crate) fn with_format_of(mut self, heading: &str) -> DateParser {
         let words = cell::words(heading).join(" ");
+        self.is_order_stated = words.contains("dd mm") || words.contains("mm dd");
         if words.contains("dd mm yy") {
-            self.order = self.order.or(Some(DateOrder::DayFirst));
+            self.order = self.order.or(Some(DateOrder::DayMonthYear));
         } else if words.contains("mm dd yy") {
-            self.order = self.order.or(Some(DateOrder::MonthFirst));
+            self.order = self.order.or(Some(DateOrder::MonthDayYear));
             self.has_month_before_dot = heading.to_lowercase().contains("mm.dd.");
-        } else {
-            self.is_year_first = words.contains("yy mm dd") && !words.contains("yyyy");
+        } else if words.contains("yy mm dd") && !words.contains("yyyy") {
+            self.order = Some(DateOrder::YearMonthDay);
         }
         self
     }
@@ -86,6 +88,37 @@ impl DateParser {
         distinct
             .iter()
             .any(|text| matches!(self.start(text), Err(RowError::AmbiguousDate { .. })))
+    }
+
+    /// A cell such as `27-02-15`, if with their year first more cells are within a year of now, and one is still to come.
+    pub(crate) fn may_have_year_first<'a>(
+        &self,
+        cells: impl Iterator<Item = &'a str>,
+        now: WallTime,
+    ) -> Option<&'a str> {
+        let distinct: BTreeSet<&str> = cells.filter(|text| is_date(text)).collect();
+        let starts = |parser: &DateParser| -> Vec<WallTime> {
+            distinct
+                .iter()
+                .filter_map(|text| parser.start(text).ok()?)
+                .collect()
+        };
+        let count_near = |starts: &[WallTime]| {
+            starts
+                .iter()
+                .filter(|start| start.0.abs_diff(now.0) < YEAR_MS)
+                .count()
+        };
+        let year_first = starts(&in_order(DateOrder::YearMonthDay));
+        let is_likelier = !self.is_order_stated
+            && year_first.len() == distinct.len()
+            && year_first.iter().any(|start| *start > now)
+            && count_near(&year_first) > count_near(&starts(self));
+        if is_likelier {
+            distinct.first().copied()
+        } else {
+            None
+        }
     }
 
     fn read(&self, text: &str, is_end: bool) -> Result<Option<WallTime>, RowError> {
@@ -147,7 +180,9 @@ impl DateParser {
             ([year, day], Some(month)) if year.len() == 4 => (*year, month, number(day)),
             ([day, year], Some(month)) => (*year, month, number(day)),
             ([year, month, day], None) if year.len() == 4 => (*year, number(month), number(day)),
-            ([year, month, day], None) if self.is_year_first => (*year, number(month), number(day)),
+            ([year, month, day], None) if self.order == Some(DateOrder::YearMonthDay) => {
+                (*year, number(month), number(day))
+            }
             ([month, day, year], None) if text.contains('.') && self.has_month_before_dot => {
                 (*year, number(month), number(day))
             }
@@ -156,10 +191,10 @@ impl DateParser {
                 let first = number(first);
                 let second = number(second);
                 match self.order {
-                    Some(DateOrder::MonthFirst) => (*year, first, second),
-                    Some(DateOrder::DayFirst) => (*year, second, first),
-                    None if first == second => (*year, first, second),
-                    None => {
+                    Some(DateOrder::MonthDayYear) => (*year, first, second),
+                    Some(DateOrder::DayMonthYear) => (*year, second, first),
+                    _ if first == second => (*year, first, second),
+                    None | Some(DateOrder::YearMonthDay) => {
                         return Err(RowError::AmbiguousDate { text: quoted(text) });
                     }
                 }
@@ -185,6 +220,13 @@ pub(crate) fn has_passed(text: &str, now: WallTime) -> bool {
     readings(text)
         .max()
         .is_some_and(|latest| latest.0 + ZONE_MS_MAX <= now.0)
+}
+
+/// Whether a cell is a date that names no time zone.
+pub(crate) fn is_local(text: &str) -> bool {
+    let plain = text.to_lowercase();
+    let zone = time(split(&plain).1).map_or("", |(_, zone)| zone);
+    is_date(text) && zone.is_empty()
 }
 
 /// Whether a cell is a date such as 9999-12-31, which stands for no end.
@@ -233,8 +275,8 @@ fn proven_order(text: &str) -> Option<DateOrder> {
         return None;
     };
     match (first.parse::<u8>().ok()?, second.parse::<u8>().ok()?) {
-        (13..=31, 1..=12) => Some(DateOrder::DayFirst),
-        (1..=12, 13..=31) => Some(DateOrder::MonthFirst),
+        (13..=31, 1..=12) => Some(DateOrder::DayMonthYear),
+        (1..=12, 13..=31) => Some(DateOrder::MonthDayYear),
         _ => None,
     }
 }
@@ -331,9 +373,10 @@ fn offset(zone: &str) -> Option<Offset> {
     Offset::from_seconds(minutes * if rest.starts_with('-') { -60 } else { 60 }).ok()
 }
 
-const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
+const ORDERS: [DateOrder; 2] = [DateOrder::DayMonthYear, DateOrder::MonthDayYear];
 /// No time zone is further behind UTC.
 const ZONE_MS_MAX: i64 = 12 * 3_600_000;
+const YEAR_MS: u64 = 366 * 24 * 3_600_000;
 const FIRST_YEAR: i16 = 1900;
 /// A later end, such as 9999-12-31, means none.
 const LAST_YEAR: i16 = 2999;

@@ -28,7 +28,8 @@ pub enum ReadError {
     SeveralTables { sheets: String },
     #[error(
         "no column has the role {role}: name one with --column {role}=COLUMN, by its heading or \
-         its letter"
+         its letter{}",
+        if *role == "prefix" { ". For a prefix in two columns, name country_code and area_code" } else { "" }
     )]
     MissingRole { role: &'static str },
     #[error("both {first} and {second} may be {role}: choose with --column {role}={letter}")]
@@ -107,6 +108,12 @@ pub enum ReadError {
     NoteMayGiveStart { note: String },
     #[error("{text} names a time zone: give it with --time-zone, such as Europe/Berlin or UTC+1")]
     NamedTimeZone { text: Quoted },
+    #[error("{text} may begin with its year: decide with --date-order ymd, dmy or mdy")]
+    MaybeYearFirst { text: Quoted },
+    #[error(
+        "the prices in {first} and {second} are for different times: convert them to prices of a minute"
+    )]
+    DifferentPeriods { first: String, second: String },
     #[error(
         "the deck has more than {max} rates, with eight origins counted as one: import it in \
          parts"

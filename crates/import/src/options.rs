@@ -33,7 +33,7 @@ pub struct RateOptions {
     pub decimal: Option<String>,
     /// The unit of prices that state none: whole (units of the currency, for a minute), cents or per-second
     pub unit: Option<String>,
-    /// The order in dates such as 01/02/2027: dmy or mdy
+    /// The order in dates such as 01/02/27: dmy, mdy or ymd
     pub date_order: Option<String>,
     /// The IANA time zone of times that name none; left out: UTC
     pub time_zone: Option<String>,

@@ -217,11 +217,6 @@ impl Table {
             };
             let others: Vec<usize> = self.all(role).filter(|at| *at != best).collect();
             for at in others {
-                if self.has_same_values(best, at) {
-                    self.set(at, None);
-                    self.columns[at].is_known = true;
-                    continue;
-                }
                 if self.columns[at].rank == self.columns[best].rank {
                     let first = self.describe(best);
                     let second = self.describe(at);
@@ -352,13 +347,6 @@ impl Table {
         self.body()
             .map(move |row| row.get(at))
             .filter(|text| !cell::is_blank(text))
-    }
-
-    /// Whether two columns have the same cells in all rows with a number.
-    pub(crate) fn has_same_values(&self, first: usize, second: usize) -> bool {
-        self.body()
-            .filter(|row| row.cells().any(cell::is_numeric))
-            .all(|row| row.get(first) == row.get(second))
     }
 
     /// Whether most of the first values of a column pass a test.

@@ -88,7 +88,7 @@ pub struct RateArgs {
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
     /// The order in dates such as 01/02/2027
-    #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy"])]
+    #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy", "ymd"])]
     date_order: Option<String>,
     /// The decimal separator in prices such as 1.234
     #[arg(long, value_name = "SEPARATOR", value_parser = ["point", "comma"])]

@@ -108,11 +108,13 @@ impl Assumptions<'_> {
             "whole units"
         };
         let period = if self.table.column("unit").is_some() && findings.has_other_periods {
-            "for the time or call in each row"
-        } else if findings.has_other_periods {
-            "a second"
+            "for the time or call in each row".to_owned()
         } else {
-            "a minute"
+            match findings.seconds {
+                1 => "a second".to_owned(),
+                60 => "a minute".to_owned(),
+                seconds => format!("for {seconds} seconds"),
+            }
         };
         let source = match &findings.unit_source {
             Some(source) => source,

@@ -110,7 +110,10 @@ fn matching(table: &Table, test: fn(&str) -> bool) -> Vec<usize> {
 pub(super) fn decimal_columns(table: &Table) -> Vec<usize> {
     let is_price = |text: &str| money::is_price(text) && !date::is_date(text);
     let has_prices = |at: &usize| {
-        table.most_values_are(*at, is_price) && table.values(*at).any(money::has_decimals)
+        table.most_values_are(*at, is_price)
+            && table
+                .values(*at)
+                .any(|text| is_price(text) && money::has_decimals(text))
     };
     table.unused().into_iter().filter(has_prices).collect()
 }

@@ -1,7 +1,8 @@
 //! Billing increments: `60/1` in one cell, or the first and the further ones in two.
 
-use crate::cell::{self, quoted};
+use crate::cell::{self, is_in, quoted};
 use crate::error::RowError;
+use crate::table::Table;
 
 /// The increments of one cell: `60/1`, `60+1`, `30-6`, `0-30-6`, or `60` for both. `None` if it is empty or zero.
 pub(super) fn pair(text: &str) -> Result<Option<[u32; 2]>, RowError> {
@@ -46,6 +47,39 @@ pub(super) fn of_two(
         (first, Some(next)) => Ok(Some([first.unwrap_or(next), next])),
         (Some(first), None) => Err(RowError::MissingNextIncrement { first }),
     }
+}
+
+/// Whether a column counts minutes: its heading is like `Increment (minutes)`, and no value is a usual number of seconds.
+pub(super) fn is_in_minutes(table: &Table, column: usize) -> bool {
+    let heading = table.heading(column).to_lowercase();
+    // Elsewhere in a heading, `min` stands for the minimum.
+    let names_minutes = heading.ends_with("(min)")
+        || cell::words(&heading)
+            .iter()
+            .any(|word| is_in("mins minute minutes minuten minutos", word));
+    let is_small = |text: &str| {
+        text.split(SEPARATORS)
+            .all(|part| matches!(part.parse::<u8>(), Ok(0..=5)))
+    };
+    let mut values = table
+        .values(column)
+        .filter(|text| text.contains(char::is_numeric));
+    names_minutes && values.all(is_small)
+}
+
+/// A cell of such a column in seconds.
+pub(super) fn minutes_as_seconds(text: &str) -> String {
+    let as_seconds = |part: &str| match part.parse::<u8>() {
+        Ok(minutes) => (60 * u32::from(minutes)).to_string(),
+        Err(_) => part.to_owned(),
+    };
+    if cell::is_blank(text) {
+        return String::new();
+    }
+    text.split(SEPARATORS)
+        .map(as_seconds)
+        .collect::<Vec<_>>()
+        .join("/")
 }
 
 /// Whether a cell has the form `60/60`, which almost always means increments.

@@ -61,6 +61,19 @@ impl Notes {
             .map(|note| note.text.as_str())
     }
 
+    /// The notes below the header that may give the time zone of the dates.
+    pub(super) fn about_times(&self) -> impl Iterator<Item = &str> {
+        let is_about_times = |note: &&Note| {
+            let has = |list: &str| note.words.iter().any(|word| is_in(list, word));
+            !note.is_title
+                && (has("date dates zone timezone effective") || (has("all") && has("times")))
+        };
+        self.0
+            .iter()
+            .filter(is_about_times)
+            .map(|note| note.text.as_str())
+    }
+
     /// The currency that a note states, else the only one that the titles mention.
     pub(super) fn currency(&self) -> Option<NotedCurrency> {
         let stated = |find: fn(&Note) -> Option<&'static str>| {
@@ -162,6 +175,11 @@ impl Notes {
                 conflicts.push(
                     note.conflict(format!("line {} mentions the increments {pair}", note.line)),
                 );
+            } else if let Some(seconds) = note.other_increment_in_words(used) {
+                conflicts.push(note.conflict(format!(
+                    "line {} mentions increments of {seconds} seconds",
+                    note.line
+                )));
             }
         }
         conflicts
@@ -225,6 +243,26 @@ impl Note {
             text,
             key: format!("note {}", words.join(" ")),
         }
+    }
+
+    /// The seconds in `60 second increments`, `30 second minimum` or `full minutes`, if they differ from those used.
+    fn other_increment_in_words(&self, [first, next]: [u32; 2]) -> Option<u32> {
+        let has_full_minutes = self.words.windows(2).any(|two| {
+            is_in("full whole volle vollen hele", &two[0])
+                && is_in("minute minutes minuten", &two[1])
+        });
+        if has_full_minutes && next != 60 {
+            return Some(60);
+        }
+        self.words.windows(3).find_map(|three| {
+            let seconds: u32 = three[0].parse().ok()?;
+            let used = match three[2].as_str() {
+                "increment" | "increments" | "interval" | "intervals" | "blocks" | "steps" => next,
+                "minimum" => first,
+                _ => return None,
+            };
+            (is_in(unit::SECOND, &three[1]) && seconds != used).then_some(seconds)
+        })
     }
 
     /// `Currency: TRY`.

@@ -36,6 +36,8 @@ pub(super) struct Findings {
     pub(super) has_cents: bool,
     /// Whether some are for another time than a minute, or for a call.
     pub(super) has_other_periods: bool,
+    /// The time that a price is for, in rows without a unit.
+    pub(super) seconds: u32,
     /// The source of that decision; `None` if there is none, or it is the option.
     pub(super) unit_source: Option<String>,
 }
@@ -84,6 +86,10 @@ impl<'a> PriceReader<'a> {
             ),
             findings: Findings {
                 unit_source: units.source.clone(),
+                seconds: match units.period {
+                    Period::Seconds(seconds) => seconds,
+                    Period::Call => 0,
+                },
                 ..Findings::default()
             },
             units,

@@ -1,18 +1,20 @@
 //! One row of a deck as rates.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use machine::WallTime;
 use trunk::{Rare, RareRateSettings, Rate, SmolStr};
 
 use super::destinations::{Destinations, Origins};
-use super::notes::{self, Notes};
+use super::notes::Notes;
 use super::prices::{Findings, PriceReader};
+use super::start_dates::StartDates;
 use super::status::{self, State, States};
-use super::{Deck, Entry, EntryKind, increments, past_dates};
+use super::{Deck, Entry, EntryKind, increments};
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank};
-use crate::date::{self, DateOrder, DateParser};
+use crate::date::{DateOrder, DateParser};
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -42,6 +44,8 @@ pub(super) struct RowReader<'a> {
 struct Columns {
     /// The pair, the first, the further ones, and the tariff's.
     increments: [Option<usize>; 4],
+    /// Those of them that count minutes.
+    in_minutes: Vec<usize>,
     /// Whether time after the first increment is charged by the second unless a row says otherwise, as in A2Billing.
     continues_by_the_second: bool,
     /// The start's date and time, and the end.
@@ -67,7 +71,11 @@ impl<'a> RowReader<'a> {
         reserve: Reserve<'a>,
     ) -> Result<RowReader<'a>, ReadError> {
         let columns = Columns::of(table);
-        let orders = [("dmy", DateOrder::DayFirst), ("mdy", DateOrder::MonthFirst)];
+        let orders = [
+            ("dmy", DateOrder::DayMonthYear),
+            ("mdy", DateOrder::MonthDayYear),
+            ("ymd", DateOrder::YearMonthDay),
+        ];
         let order = options::choice("--date-order", options.date_order.as_deref(), &orders)?;
         let date_cells = columns
             .dates
@@ -108,20 +116,23 @@ impl<'a> RowReader<'a> {
         reading: &mut Reading,
     ) -> Result<(), ReadError> {
         let date_column = self.columns.dates[0];
-        if let Some(at) = date_column
-            && options.effective.is_none()
-            && self.has_needless_ambiguous_dates(table, at, now)
-        {
-            self.columns.dates = [None; 3];
-            reading.warn(&format!(
-                "{} may have the day or the month first. Its dates have passed either way, so the rates take effect now; \
-                 --date-order keeps the dates",
-                table.describe(at)
-            ));
-            return Ok(());
-        }
-        if let (Some(at), None) = (date_column, &options.time_zone) {
-            notes::check_zone(notes.titles().chain([table.heading(at)]))?;
+        if let Some(column) = date_column {
+            let starts = StartDates {
+                table,
+                column,
+                dates: &self.dates,
+                now,
+            };
+            if options.effective.is_none() && starts.are_needless(self.destinations.columns()) {
+                self.columns.dates = [None; 3];
+                reading.warn(&format!(
+                    "{} may have the day or the month first. Its dates have passed either way, so the rates take effect \
+                     now; --date-order keeps the dates",
+                    table.describe(column)
+                ));
+                return Ok(());
+            }
+            starts.check(options, notes)?;
         }
         if let Some(given) = &options.effective {
             self.deck.effective =
@@ -141,16 +152,6 @@ impl<'a> RowReader<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Whether the starts can't be read without an option, and no reading would change today's price of a call.
-    fn has_needless_ambiguous_dates(&self, table: &Table, starts: usize, now: WallTime) -> bool {
-        let has_ends =
-            self.columns.dates[2].is_some_and(|at| !table.values(at).all(date::is_never));
-        !has_ends
-            && self.dates.has_ambiguous(table.values(starts))
-            && past_dates::have_all_passed(table, starts, now)
-            && past_dates::are_unique(table, self.destinations.columns())
     }
 
     /// The deck, with the price information from its table.
@@ -310,7 +311,13 @@ impl<'a> RowReader<'a> {
     }
 
     fn increments(&self, row: Row<'_>) -> Result<Option<[u32; 2]>, RowError> {
-        let [pair, first, next, _] = self.columns.increments.map(|at| row.get(at));
+        let cells = self.columns.increments.map(|at| match at {
+            Some(at) if self.columns.in_minutes.contains(&at) => {
+                Cow::Owned(increments::minutes_as_seconds(row.get(at)))
+            }
+            _ => Cow::Borrowed(row.get(at)),
+        });
+        let [pair, first, next, _] = cells.each_ref().map(|text| &**text);
         let mut default = self.increments;
         if self.columns.continues_by_the_second && increments::seconds(first)?.is_some() {
             default = default.or(Some([1, 1]));
@@ -365,7 +372,13 @@ impl Columns {
             .into_iter()
             .filter(|at| words(Some(*at)).concat() == "exactmatch");
         let unsupported = free.chain(exact.map(|at| (at, "exact numbers are taken as prefixes")));
+        let in_minutes = ["increments", "first_increment", "next_increment"]
+            .into_iter()
+            .filter_map(|role| table.column(role))
+            .filter(|at| increments::is_in_minutes(table, *at))
+            .collect();
         Columns {
+            in_minutes,
             continues_by_the_second: words(table.column("first_increment"))
                 .concat()
                 .ends_with("initblock"),

@@ -181,7 +181,10 @@ fn phrase(text: &str) -> Phrase {
         return Phrase::Mention;
     }
     let has = |words: &[String], list: &str| words.iter().any(|word| is_in(list, word));
-    if has(&words, NEGATIONS) || !(has(&words, BLOCKED) || has(&words, REMOVED)) {
+    let has_state = |words: &[String]| has(words, BLOCKED) || has(words, REMOVED);
+    // A negation in another sentence is about something else: `Code removed. No rate change`.
+    let mut sentences = sentences(text).map(cell::words);
+    if !sentences.any(|sentence| has_state(&sentence) && !has(&sentence, NEGATIONS)) {
         return Phrase::Whole(if has(&words, PRICED) {
             Status::Priced
         } else {
@@ -206,6 +209,12 @@ fn phrase(text: &str) -> Phrase {
     } else {
         Phrase::Leading(status)
     }
+}
+
+/// The parts of a text between the full stops that follow a letter. Those in a date end no sentence.
+fn sentences(text: &str) -> impl Iterator<Item = &str> {
+    let mut previous = ' ';
+    text.split(move |c: char| std::mem::replace(&mut previous, c).is_alphabetic() && c == '.')
 }
 
 /// The values of `incoming` that a cell stands for.

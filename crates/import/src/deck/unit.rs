@@ -72,6 +72,24 @@ impl Units {
         let Some(main) = table.column("per_minute") else {
             return Ok(units);
         };
+        let headed_period = period_in_heading(table.heading(main));
+        for role in ["intrastate", "indeterminate", "next_per_minute"] {
+            if let Some(at) = table.column(role)
+                && period_in_heading(table.heading(at)).unwrap_or(Period::MINUTE)
+                    != headed_period.unwrap_or(Period::MINUTE)
+            {
+                return Err(ReadError::DifferentPeriods {
+                    first: table.describe(main),
+                    second: table.describe(at),
+                });
+            }
+        }
+        if let Some(period) = headed_period
+            && given != Some(Given::PerSecond)
+        {
+            units.period = period;
+            units.source = Some(format!("the heading {}", quoted(table.heading(main))));
+        }
         let labelled = if given.is_none() {
             notes.labelled_cents()
         } else {
@@ -106,7 +124,7 @@ impl Units {
                 labelled.map(|line| format!("line {line}"))
             };
             units.in_cents.push(at);
-            if at == main {
+            if at == main && source.is_some() {
                 units.source = source;
             }
         }
@@ -127,7 +145,8 @@ impl Units {
         let heading = table.heading(main);
         let words = cell::words(heading);
         let has_unit_column = table.column("unit").is_some();
-        if words.iter().any(|word| is_in(SECOND, word)) && !has_unit_column {
+        let has_period = has_unit_column || period_in_heading(heading).is_some();
+        if words.iter().any(|word| is_in(SECOND, word)) && !has_period {
             return Err(ReadError::MaybePerSecond {
                 column: table.describe(main),
             });
@@ -222,6 +241,38 @@ pub(super) fn period(text: &str, column: usize, is_for_a_minute: bool) -> Result
         text: quoted(text),
         letter: letter(column),
     })
+}
+
+/// The time in a heading such as `Rate/30s`, `Price per 100 min` or `Price per hour`. `Rate per second` gives none,
+/// because many such prices are for a minute that is billed by the second.
+fn period_in_heading(heading: &str) -> Option<Period> {
+    let words = cell::words(&heading.replace('/', " per "));
+    let per = words
+        .iter()
+        .position(|word| is_in("per pro par por", word))?;
+    let has_digit = |word: &String| word.contains(char::is_numeric);
+    let before = &words[..per];
+    let after = &words[per + 1..];
+    // `30s/6s` are increments.
+    if before.iter().any(has_digit) || after.iter().filter(|word| has_digit(word)).count() > 1 {
+        return None;
+    }
+    let rest = match after {
+        [count, name, ..] if cell::is_digits(count) => format!("{count}{name}"),
+        [word, ..] => word.clone(),
+        [] => return None,
+    };
+    let name = rest.trim_start_matches(|c: char| c.is_ascii_digit());
+    if is_in("hour stunde uur heure hora", &rest) {
+        return Some(Period::Seconds(3_600));
+    }
+    let count = u32::from(rest.strip_suffix(name)?.parse::<u16>().ok()?);
+    match name {
+        _ if count <= 1 => None,
+        name if is_in(MINUTE, name) => Some(Period::Seconds(60 * count)),
+        name if is_in(SECOND, name) || name == "s" => Some(Period::Seconds(count)),
+        _ => None,
+    }
 }
 
 /// Whether a heading says that its prices are for a minute.

@@ -7,7 +7,7 @@ use machine::WallTime;
 use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
-use super::{increments, past_dates};
+use super::{increments, start_dates};
 use crate::cell::{self, is_in};
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
@@ -190,7 +190,7 @@ impl<'a> Column<'a> {
             .unused()
             .into_iter()
             .any(|at| at != self.at && table.values(at).any(date::is_date));
-        table.has_header() || has_other_dates || !past_dates::have_all_passed(table, self.at, now)
+        table.has_header() || has_other_dates || !start_dates::have_all_passed(table, self.at, now)
     }
 
     /// Whether the user has chosen another price of a minute in a file with this column.
@@ -217,6 +217,12 @@ impl<'a> Column<'a> {
         }
         if self.may_hold_origins() {
             return Some(("may hold the callers that a price is for", &["origins"]));
+        }
+        if self
+            .distinct_values()
+            .any(|text| text.eq_ignore_ascii_case("sms") || text.eq_ignore_ascii_case("mms"))
+        {
+            return Some(("may mark the prices of messages", &[]));
         }
         if self.may_hold_time_bands() {
             return Some(("may hold times of day or days of the week", &[]));

@@ -133,7 +133,6 @@ fn the_only_price_or_prefix_is_found_under_an_unknown_heading() {
         "Prefix,Standard voice rate\n32,0.01\n",
         "Prefix,Day,Evening,Weekend\n32,0.01,0.01,0.01\n",
         "Called party prefix,Rate\n32,0.01\n",
-        "Prefix,Rate,Rate\n32,0.01,0.01\n",
     ] {
         assert_eq!(rates(file), "+32 0.01", "{file}");
     }
@@ -212,4 +211,137 @@ fn a_lone_pound_sign_in_a_legacy_encoding_is_no_letter() {
     let file = b"Destination,Code,Price(\xa3)\nBelgium,32,0.01\n";
     let (tariff, _) = import(None, file, &unaided, NOW).unwrap();
     assert_eq!(tariff.currency, "GBP");
+}
+
+#[test]
+fn a_price_is_for_the_time_in_its_heading() {
+    let chosen = RateOptions {
+        columns: some("per_minute=B"),
+        ..options()
+    };
+    for (heading, price) in [
+        ("Rate/30s", "0.025"),
+        ("Rate per 6 sec (EUR)", "0.005"),
+        ("Price per 100 min", "5"),
+        ("Price per hour", "3"),
+        ("Rate per 60 seconds", "0.05"),
+        ("Rate 60/60", "0.05"),
+        ("Rate (30/6s)", "0.05"),
+        ("Rate (6s/6s)", "0.05"),
+        ("Rate/30s excl. VAT", "0.025"),
+        ("Rate/min (6/6s)", "0.05"),
+    ] {
+        assert_eq!(
+            rates_with(format!("Prefix,{heading}\n32,{price}\n"), &chosen),
+            "+32 0.05",
+            "{heading}"
+        );
+    }
+    let mixed = rates_with(
+        "Prefix,Interstate per 6 sec,Intrastate\n1201200,0.001,0.01\n",
+        &chosen,
+    );
+    assert!(mixed.contains("are for different times"), "{mixed}");
+    let assumed = reading(None, "Prefix,Rate/30s\n32,0.025\n", &chosen).assumptions;
+    assert_eq!(assumed[0].value, "whole units for 30 seconds");
+}
+
+#[test]
+fn increments_may_be_in_minutes() {
+    for (columns, cells, expected) in [
+        ("Billing increment (minutes)", "1", "60/60"),
+        ("Minimum (min),Increment (s)", "1,1", "60/1"),
+        ("Minimum (min),Increment (s)", "0,6", "6/6"),
+        ("Increment (minutes)", "5", "300/300"),
+        ("Billing (Min/Inc)", "1/1", "1/1"),
+        ("Min duration,Increment", "1,1", "1/1"),
+        ("Increment (min)", "60", "60/60"),
+    ] {
+        assert_eq!(
+            rates(format!("Prefix,Rate,{columns}\n32,0.01,{cells}\n")),
+            format!("+32 0.01 {expected}"),
+            "{columns}"
+        );
+    }
+}
+
+#[test]
+fn further_notes_and_cells_that_may_change_a_price_stop_the_import() {
+    check_decided(&[
+        (
+            "Prefix,Rate\n52,0.01\nMexico is billed in 60 second increments\n",
+            "line 3 mentions increments of 60 seconds",
+            |options| options.increments = some("60/60"),
+            "+52 0.01 60/60",
+        ),
+        (
+            "All calls are billed in full minutes\nPrefix,Rate\n52,0.01\n",
+            "line 1 mentions increments of 60 seconds",
+            |options| options.increments = some("60/60"),
+            "+52 0.01 60/60",
+        ),
+        (
+            "Prefix,Rate,Effective,Time Zone\n32,0.01,2027-02-01,Asia/Singapore\n",
+            "`Asia/Singapore` names a time zone",
+            |options| options.time_zone = some("UTC+8"),
+            "+32 0.01 from 2027-01-31T16:00:00Z",
+        ),
+        (
+            "Prefix,Rate,Effective\n32,0.01,2027-02-01\nAll times are in EST\n",
+            "`All times are in EST` names a time zone",
+            |options| options.time_zone = some("UTC-5"),
+            "+32 0.01 from 2027-02-01T05:00:00Z",
+        ),
+        (
+            "Prefix,Rate,Effective\n32,0.01,27-02-15\n53,0.7,27-02-26\n",
+            "`27-02-15` may begin with its year",
+            |options| options.date_order = some("ymd"),
+            "+32 0.01 from 2027-02-15; +53 0.7 from 2027-02-26",
+        ),
+        (
+            "Prefix,Rate,Comment\n32,0.01,\n53,0.7,Destination removed. No rate change\n",
+            "line 3: the remark `Destination removed. No rate change` may be a state",
+            |options| options.columns = some("status=C"),
+            "+32 0.01",
+        ),
+    ]);
+    assert!(
+        rates("Prefix,Rate,Service\n32,0.01,Voice\n53,0.05,SMS\n").contains("prices of messages")
+    );
+    assert_eq!(
+        rates("Prefix,Rate,Effective\n32,0.01,27-12-26\n"),
+        "+32 0.01 from 2026-12-27"
+    );
+}
+
+#[test]
+fn similar_notes_and_cells_that_change_no_price_stop_nothing() {
+    for (file, expected) in [
+        (
+            "Prefix,Rate\n32,0.01\nPrices per 60 seconds, billed per second\n",
+            "+32 0.01",
+        ),
+        (
+            "Prefix,Rate,Status\n32,0.01,\"Blocked 01.12.2026, no longer applies\"\n",
+            "+32 0.01",
+        ),
+        (
+            "Prefix,Rate,Effective\n32,0.01,26.03.24\n",
+            "+32 0.01 from 2024-03-26",
+        ),
+        (
+            "Prefix,Rate,Effective (DD/MM/YY)\n32,0.01,27/03/24\n",
+            "+32 0.01 from 2024-03-27",
+        ),
+        (
+            "Prefix,Rate,Effective\n32,0.01,2027-02-01\nSupport times 9-17 CET\n",
+            "+32 0.01 from 2027-02-01",
+        ),
+        (
+            "Prefix,Rate,Effective,Time Zone\n1201,0.01,2027-02-01T00:00:00Z,EST\n",
+            "+1201 0.01 from 2027-02-01",
+        ),
+    ] {
+        assert_eq!(rates(file), expected, "{file}");
+    }
 }

@@ -25,7 +25,7 @@ export const IMPORTS = {
     ],
     more: [
       { key: "unit", label: "Unit", choices: orDetected(["whole", "Whole units a minute"], ["cents", "Cents a minute"], ["per-second", "Whole units a second"]) },
-      { key: "date_order", label: "Date order", choices: orDetected(["dmy", "Day first"], ["mdy", "Month first"]) },
+      { key: "date_order", label: "Date order", choices: orDetected(["dmy", "Day first"], ["mdy", "Month first"], ["ymd", "Year first"]) },
       { key: "decimal", label: "Decimal", choices: orDetected("point", "comma") },
       { key: "time_zone", label: "Time zone", placeholder: "UTC" },
       { key: "effective", label: "Effective", placeholder: "now, or 2027-01-01" },
