@@ -3,14 +3,14 @@
 use super::format::{Record, push_record};
 use super::{Log, Next};
 
-/// What keeps the segments up to some number on the disk.
+/// The progress of [`Log::remove_segments`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Removal {
     /// A write or an allocation is in progress. Ask again.
     Pending,
-    /// They have entries up to this index, which must be purged first.
+    /// The segments have entries up to this index, which must be purged first.
     NeedsPurge(u64),
-    /// Nothing: their files are removed, or being removed.
+    /// The segments' files are removed, or being removed.
     Done,
 }
 

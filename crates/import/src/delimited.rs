@@ -102,7 +102,7 @@ fn decode<'a>(
                 rest.len() <= SAMPLE_BYTES,
             );
             let guess = detector.guess(None, Utf8Detection::Allow);
-            // The detector takes a lone pound sign for the letter that has its byte in Central Europe.
+            // The byte 0xA3 is `£` in Windows-1252, but chardetng often reads it as `Ł` of Windows-1250.
             if guess.is_single_byte() && has_pound_signs(bytes) {
                 WINDOWS_1252
             } else {

@@ -91,7 +91,7 @@ pub(super) fn is_usual_pair(text: &str) -> bool {
     pair.is_some_and(|(first, next)| is_usual(first) && is_usual(next))
 }
 
-/// The rest of a cell such as `0-30-6`, whose first number says that no seconds are free.
+/// Strips the leading `0-` (zero free seconds) from a cell such as `0-30-6`.
 fn without_free_seconds(text: &str) -> Option<&str> {
     let rest = text.strip_prefix('0')?.strip_prefix(SEPARATORS)?;
     rest.contains(SEPARATORS).then_some(rest)

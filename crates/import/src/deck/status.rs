@@ -211,7 +211,7 @@ fn phrase(text: &str) -> Phrase {
     }
 }
 
-/// The parts of a text between the full stops that follow a letter. Those in a date end no sentence.
+/// Splits a text at each full stop after a letter, so that a date such as `01.12.2026` stays whole.
 fn sentences(text: &str) -> impl Iterator<Item = &str> {
     let mut previous = ' ';
     text.split(move |c: char| std::mem::replace(&mut previous, c).is_alphabetic() && c == '.')

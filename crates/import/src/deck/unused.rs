@@ -170,7 +170,7 @@ impl<'a> Column<'a> {
             && self.table.most_values_are(self.at, is_date_or_never)
     }
 
-    /// Whether its dates may say that a rate is not in force now, or will end.
+    /// Whether the column may hold the start or end dates of rates.
     fn may_limit_rates(&self, now: WallTime, options: &RateOptions) -> bool {
         let table = self.table;
         if self.has_word("created modified updated old previous")
@@ -356,7 +356,7 @@ impl<'a> Column<'a> {
             return !self.distinct_values().any(|text| text.ends_with('%')) || self.has_word(FEES);
         }
         if self.words.is_empty() {
-            // Without a heading, only its zeros tell `1.00` from a flag.
+            // In a column without a heading, `1.00` is a price and `1` is a flag.
             return self
                 .distinct_values()
                 .any(|text| text.ends_with(".00") || text.ends_with(",00"));
