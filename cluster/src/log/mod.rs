@@ -585,7 +585,7 @@ impl Shared {
 }
 
 /// The log's health after a transient error: one that ends once space is freed or the file system is writable.
-fn transient_health(kind: io::ErrorKind) -> Option<LogHealth> {
+pub(crate) fn transient_health(kind: io::ErrorKind) -> Option<LogHealth> {
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Some(LogHealth::Full),
         io::ErrorKind::ReadOnlyFilesystem => Some(LogHealth::ReadOnly),

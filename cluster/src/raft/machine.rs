@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::exchange::Exchange;
 use super::types::TypeConfig;
 use crate::codec;
-use crate::log::{LOST_DISK_ADVICE, perform, read_file};
+use crate::log::{LOST_DISK_ADVICE, LogHealth, perform, read_file, transient_health};
 use crate::replica::{Install, Replicated};
 use crate::state::SnapshotError;
 
@@ -231,7 +231,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         // An error would stop Raft, and the log still has all that the snapshot would hold.
         let (label, name) = loop {
             match self.write_snapshot().await {
-                Err(error) if is_disk_full(&error) => {
+                Err(error) if transient_health(error.kind()) == Some(LogHealth::Full) => {
                     tracing::warn!(%error, "can't write a snapshot, so the log keeps growing: free some disk space");
                     TypeConfig::sleep(FULL_DISK_PAUSE).await;
                 }
@@ -293,13 +293,6 @@ fn snapshot(label: Label, file: SnapshotFile) -> SnapshotOf<TypeConfig, Snapshot
 
 fn is_snapshot(name: &str) -> bool {
     name.starts_with("snapshot-") && name.ends_with(".snap")
-}
-
-fn is_disk_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
 }
 
 /// Each attempt fills the disk for a moment, which delays the log's writes.
