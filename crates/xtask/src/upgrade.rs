@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use crate::shell::{self, Failure, PROFILE, Run};
 
-/// The commits of the releases 0.1, 0.2, 0.3 and 0.4.
-pub const RELEASES: [&str; 4] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b"];
+/// The commits of the releases 0.1, 0.2, 0.3, 0.4 and 0.5.
+pub const RELEASES: [&str; 5] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b", "cc67e994"];
 
 /// The program of a release; built if it is missing.
 pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
