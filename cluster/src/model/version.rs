@@ -5,7 +5,7 @@ use trunk::{ApplyError, Features, Kind, Matching, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
-pub const APPLY_VERSION: u32 = FIFTH;
+pub const APPLY_VERSION: u32 = SIXTH;
 
 /// Of the release 3a6f740.
 pub(crate) const FIRST: u32 = 3;
@@ -19,8 +19,11 @@ pub(crate) const THIRD: u32 = 14;
 /// Of the release e94bd58b.
 const FOURTH: u32 = 15;
 
-/// Of the next release.
+/// Of the release cc67e994.
 const FIFTH: u32 = 16;
+
+/// Of the next release.
+const SIXTH: u32 = 17;
 
 /// The `apply_version` of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
