@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ::machine::museum::planted;
 use env::{Disk, DiskOp, Lane};
 use futures::{Stream, StreamExt};
 use openraft::storage::{
@@ -39,6 +40,12 @@ pub(super) struct Label {
     pub(super) membership: StoredMembershipOf<TypeConfig>,
 }
 
+impl Label {
+    fn index(&self) -> u64 {
+        self.last.map_or(0, |at| at.index)
+    }
+}
+
 /// The state machine.
 #[derive(Clone)]
 pub(super) struct Machine {
@@ -52,6 +59,27 @@ pub(super) struct Machine {
 struct Progress {
     label: Label,
     snapshot: Option<(Label, SnapshotFile)>,
+}
+
+impl Progress {
+    /// Keeps the newer of this snapshot and the present one. Returns the file of the other.
+    fn keep_newer(&mut self, label: Label, file: SnapshotFile) -> Option<Arc<str>> {
+        let name = file.name.clone();
+        // openraft builds a snapshot beside `install_snapshot`, so a build can end after the leader's newer snapshot is
+        // installed. The log may be purged up to that one.
+        let mut is_older = self
+            .snapshot
+            .as_ref()
+            .is_some_and(|(present, _)| label.index() < present.index());
+        if planted("older-snapshot-kept") {
+            is_older = false;
+        }
+        if is_older {
+            return Some(name);
+        }
+        let (_, replaced) = self.snapshot.replace((label, file))?;
+        (replaced.name != name).then_some(replaced.name)
+    }
 }
 
 /// Why the newest snapshot can't be used.
@@ -104,7 +132,7 @@ pub(super) fn unpack(
 }
 
 pub(super) fn name_of(label: &Label) -> Arc<str> {
-    format!("snapshot-{:020}.snap", label.last.map_or(0, |at| at.index)).into()
+    format!("snapshot-{:020}.snap", label.index()).into()
 }
 
 impl Machine {
@@ -243,6 +271,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
             unpacked: None,
         };
         self.keep(label.clone(), file.clone());
+        // openraft reads only the label, and ignores one that is older than its snapshot.
         Ok(snapshot(label, file))
     }
 }
@@ -263,11 +292,9 @@ impl Machine {
         Ok((label, name))
     }
 
-    /// Makes a snapshot the newest and removes the one before it.
+    /// Takes a snapshot that is on disk, and removes the older of it and the present one.
     fn keep(&self, label: Label, file: SnapshotFile) {
-        let name = file.name.clone();
-        let before = self.with_progress(|progress| progress.snapshot.replace((label, file)));
-        if let Some((_, old)) = before.filter(|(_, old)| old.name != name) {
+        if let Some(older) = self.with_progress(|progress| progress.keep_newer(label, file)) {
             // A failure is harmless, since only the newest snapshot is read.
             let done = Box::new(|result: io::Result<()>, _| {
                 if let Err(error) = result {
@@ -275,7 +302,7 @@ impl Machine {
                 }
             });
             self.disk
-                .submit(Lane::Bulk, DiskOp::Remove { file: old.name }, done);
+                .submit(Lane::Bulk, DiskOp::Remove { file: older }, done);
         }
     }
 }
@@ -297,3 +324,32 @@ fn is_snapshot(name: &str) -> bool {
 
 /// Each attempt fills the disk for a moment, which delays the log's writes.
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(60);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_snapshot_does_not_replace_a_newer_one() {
+        let mut progress = Progress {
+            label: Label::default(),
+            snapshot: None,
+        };
+        let mut removed_after = |index| {
+            let label = Label {
+                last: Some(openraft::testing::log_id::<TypeConfig>(1, 1, index)),
+                ..Label::default()
+            };
+            let file = SnapshotFile {
+                name: index.to_string().into(),
+                unpacked: None,
+            };
+            progress.keep_newer(label, file)
+        };
+        assert_eq!(removed_after(10), None);
+        assert_eq!(removed_after(90), Some("10".into()));
+        assert_eq!(removed_after(20), Some("20".into()));
+        assert_eq!(removed_after(90), None);
+        assert_eq!(removed_after(91), Some("90".into()));
+    }
+}

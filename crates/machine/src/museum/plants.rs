@@ -331,6 +331,8 @@ pub static PLANTS: &[Plant] = &[
     plant("moved-peer-not-followed", "requests go to the port that a peer behind NAT has left", "I-19"),
     plant("draft-is-seen", "the rows of a large change count before it is activated", "I-60"),
     plant("votes-in-one-zone", "votes are given without a look at zones", "healing"),
+    plant("older-snapshot-kept", "a snapshot whose build ends late replaces a newer one", "I-45")
+        .by_test("an_older_snapshot_does_not_replace_a_newer_one"),
     plant("log-overstated", "a candidate says that its log is longer than any", "I-45"),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46"),
     plant("newcomer-says-nothing", "a node that waits with an empty disk does not say what for", "I-47"),
