@@ -3,7 +3,7 @@
 #
 # A hook sets TIMEOUT_S, defines `check` (are its settings there?) and `move` (bring the traffic here), and calls
 # `main "$@"`. It may replace `attach`, `detach` and `keep`.
-# `del` changes only this machine, so a late one can't take the address from its next holder.
+# `del` changes only this machine, so neither a late one nor that of a starting node takes the address from its holder.
 
 set -eu
 
@@ -53,9 +53,9 @@ locked() (
     "$@"
 )
 
-# The owner file names the last `add`. The watchers of earlier ones end when they see that.
+# The owner file names the last `add`, and then its server. The watchers of earlier ones end when they see that.
 claim() {
-    echo "$$" >"$OWNER.new"
+    printf '%s\n' "$$" "${BANYAN_PID-}" >"$OWNER.new"
     mv "$OWNER.new" "$OWNER"
     attach
 }
@@ -63,6 +63,15 @@ claim() {
 release() {
     rm -f "$OWNER"
     detach
+}
+
+# Another node on this machine may hold the address. A process id can be used again, so only the lock of its watcher
+# shows that it still runs.
+release_unless_held() {
+    if [ -n "${BANYAN_PID-}" ] && [ -e "$OWNER" ] && [ "$(tail -n 1 "$OWNER")" != "$BANYAN_PID" ]; then
+        flock -n "$OWNER" true || return 0
+    fi
+    release
 }
 
 is_owner() {
@@ -118,7 +127,7 @@ main() {
     esac
     read_settings
     if [ "$1" = del ]; then
-        locked "$ADDRESS" release
+        locked "$ADDRESS" release_unless_held
         return
     fi
     if [ "${BANYAN_HOOK_TIMEOUT:-$TIMEOUT_S}" -lt "$TIMEOUT_S" ]; then
@@ -127,7 +136,11 @@ main() {
     check
     locked "$ADDRESS" claim
     if [ -n "${BANYAN_PID-}" ]; then
+        # The watcher inherits this lock.
+        exec 8<"$OWNER"
+        flock -s 8
         watch_server &
+        exec 8<&-
     fi
     move
 }

@@ -232,6 +232,22 @@ fn t20_the_hook_of_a_killed_server_stops_and_releases_the_address() {
 }
 
 #[test]
+fn t20_the_del_of_another_server_on_the_machine_leaves_the_holders_address() {
+    let net = Net::build(&["a"]);
+    let machine = Machine::new(&net, "a", AWS);
+    machine.client("aws", "");
+    let hook = shipped("aws-private-ip").display().to_string();
+    let run = |server: u32, action: &str| {
+        machine.sh(&format!("BANYAN_PID={server} {hook} {action} {ADDRESS}"));
+        machine.has(ADDRESS)
+    };
+    let holder = std::process::id();
+    assert!(run(holder, "add"));
+    assert!(run(holder + 1, "del"));
+    assert!(!run(holder, "del"));
+}
+
+#[test]
 fn t20_the_manual_has_the_time_limit_that_each_hook_names() {
     let page =
         fs::read_to_string(source::root().join("docs/operate/clouds.md")).expect("the manual");

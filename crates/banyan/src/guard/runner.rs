@@ -56,12 +56,34 @@ impl Runner {
         })
     }
 
+    /// Runs `del` before all other runs, for what the node's last process may have left. Usually that is nothing, and a
+    /// hook may fail for that reason, so the result is only logged.
+    pub(super) fn withdraw(self: &Arc<Runner>) -> io::Result<()> {
+        let mut queue = self.lock();
+        assert!(!queue.is_busy, "no hook runs before the node starts");
+        let runner = self.clone();
+        thread::Builder::new().name("hook".to_owned()).spawn(move || {
+            let address = runner.address;
+            let args = [HookAction::Del.word(), &address.to_string()];
+            if let Err(error) = hook::run(&runner.program.path, &args, runner.program.timeout) {
+                tracing::warn!(%address, %error, "the hook's `del` at the start failed: check that only the holder has this address");
+            }
+            runner.work();
+        })?;
+        queue.is_busy = true;
+        Ok(())
+    }
+
     /// Queues a run. It takes place whether or not the future is awaited.
     pub(super) fn run(
         self: &Arc<Runner>,
         action: HookAction,
     ) -> BoxFuture<'static, io::Result<()>> {
         let (sender, result) = oneshot::channel();
+        if self.state().is_none() {
+            // The first run may have to wait for `withdraw`. The operator must see that the address is not here yet.
+            self.begin(action);
+        }
         let mut queue = self.lock();
         queue.waiting.push_back((action, sender));
         if !queue.is_busy {
@@ -285,6 +307,28 @@ mod tests {
         drop(runner.run(HookAction::Del));
         runner.run(HookAction::Add).await.expect("it ends");
         assert_eq!(bench.read("log"), "del 192.0.2.1\nended\nadd 192.0.2.1\n");
+    }
+
+    #[tokio::test]
+    async fn an_add_waits_for_the_withdrawal_whose_failure_is_not_counted() {
+        let bench = Bench::new(
+            "[ $1 = add ] && exit; until [ -e go ]; do sleep 0.02; done; echo ended >> log; exit 1",
+        );
+        let runner = bench.runner(1, LONG);
+        let seen = || {
+            runner
+                .state()
+                .map(|state| (state.action, state.phase, state.failures))
+        };
+        runner.withdraw().expect("a thread");
+        bench.await_line("log");
+        assert_eq!(seen(), None);
+        let add = runner.run(HookAction::Add);
+        assert_eq!(seen(), Some((HookAction::Add, HookPhase::Running, 0)));
+        bench.touch("go");
+        add.await.expect("it ends");
+        assert_eq!(bench.read("log"), "del 192.0.2.1\nended\nadd 192.0.2.1\n");
+        assert_eq!(seen(), Some((HookAction::Add, HookPhase::Done, 0)));
     }
 
     #[tokio::test]

@@ -16,6 +16,7 @@ use node::{NodeHandle, SystemClock};
 use tokio::sync::oneshot;
 
 use super::hook;
+use super::netlink::Netlink;
 use super::protocol::{Hold, Life, Order, Report};
 use super::runner::{Program, Runner};
 
@@ -111,6 +112,24 @@ impl VirtualIps {
                 )))
             }
         }
+    }
+
+    /// Withdraws the addresses that the node's last run has left, if its guard and its hooks died with it. Those that
+    /// another node on this machine serves stay on their interfaces. A hook has to see to that itself.
+    pub(crate) fn withdraw(&self, served: &BTreeSet<IpAddr>) -> io::Result<()> {
+        for runner in self.runners.values() {
+            runner.withdraw()?;
+        }
+        for address in self.methods.keys() {
+            if let Some(name) = self.interface(*address)
+                && !served.contains(address)
+            {
+                let mut netlink = Netlink::open()?;
+                let interface = netlink.interface(name)?;
+                netlink.remove_address(interface, *address)?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether any address needs an interface.

@@ -1,11 +1,13 @@
 //! Starts the management of the homes' virtual IPs, and the listener for death notices.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
 
 use config::NodeFile;
 use node::SystemClock;
+use trunk::Transport;
 
 use crate::failure::{Failure, Result};
 use crate::guard::{self, IpMethod, Program, VirtualIps};
@@ -41,6 +43,8 @@ pub(super) fn ip_methods(file: &NodeFile) -> BTreeMap<IpAddr, IpMethod> {
     all
 }
 
+/// Starts the guard, and withdraws what the last run has left. The data directory must be locked, so that that run is known
+/// to have ended.
 pub(super) async fn start(
     file: &NodeFile,
     clock: Arc<SystemClock>,
@@ -50,9 +54,48 @@ pub(super) async fn start(
     if methods.is_empty() && !sends_notices {
         return Ok(None);
     }
-    let ips = VirtualIps::start(methods, sends_notices, clock).await;
-    ips.map(Some)
-        .map_err(|error| Failure::General(format!("cannot manage the homes' virtual IPs: {error}")))
+    let failed = |error| Failure::General(format!("cannot manage the homes' virtual IPs: {error}"));
+    let ips = VirtualIps::start(methods, sends_notices, clock)
+        .await
+        .map_err(failed)?;
+    let served = if ips.has_interfaces() {
+        served_by_another_process(file)
+    } else {
+        BTreeSet::new()
+    };
+    ips.withdraw(&served).map_err(failed)?;
+    Ok(Some(ips))
+}
+
+/// The addresses of the homes at which another process of this machine listens.
+fn served_by_another_process(file: &NodeFile) -> BTreeSet<IpAddr> {
+    let mut served = BTreeSet::new();
+    for home in &file.homes {
+        let address = home.address.addr();
+        if !home
+            .sip
+            .iter()
+            .any(|sip| is_in_use(sip.transport, SocketAddr::new(address, sip.port)))
+        {
+            continue;
+        }
+        served.insert(address);
+        for interface in &file.interfaces {
+            if interface.home.as_ref() == Some(&home.name) {
+                served.extend(interface.ips());
+            }
+        }
+    }
+    served
+}
+
+fn is_in_use(transport: Transport, at: SocketAddr) -> bool {
+    let error = if transport == Transport::Udp {
+        UdpSocket::bind(at).err()
+    } else {
+        TcpListener::bind(at).err()
+    };
+    error.is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
 
 /// Binds the port for the death notices of other nodes, if this one has a guard.
