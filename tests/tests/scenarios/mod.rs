@@ -11,6 +11,7 @@ mod t10_load;
 mod t10_opus;
 mod t10_reference;
 mod t20_api;
+mod t20_containers;
 mod t20_dscp;
 mod t20_harness;
 mod t20_hooks;

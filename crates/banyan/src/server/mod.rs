@@ -2,6 +2,7 @@
 
 mod acme_orders;
 mod background;
+mod init;
 mod logging;
 mod networks;
 pub(crate) mod node_config;
@@ -53,16 +54,22 @@ pub fn server(args: &ServerArgs) -> Result {
         let _ =
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
     }
+    if rustix::process::getpid().is_init() {
+        return runtime()?.block_on(init::run());
+    }
     relay::withhold_bpf_from_children();
     let file = load(&args.config)?;
     logging::start(&file);
     let token = read_token(&file)?;
     // The threads of the relay and the disk are not part of this runtime, and outlive its tasks.
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    runtime()?.block_on(run(&file, token, Duration::from_secs(args.drain)))
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::General(format!("cannot start: {error}")))?;
-    runtime.block_on(run(&file, token, Duration::from_secs(args.drain)))
+        .map_err(|error| Failure::General(format!("cannot start: {error}")))
 }
 
 async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result {
