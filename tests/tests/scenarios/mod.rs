@@ -21,6 +21,7 @@ mod t20_kernel_packets;
 mod t20_members;
 mod t20_namespaces;
 mod t20_nat;
+mod t20_network_faults;
 mod t20_production;
 mod t20_quorum;
 mod t20_region;

@@ -32,11 +32,15 @@ pub(super) fn start_monitoring(node: &NodeHandle, file: &NodeFile) {
             }
         }
     }
-    let of_homes = methods.into_values().filter_map(|method| match method {
-        IpMethod::Interface(name) => Some(name),
-        IpMethod::Hook(_) => None,
-    });
-    if let Err(error) = node::world::interfaces::watch(node, of_homes.collect()) {
+    let of_homes = methods
+        .into_iter()
+        .filter_map(|(address, method)| match method {
+            IpMethod::Interface(name) => Some((address, name)),
+            IpMethod::Hook(_) => None,
+        });
+    if let Err(error) =
+        node::world::interfaces::watch(node, of_homes.collect(), &file.node.data_dir)
+    {
         tracing::warn!(%error, "the links of the network interfaces can't be watched");
     }
     start_hep(node);

@@ -1,49 +1,55 @@
-//! Watches the links and addresses of the network interfaces for SIP and media: rtnetlink(7).
+//! Watches the links, addresses and default routes of the network interfaces for SIP and media: rtnetlink(7).
 //!
 //! The kernel may delay its notice of a lost link by a second, so links are polled. That is done on a thread, because a
 //! request waits for every other change of the network configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
+use machine::Instant;
 use syscall::netlink::{DUMP, Netlink, attribute, attributes};
 
-use crate::NodeHandle;
-use crate::site::health::{Aspect, Health, Problem, Severity};
+use super::default_route::{self, RoutedNetworks};
+use super::network_faults::NetworkFaults;
+use crate::site::health::{Aspect, Health, NetworkId};
+use crate::{NodeConfig, NodeHandle, lock};
 
-/// Starts to watch the interfaces of the node's own addresses, and those named for its floating homes, for as long as the
+/// Starts to watch the interfaces of the node's own addresses, and those named for its virtual IPs, for as long as the
 /// node exists.
 ///
 /// # Errors
 /// The system gives no netlink socket or no thread.
-pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
-    let own = node
-        .config()
-        .own_home()
-        .map(|home| home.interfaces)
-        .unwrap_or_default();
-    let addresses = own
-        .iter()
-        .flat_map(|interface| [interface.bound, interface.media]);
-    let addresses: BTreeSet<IpAddr> = addresses
-        .filter(|address| !address.is_unspecified() && !address.is_loopback())
-        .collect();
-    if addresses.is_empty() && of_homes.is_empty() {
+pub fn watch(
+    node: &NodeHandle,
+    of_homes: BTreeMap<IpAddr, String>,
+    data_dir: &Path,
+) -> io::Result<()> {
+    let addresses = own_addresses(node.config());
+    let route_sources = route_sources(node.config(), &addresses);
+    if route_sources.is_empty() && of_homes.is_empty() {
         return Ok(());
     }
     let mut watch = Watch {
         netlink: Netlink::route()?,
         of_homes,
         addresses,
+        route_sources,
         link_indexes: BTreeMap::new(),
     };
     // The thread must not keep the node alive: its last owner waits for its pending disk writes.
     let health = Arc::downgrade(&node.parts.site.health);
     let clock = node.parts.site.world.clock.clone();
+    let mut routed = RoutedNetworks::read(data_dir);
+    let mut faults = NetworkFaults::default();
+    for network in watch.route_sources.values().flatten() {
+        faults.set_route(clock.now(), network, routed.contains(network));
+    }
     let work = move || {
         let mut failed_polls = 0_u32;
         for poll in (0..POLLS_PER_ADDRESS_CHECK).cycle() {
@@ -51,16 +57,19 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
                 return;
             };
             // A failed request leaves the health unchanged.
-            if let Ok(found) = watch.check(poll == 0) {
-                failed_polls = if found.faults.is_empty() {
+            if let Ok(links) = watch.check_links(poll == 0) {
+                failed_polls = if links.values().all(Option::is_none) {
                     0
                 } else {
                     failed_polls.saturating_add(1)
                 };
-                if found.faults.is_empty() || failed_polls >= FAILED_POLLS_MIN {
-                    health.set(clock.now(), Aspect::Interface, found.into_problems(&health));
+                if failed_polls == 0 || failed_polls >= FAILED_POLLS_MIN {
+                    faults.set_links(links);
                 }
             }
+            watch.check_routes(clock.now(), &mut faults);
+            publish(clock.now(), &faults, &health);
+            routed.update(faults.routed());
             thread::sleep(POLL_INTERVAL);
         }
     };
@@ -70,10 +79,70 @@ pub fn watch(node: &NodeHandle, of_homes: BTreeSet<String>) -> io::Result<()> {
     Ok(())
 }
 
+/// The node's own address in each of its networks.
+fn own_addresses(config: &NodeConfig) -> BTreeMap<NetworkId, IpAddr> {
+    let mut addresses = BTreeMap::new();
+    for interface in config.own_home().iter().flat_map(|home| &home.interfaces) {
+        let name = interface.name.as_ref().map_or("", |name| name.as_str());
+        for (usage, address) in [("sip", interface.bound), ("media", interface.media)] {
+            if address.is_unspecified() || address.is_loopback() {
+                continue;
+            }
+            // Several addresses with one use are told apart by their order.
+            let network = (0..=addresses.len())
+                .map(|position| NetworkId::new(address, &format!("{usage}/{position}/{name}")))
+                .find(|network| !addresses.contains_key(network))
+                .expect("there are more positions than addresses");
+            addresses.insert(network, address);
+        }
+    }
+    addresses
+}
+
+/// The source addresses whose default routes are looked up, each with the networks that it stands for.
+fn route_sources(
+    config: &NodeConfig,
+    own: &BTreeMap<NetworkId, IpAddr>,
+) -> BTreeMap<IpAddr, Vec<NetworkId>> {
+    let mut sources: BTreeMap<IpAddr, Vec<NetworkId>> = BTreeMap::new();
+    for (network, address) in own {
+        sources.entry(*address).or_default().push(network.clone());
+    }
+    for home in &config.floating {
+        for interface in config.floating_home(home).interfaces {
+            // Only its holder could look up the route from a virtual IP.
+            let source = match interface.bound {
+                address if address.is_loopback() => continue,
+                IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+                IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+            };
+            sources
+                .entry(source)
+                .or_default()
+                .push(network_of(interface.bound));
+        }
+    }
+    sources
+}
+
+fn network_of(virtual_ip: IpAddr) -> NetworkId {
+    NetworkId::new(virtual_ip, &virtual_ip.to_string())
+}
+
+fn publish(now: Instant, faults: &NetworkFaults, health: &Health) {
+    *lock(&health.networks) = faults.networks();
+    let lacks_route = faults.lacks_route_of(&lock(&health.other_nodes));
+    health.lacks_route.store(lacks_route, Ordering::Relaxed);
+    let problems = faults.problems(now, &lock(&health.other_nodes));
+    health.set(now, Aspect::Interface, problems);
+}
+
 struct Watch {
     netlink: Netlink,
-    of_homes: BTreeSet<String>,
-    addresses: BTreeSet<IpAddr>,
+    /// The interface of each virtual IP.
+    of_homes: BTreeMap<IpAddr, String>,
+    addresses: BTreeMap<NetworkId, IpAddr>,
+    route_sources: BTreeMap<IpAddr, Vec<NetworkId>>,
     /// The index of each address's interface; `None` if it has left it. An address that was never on one is not judged,
     /// since a local route serves as well.
     link_indexes: BTreeMap<IpAddr, Option<u32>>,
@@ -87,68 +156,51 @@ struct Link {
     has_carrier: bool,
 }
 
-/// The result of one poll.
-#[derive(Default)]
-struct Findings {
-    /// A message for each failed interface or missing address.
-    faults: BTreeSet<String>,
-    has_working_link: bool,
-}
-
-impl Findings {
-    fn add(&mut self, link: &Link) {
-        let fault = link.fault();
-        self.has_working_link |= fault.is_none();
-        self.faults.extend(fault);
-    }
-
-    /// A network that is dead at all nodes must not keep them from serving their other networks.
-    fn into_problems(self, health: &Health) -> Vec<Problem> {
-        let problem = |message: String| {
-            let is_tolerated = self.has_working_link && health.is_everywhere(&message);
-            let severity = if is_tolerated {
-                Severity::Urgent
-            } else {
-                Severity::StopsCalls
-            };
-            Problem {
-                aspect: Aspect::Interface,
-                severity,
-                message,
-            }
-        };
-        self.faults.into_iter().map(problem).collect()
-    }
-}
-
 impl Watch {
-    fn check(&mut self, checks_addresses: bool) -> io::Result<Findings> {
+    /// Why each network's link does not work; `None` if it does.
+    fn check_links(
+        &mut self,
+        checks_addresses: bool,
+    ) -> io::Result<BTreeMap<NetworkId, Option<String>>> {
         // A list that the kernel changes while it is read may lack an address, so a loss is checked again at once.
         if checks_addresses || self.link_indexes.values().any(Option::is_none) {
             self.find_addresses()?;
         }
-        let mut found = Findings::default();
-        for name in &self.of_homes {
-            if let Some(link) = link(&mut self.netlink, 0, Some(name))? {
-                found.add(&link);
-            } else {
-                found
-                    .faults
-                    .insert(format!("the interface {name} does not exist"));
+        let mut faults = BTreeMap::new();
+        for name in self.of_homes.values().collect::<BTreeSet<_>>() {
+            let fault = match link(&mut self.netlink, 0, Some(name))? {
+                Some(link) => link.fault(),
+                None => Some(format!("the interface {name} does not exist")),
+            };
+            for (address, _) in self.of_homes.iter().filter(|(_, own)| *own == name) {
+                faults.insert(network_of(*address), fault.clone());
             }
         }
         for (address, index) in &self.link_indexes {
-            if let Some(index) = index
+            let fault = if let Some(index) = index
                 && let Some(link) = link(&mut self.netlink, *index, None)?
             {
-                found.add(&link);
+                link.fault()
             } else {
-                found.faults.insert(format!(
+                Some(format!(
                     "the address {address} is on no interface: add it again"
-                ));
+                ))
+            };
+            for (network, _) in self.addresses.iter().filter(|(_, own)| *own == address) {
+                faults.insert(network.clone(), fault.clone());
             }
         }
-        Ok(found)
+        Ok(faults)
+    }
+
+    fn check_routes(&mut self, now: Instant, faults: &mut NetworkFaults) {
+        for (source, networks) in &self.route_sources {
+            if let Ok(is_present) = default_route::exists(&mut self.netlink, *source) {
+                for network in networks {
+                    faults.set_route(now, network, is_present);
+                }
+            }
+        }
     }
 
     fn find_addresses(&mut self) -> io::Result<()> {
@@ -159,7 +211,7 @@ impl Watch {
             *index = None;
         }
         for (address, index) in answers.iter().filter_map(|answer| read_address(answer)) {
-            if self.addresses.contains(&address) {
+            if self.addresses.values().any(|own| *own == address) {
                 self.link_indexes.insert(address, Some(index));
             }
         }
@@ -278,39 +330,26 @@ mod tests {
             ["127.0.0.1", "192.0.2.77", "192.0.2.78"].map(|text| text.parse().unwrap());
         let mut watch = Watch {
             netlink: Netlink::route().unwrap(),
-            of_homes: ["lo".to_owned(), "no-such-one".to_owned()].into(),
-            addresses: [present, never, lost].into(),
+            of_homes: [
+                ([192, 0, 2, 80].into(), "lo".to_owned()),
+                ([192, 0, 2, 81].into(), "no-such-one".to_owned()),
+            ]
+            .into(),
+            addresses: [present, never, lost]
+                .map(|address| (network_of(address), address))
+                .into(),
+            route_sources: BTreeMap::new(),
             link_indexes: [(lost, Some(1))].into(),
         };
         let expected = [
             "the address 192.0.2.78 is on no interface: add it again",
             "the interface no-such-one does not exist",
         ];
-        assert_eq!(Vec::from_iter(watch.check(true).unwrap().faults), expected);
+        let faults = watch.check_links(true).unwrap().into_values().flatten();
+        assert_eq!(Vec::from_iter(faults), expected);
         assert_eq!(
             watch.link_indexes,
             [(present, Some(1)), (lost, None)].into()
         );
-    }
-
-    #[test]
-    fn a_fault_stops_calls_unless_all_nodes_have_it_and_another_link_works() {
-        let stops_calls = |has_working_link, elsewhere: &[&str]| {
-            let health = Health::default();
-            *crate::lock(&health.faults_elsewhere) = elsewhere
-                .iter()
-                .map(|fault| [fault.to_string()].into())
-                .collect();
-            Findings {
-                faults: ["eth2".to_owned()].into(),
-                has_working_link,
-            }
-            .into_problems(&health)[0]
-                .stops_calls()
-        };
-        assert!(!stops_calls(true, &["eth2", "eth2"]));
-        assert!(!stops_calls(true, &[]));
-        assert!(stops_calls(true, &["eth2", "eth3"]));
-        assert!(stops_calls(false, &["eth2", "eth2"]));
     }
 }

@@ -4,6 +4,8 @@
 
 pub mod archive;
 pub mod collector;
+mod default_route;
 pub mod interfaces;
 pub mod machine;
+mod network_faults;
 pub mod records;

@@ -1,6 +1,7 @@
 //! The health of a node. Placement, readiness, the status, metrics and alerts all read this one list of problems.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub enum Severity {
 /// What a problem concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Aspect {
-    /// The link or the address of a network interface.
+    /// The link, the address or the default route of a network interface.
     Interface,
     /// Whether other nodes can be reached from an address for SIP and media.
     Reachability,
@@ -89,6 +90,39 @@ impl Aspect {
     }
 }
 
+/// Names a network by its family and its use, which are the same at all nodes. Devices and addresses are not.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct NetworkId(pub(crate) String);
+
+impl NetworkId {
+    pub(crate) fn new(address: IpAddr, usage: &str) -> NetworkId {
+        let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
+        NetworkId(format!("{family}/{usage}"))
+    }
+
+    pub(crate) fn family(&self) -> &str {
+        self.0.split_once('/').map_or("IP", |(family, _)| family)
+    }
+}
+
+/// The state of a node's networks for SIP and media.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Networks {
+    /// Whether each has its link and its address.
+    pub(crate) links: BTreeMap<NetworkId, bool>,
+    /// Whether each has a default route.
+    pub(crate) routes: BTreeMap<NetworkId, bool>,
+}
+
+/// What another live node has reported of its networks; the default if it is silent.
+#[derive(Debug, Default)]
+pub(crate) struct OtherNode {
+    pub(crate) networks: Networks,
+    /// The messages of its problems.
+    pub(crate) messages: BTreeSet<String>,
+    pub(crate) reported_at: Instant,
+}
+
 /// The problems that checks have found. Those of the disk, of files and of memory are read where they are measured.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
@@ -102,8 +136,10 @@ pub(crate) struct Health {
     is_last_resort: AtomicBool,
     /// Whether an address has not reached any node since the start, although the others reach each other.
     pub(crate) is_unproven: AtomicBool,
-    /// The faults of interfaces of each other live node.
-    pub(crate) faults_elsewhere: Mutex<Vec<BTreeSet<String>>>,
+    /// Whether another node has a default route that this one lacks.
+    pub(crate) lacks_route: AtomicBool,
+    pub(crate) networks: Mutex<Networks>,
+    pub(crate) other_nodes: Mutex<Vec<OtherNode>>,
 }
 
 impl Health {
@@ -145,9 +181,9 @@ impl Health {
         self.is_disconnected.load(Ordering::Relaxed)
     }
 
-    /// Whether the hold-down after a network failure is still running.
+    /// Whether the node takes homes only if it must: for a while after a network failure, and while it lacks a route.
     pub(crate) fn is_held_down(&self, now: Instant) -> bool {
-        now < lock(&self.hold_down).until
+        now < lock(&self.hold_down).until || self.lacks_route.load(Ordering::Relaxed)
     }
 
     /// Whether this node must ignore its hold-down. If several begin to do so at once, only the first goes on.
@@ -163,13 +199,6 @@ impl Health {
         lock(&self.hold_down)
             .failing_since
             .map(|since| now.since(since))
-    }
-
-    /// Whether every other live node has this fault of an interface too.
-    pub(crate) fn is_everywhere(&self, fault: &str) -> bool {
-        lock(&self.faults_elsewhere)
-            .iter()
-            .all(|faults| faults.contains(fault))
     }
 }
 

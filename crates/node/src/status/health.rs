@@ -1,10 +1,11 @@
-//! The problems of all nodes, and their endpoints for probes.
+//! The problems of all nodes, the state of their networks, and their endpoints for probes.
 //!
-//! A node that has either sends `HEALTH` beside each status report, followed by lines of text: `problem ASPECT SEVERITY MESSAGE`
-//! and `probe ADDRESS 0|1 INTERFACE`. Lines of a newer release are skipped.
+//! A node that has any sends `HEALTH` beside each status report, followed by lines of text: `problem ASPECT SEVERITY MESSAGE`,
+//! `probe ADDRESS 0|1 INTERFACE`, `link 0|1 NETWORK` and `route 0|1 NETWORK`. Lines of a newer release are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use machine::Instant;
 use crate::lock;
 use crate::observe::metrics::header;
 use crate::site::Site;
-use crate::site::health::{Aspect, Problem, Severity};
+use crate::site::health::{Aspect, NetworkId, Networks, OtherNode, Problem, Severity};
 use crate::status::reachability::{Endpoint, PROBE_INTERVAL, Reachability, Reported};
 
 /// Exchanges health reports with the other nodes.
@@ -28,6 +29,7 @@ pub(crate) struct HealthReports {
 struct HealthReport {
     problems: Vec<Problem>,
     endpoints: Vec<Endpoint>,
+    networks: Networks,
 }
 
 impl HealthReports {
@@ -89,11 +91,11 @@ impl HealthReports {
         all
     }
 
-    /// Passes the other nodes' interface faults to this node's health.
+    /// Passes the state of the other nodes' networks to this node's health.
     pub(crate) fn compare_interfaces(&self) {
         let own = self.site.cluster.node();
         let now = self.site.cluster.time();
-        let mut faults: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
+        let mut others = BTreeMap::new();
         self.site.cluster.read(|state| {
             // A node that has just started has not reported its faults yet, and one of release 0.4 never does.
             for (id, node) in state.nodes() {
@@ -102,20 +104,26 @@ impl HealthReports {
                     && now.since(node.since) >= REPORT_TTL
                     && state.version().avoids_impaired_nodes()
                 {
-                    faults.insert(id, BTreeSet::new());
+                    others.insert(id, OtherNode::default());
                 }
             }
         });
-        for (node, report, _) in self.fresh() {
-            let of_interfaces = report
-                .problems
-                .into_iter()
-                .filter(|problem| problem.aspect == Aspect::Interface);
-            if let Some(known) = faults.get_mut(&node) {
-                known.extend(of_interfaces.map(|problem| problem.message));
+        for (node, (report, at)) in lock(&self.received).iter() {
+            if let Some(other) = others.get_mut(node)
+                && self.site.now().since(*at) < REPORT_TTL
+            {
+                *other = OtherNode {
+                    networks: report.networks.clone(),
+                    messages: report
+                        .problems
+                        .iter()
+                        .map(|problem| problem.message.clone())
+                        .collect(),
+                    reported_at: *at,
+                };
             }
         }
-        *lock(&self.site.health.faults_elsewhere) = faults.into_values().collect();
+        *lock(&self.site.health.other_nodes) = others.into_values().collect();
     }
 
     fn others_alive(&self) -> BTreeSet<NodeId> {
@@ -139,6 +147,7 @@ impl HealthReports {
         let report = HealthReport {
             problems: self.site.problems(),
             endpoints: self.reachability.endpoints(),
+            networks: lock(&self.site.health.networks).clone(),
         };
         (report != HealthReport::default()).then(|| write(&report))
     }
@@ -146,6 +155,10 @@ impl HealthReports {
     /// Stores the body of another node's frame.
     pub(crate) fn receive(&self, from: NodeId, bytes: &[u8]) {
         lock(&self.received).insert(from, (read(bytes), self.site.now()));
+        // Calls may be silent, and their move waits for this report.
+        if self.site.health.lacks_route.load(Ordering::Relaxed) {
+            self.compare_interfaces();
+        }
     }
 
     /// Appends this node's metrics.
@@ -203,6 +216,12 @@ fn write(report: &HealthReport) -> Vec<u8> {
     {
         let _ = writeln!(text, "probe {at} {} {interface}", u8::from(*reaches));
     }
+    let Networks { links, routes } = &report.networks;
+    for (kind, states) in [("link", links), ("route", routes)] {
+        for (NetworkId(network), works) in states {
+            let _ = writeln!(text, "{kind} {} {network}", u8::from(*works));
+        }
+    }
     [&[HEALTH], text.as_bytes()].concat()
 }
 
@@ -233,6 +252,14 @@ fn read(bytes: &[u8]) -> HealthReport {
                     });
                 }
             }
+            ["link", flag, network] => {
+                let network = NetworkId(network.to_owned());
+                report.networks.links.insert(network, flag == "1");
+            }
+            ["route", flag, network] => {
+                let network = NetworkId(network.to_owned());
+                report.networks.routes.insert(network, flag == "1");
+            }
             _ => {}
         }
     }
@@ -262,11 +289,16 @@ mod tests {
                 at: "[2001:db8::1]:40000".parse().unwrap(),
                 reaches: false,
             }],
+            networks: Networks {
+                links: [(NetworkId("IPv6/sip/0/".to_owned()), false)].into(),
+                routes: [(NetworkId("IPv4/192.0.2.10".to_owned()), true)].into(),
+            },
         };
         let frame = write(&report);
         assert_eq!(
             &frame[1..],
-            b"problem interface stops-calls eth0 has no link\nprobe [2001:db8::1]:40000 0 \n"
+            b"problem interface stops-calls eth0 has no link\nprobe [2001:db8::1]:40000 0 \n\
+              link 0 IPv6/sip/0/\nroute 1 IPv4/192.0.2.10\n"
         );
         assert_eq!(
             read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()),
