@@ -179,7 +179,7 @@ fn behind_nat(address: IpAddr) -> HomeNetwork {
         advertise: Some(public.to_string()),
         media_advertise: Some(public),
         local_networks: vec!["10.0.0.0/16".parse().expect("a network")],
-        has_hook: false,
+        ..HomeNetwork::default()
     }
 }
 

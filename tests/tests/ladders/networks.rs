@@ -103,7 +103,7 @@ fn only_peers_outside_the_local_networks_get_the_advertised_address() {
             advertise: Some("sip.example.net".to_owned()),
             media_advertise: Some(IpAddr::from([192, 0, 2, 200])),
             local_networks: vec!["10.0.0.0/8".parse().unwrap()],
-            has_hook: false,
+            ..HomeNetwork::default()
         };
         config
             .home_networks
@@ -134,4 +134,39 @@ fn direct_media_is_relayed_between_address_families() {
     let b = ladder.udp("198.51.100.1").is_called();
     assert_eq!(b.last().media().ip(), HOME);
     b.answers(a).talks_with(a);
+}
+
+#[test]
+fn the_doctor_names_a_virtual_ip_that_is_silent_without_a_majority() {
+    let resources = "[[trunk]]\nname = 'pbx'\naccess.networks = ['192.0.2.0/24']";
+    let hour = std::time::Duration::from_secs(3_600);
+    for (has_interface, keeps_floating, is_silent) in [
+        (true, None, true),
+        (true, Some(hour), false),
+        (false, Some(hour), true),
+    ] {
+        let ladder = Ladder::configured(1, resources, move |mut config| {
+            let network = HomeNetwork {
+                advertise: Some("203.0.113.10".to_owned()),
+                has_interface,
+                ..HomeNetwork::default()
+            };
+            config
+                .home_networks
+                .insert(config.floating[0].name.clone(), network);
+            config.cluster.as_mut().unwrap().keeps_floating = keeps_floating;
+            config
+        });
+        let diagnosis = ladder.api().get("/v1/doctor/pbx");
+        let mut findings = diagnosis["findings"].as_array().unwrap().iter();
+        let finding = findings.find(|finding| finding["check"] == "majority");
+        assert_eq!(finding.is_some(), is_silent, "{diagnosis}");
+        if let Some(finding) = finding {
+            let text = finding.to_string();
+            // Only `failed` changes the exit code.
+            assert_eq!(finding["result"], "todo");
+            assert!(text.contains("203.0.113.10 is silent"), "{text}");
+            assert_eq!(text.contains("keep-floating"), has_interface, "{text}");
+        }
+    }
 }

@@ -23,6 +23,7 @@ pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
             media_advertise: media_address(&home.advertised, home.address.addr())?,
             local_networks: home.advertised.local_networks.clone(),
             has_hook: home.hook.is_some(),
+            has_interface: home.interface.is_some(),
         };
         config.home_networks.insert(home.name.clone(), network);
     }

@@ -88,6 +88,8 @@ pub struct HomeNetwork {
     pub local_networks: Vec<IpNet>,
     /// Whether a hook moves its addresses, which may take many seconds.
     pub has_hook: bool,
+    /// Whether the guard adds its address to an interface, where it can be kept without a majority.
+    pub has_interface: bool,
 }
 
 /// A home: its service addresses and the media that goes with them.
@@ -202,6 +204,7 @@ impl NodeConfig {
             media_advertise,
             local_networks,
             has_hook,
+            ..
         } = self
             .home_networks
             .get(&home.name)

@@ -2,6 +2,7 @@
 
 mod audio;
 mod calls;
+mod majority;
 mod probes;
 mod targets;
 
@@ -135,6 +136,7 @@ pub(crate) async fn examine(
     if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {
         findings.push(Finding::new("emergency", Outcome::Todo, found, advice));
     }
+    findings.extend(majority::findings(&node, &trunk));
     let own = resources
         .numbers_of(&trunk.name)
         .next()
