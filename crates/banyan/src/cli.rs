@@ -226,7 +226,7 @@ pub enum Command {
     Explain(ExplainArgs),
     /// Place calls and answer those that come back
     Load(LoadCommand),
-    /// Start a node here, place calls with audio through it, and print the results
+    /// Start three nodes here, place calls with audio, kill a node, and print the results
     Demo(DemoCommand),
     /// Show, add, drain and remove the cluster's members
     #[command(
