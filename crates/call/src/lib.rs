@@ -22,6 +22,7 @@ pub use base::io::{Findings, HostFailure};
 pub use base::order::Target as TransferTarget;
 pub use base::order::{Action, Control, Order};
 pub use call::Call;
+pub use media::restored_ports::advertised_ports;
 pub use record::*;
 pub use setup::admission::is_emergency;
 pub use setup::numbers::{called_number, called_user};

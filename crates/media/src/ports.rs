@@ -275,11 +275,6 @@ impl PortPool {
         }
     }
 
-    /// Whether restored calls are still awaited.
-    pub const fn awaits_calls(&self) -> bool {
-        self.awaits_calls
-    }
-
     /// Ends the wait for restored calls, and releases the reserved pairs that were not claimed.
     pub fn end_reservations(&mut self, now: Instant) {
         self.awaits_calls = false;

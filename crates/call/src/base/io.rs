@@ -55,11 +55,6 @@ pub trait TakePorts {
     /// Reserves the ports in a restored call's record; false if they are unavailable here.
     fn keep(&mut self, ports: &Ports) -> bool;
 
-    /// Whether ports that seem free may be those of calls that are still to be restored here.
-    fn awaits_calls(&self) -> bool {
-        false
-    }
-
     /// The setting of a pool in which a new call with `streams` streams would exceed its tenant's share.
     fn exceeded_share(&self, _tenant: &Name, _streams: usize) -> Option<&'static str> {
         None

@@ -23,6 +23,7 @@ use crate::dialogs::{Dialogs, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
+use crate::media::restored_ports::RestoredPorts;
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::context::Context;
@@ -66,6 +67,7 @@ impl Call {
             call.media.note_record_aware(Side::Ingress, &invite.view());
         }
         call.abandoned = Abandoned::restore(record, call.cx.resources());
+        let ports = call.media.find_ports(&call.cx, record, ports);
         match &record.phase {
             Phase::Ringing { early, cancelled } => {
                 let caller = invite.zip(invitation.as_ref().map(|invitation| invitation.flow()));
@@ -75,22 +77,17 @@ impl Call {
                     dialer.restore(record);
                 }
                 call.invitation = invitation;
-                if call.cx.is_from_another_home(record) {
-                    call.media.find_ports(&call.cx, record, ports);
+                // The INVITE is resent unchanged, so it needs the same address and ports.
+                if call.cx.is_from_another_home(record) || ports != RestoredPorts::Recorded {
                     call.media.advance_versions(record, time);
-                    call.restore_from_another_home(record, *cancelled);
+                    call.restore_with_next_target(record, *cancelled, ports);
                 } else {
-                    // The INVITE is resent unchanged, so it needs the same ports.
-                    if let Some(known) = &record.admit.ports {
-                        ports.keep(known);
-                    }
                     call.restore_ringing(time, record, early, *cancelled);
                     call.media.advance_versions(record, time);
                     call.keep_ringing(time, record);
                 }
             }
             Phase::Answered { confirm, acked } => {
-                let has_other_ports = call.media.find_ports(&call.cx, record, ports);
                 call.dialogs = Dialogs::restore(&mut call.cx, time, record, confirm);
                 call.media.advance_versions(record, time);
                 if !acked {
@@ -100,7 +97,7 @@ impl Call {
                     record,
                     confirm,
                     (*acked, time.since(record.moments.answered)),
-                    has_other_ports,
+                    ports,
                 );
                 call.services = record
                     .services
@@ -112,7 +109,9 @@ impl Call {
                 if let Some(order) = record.order {
                     call.restore_order(order);
                 }
-                call.restore_answered_application(time, record, *acked);
+                if ports != RestoredPorts::Unavailable {
+                    call.restore_answered_application(time, record, *acked);
+                }
             }
         }
         if let Some(transfers) = &record.transfers {
@@ -175,7 +174,7 @@ impl Call {
         record: &CallRecord,
         confirm: &Confirm,
         (acked, lasted): (bool, Duration),
-        has_other_ports: bool,
+        ports: RestoredPorts,
     ) {
         let Call {
             cx,
@@ -186,6 +185,14 @@ impl Call {
         } = self;
         cx.enter(CallState::Answered);
         cx.limit_duration(record.admit.plan.max_duration, lasted);
+        if ports == RestoredPorts::Unavailable {
+            // A repeated 200 would advertise the recorded ports.
+            *invitation = None;
+            for side in Side::BOTH {
+                dialogs.replenish_cseqs(cx, side);
+            }
+            return self.hang_up(Hangup::ours(NO_PORTS));
+        }
         let to_rehome = dialogs.legs_to_rehome(cx, media);
         let has_expired = !acked && lasted >= cx.times().give_up();
         if has_expired {
@@ -216,7 +223,9 @@ impl Call {
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         dialogs.relay_answered(cx, media);
-        if has_other_ports && let Some(caller) = dialogs.legs().get(Side::Ingress) {
+        if ports == RestoredPorts::Changed
+            && let Some(caller) = dialogs.legs().get(Side::Ingress)
+        {
             media.propose_ports(cx, caller.flow().local, Waiting::Lazy);
         }
         let mut commits_first = media.is_anchored() && to_rehome != Sides::default();
@@ -336,11 +345,16 @@ impl Call {
         }
     }
 
-    /// Continues a ringing call from another home with the next target, or ends it.
+    /// Continues a ringing call that has lost its address or its ports with the next target, or ends it.
     ///
-    /// The callee's responses go to the lost address. So the old INVITE is cancelled, and the next target rings, or the
+    /// The callee's responses or media would go there. So the old INVITE is cancelled, and the next target rings, or the
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
-    fn restore_from_another_home(&mut self, record: &CallRecord, cancelled: bool) {
+    fn restore_with_next_target(
+        &mut self,
+        record: &CallRecord,
+        cancelled: bool,
+        ports: RestoredPorts,
+    ) {
         let Call {
             cx,
             media,
@@ -358,6 +372,12 @@ impl Call {
         dialogs.cancel_previous_invite(cx, record);
         if cancelled {
             return self.end_as_cancelled();
+        }
+        if ports == RestoredPorts::Unavailable {
+            return self.end_unanswered(
+                FailureResponse::Local(LocalResponse::new(503, NO_PORTS)),
+                HangupBy::System,
+            );
         }
         let Some(next) = record
             .attempts
@@ -410,3 +430,5 @@ fn has_no_attempt_since_step(record: &CallRecord) -> bool {
             .as_ref()
             .is_some_and(|ivr| ivr.since > record.moments.attempt)
 }
+
+const NO_PORTS: &str = "media.ports: none is free after a takeover";

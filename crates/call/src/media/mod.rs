@@ -10,6 +10,7 @@ pub(crate) mod latch;
 mod offers;
 pub(crate) mod playback;
 mod relay;
+pub(crate) mod restored_ports;
 mod rewrite;
 pub(crate) mod samples;
 mod score;

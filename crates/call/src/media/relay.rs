@@ -3,22 +3,21 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
-use record::{CallRecord, CdrEvent, Change, Flow, LegState, Mark, Phase, Ports, Rehome, Side};
+use record::{CdrEvent, Change, Flow, Mark, Ports, Rehome, Side};
 use sdp::{Direction, Session};
 use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
 use trunk::settings::Nat;
 
 use crate::base::call_context::{CallContext, Waiting};
-use crate::base::io::{RelayChange, TakePorts};
+use crate::base::io::RelayChange;
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::digits::{conversion, received_event_payloads, to_convert};
 use crate::media::transcoding::audio_of;
-use crate::media::{Media, Relay, latch, names};
+use crate::media::{Media, Relay, latch};
 use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
-use crate::wire::sdp_lines::c_address;
 use crate::wire::sdp_lines::media_line_count;
 
 impl Media {
@@ -194,29 +193,6 @@ impl Media {
                 cx.note(CdrEvent::Transcoded);
             }
         }
-    }
-
-    /// The ports that the record has, or others where this home does not have them. Gives whether they are others.
-    pub fn find_ports(
-        &mut self,
-        profile: &CallProfile,
-        record: &CallRecord,
-        ports: &mut dyn TakePorts,
-    ) -> bool {
-        let Some(known) = &self.ports else {
-            return false;
-        };
-        // Having these port numbers in another home gives the call no claim to them here.
-        let must_yield = ports.awaits_calls() && !is_received_at(profile, record, known);
-        if !must_yield && ports.keep(known) {
-            return false;
-        }
-        let drawn = ports.take(known.ingress.len(), profile.ranges());
-        let found = drawn.is_some();
-        if found {
-            self.ports = drawn;
-        }
-        found
     }
 
     /// The SRTP marks of a stream, which the relay needs for a restored call.
@@ -494,16 +470,4 @@ fn side_config(
         receives: direction.is_none_or(sdp::Direction::receives),
         keys: None,
     }
-}
-
-/// Whether a peer of a call sends to these ports of this home.
-fn is_received_at(profile: &CallProfile, record: &CallRecord, ports: &Ports) -> bool {
-    let is_advertised = |leg: &LegState, ports| {
-        let context = profile.context();
-        let interface = context.media_interface(leg.flow, c_address(&leg.remote_sdp));
-        names(&leg.local_sdp, context.media_addresses(interface).1, ports)
-    };
-    !profile.is_from_another_home(record)
-        || matches!(&record.phase, Phase::Answered { confirm, .. }
-            if is_advertised(&confirm.ingress, &ports.ingress) || is_advertised(&confirm.egress, &ports.egress))
 }

@@ -58,6 +58,15 @@ pub struct Context {
 }
 
 impl Context {
+    /// Whether a call's INVITE came to another home.
+    pub(crate) fn is_from_another_home(&self, record: &record::CallRecord) -> bool {
+        let ingress = record.admit.ingress;
+        if ingress.is_internal() {
+            return self.addresses.iter().all(|(_, at)| *at != ingress.local);
+        }
+        !self.addresses.contains(&(ingress.transport, ingress.local))
+    }
+
     /// What every node of the cluster supports now.
     pub fn features(&self) -> Features {
         self.status.features()

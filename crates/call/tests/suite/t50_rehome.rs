@@ -124,29 +124,21 @@ fn nothing_is_sent_before_the_cseqs_are_committed() {
 }
 
 #[test]
-fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
+fn an_adopted_call_draws_new_ports_and_commits_them_first() {
     for keeps in [true, false] {
         let mut w = World::new();
         connected(&mut w);
         w.ports = HomePorts {
             first: 30_000,
             keeps,
-            awaits: false,
+            is_full: false,
         };
         w.adopt_at(ELSEWHERE);
         let first = w.proposed.front().map(name_of);
         w.commit_all();
         let (near, far) = reinvites(&mut w);
-        let (a, b) = if keeps {
-            (10_000, 20_000)
-        } else {
-            (30_000, 40_000)
-        };
-        assert_eq!(first, Some(if keeps { "Update" } else { "Rehome" }));
-        assert!(
-            near.body().contains(&format!("m=audio {a} "))
-                && far.body().contains(&format!("m=audio {b} "))
-        );
+        assert_eq!(first, Some("Rehome"));
+        assert!(near.body().contains("m=audio 30000 ") && far.body().contains("m=audio 40000 "));
         // A new owner of the same home keeps them, and continues with the leg that has not been moved.
         w.receive(
             CALLER,
@@ -169,13 +161,54 @@ fn ports_that_the_home_does_not_have_are_drawn_anew_and_committed_first() {
 }
 
 #[test]
-fn in_a_home_that_awaits_calls_only_those_keep_their_ports_whose_peers_send_there() {
+fn an_answered_call_without_ports_ends_and_advertises_none() {
+    for home in [OURS, ELSEWHERE] {
+        let mut w = World::new();
+        connected(&mut w);
+        w.ports = HomePorts {
+            first: 30_000,
+            keeps: false,
+            is_full: true,
+        };
+        w.relay.clear();
+        w.adopt_at(home);
+        w.commit_all();
+        w.expect(CALLER, "BYE");
+        w.expect(CALLEE, "BYE");
+        w.expect_silence();
+        assert!(w.relay.is_empty(), "{:?}", w.relay);
+    }
+}
+
+#[test]
+fn a_ringing_call_does_not_advertise_ports_that_it_has_lost() {
+    for is_full in [false, true] {
+        let mut w = World::new();
+        w.commit_all();
+        w.ports = HomePorts {
+            first: 30_000,
+            keeps: false,
+            is_full,
+        };
+        w.take_over();
+        w.commit_all();
+        assert!(
+            w.sent
+                .iter()
+                .all(|sent| !sent.text.contains("m=audio 20000 "))
+        );
+        assert!(w.sent.iter().any(|sent| sent.text.starts_with("CANCEL ")));
+    }
+}
+
+#[test]
+fn only_those_calls_keep_their_ports_whose_peers_send_there() {
     let mut w = World::new();
     connected(&mut w);
     w.ports = HomePorts {
         first: 30_000,
         keeps: true,
-        awaits: true,
+        is_full: false,
     };
     w.take_over();
     w.commit_all();
@@ -684,7 +717,7 @@ fn a_call_that_returns_to_its_first_home_is_reinvited_again() {
     w.ports = HomePorts {
         first: 12_000,
         keeps: false,
-        awaits: false,
+        is_full: false,
     };
     w.adopt_at(OURS);
     w.commit_all();

@@ -439,7 +439,7 @@ impl Sim {
                 self.w.ports = HomePorts {
                     first: 10_000 + 100 * self.moves as u16,
                     keeps: false,
-                    awaits: false,
+                    is_full: false,
                 };
                 self.w.adopt_after(applied, home);
             }

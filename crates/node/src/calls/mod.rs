@@ -325,6 +325,10 @@ impl Calls {
         }
         let now = self.site.now();
         live.home.ports.release(now, &live.ports);
+        // Its actor may never have run.
+        if let Some(reserved) = live.home.ports.take_reserved(id) {
+            live.home.ports.release(now, &reserved);
+        }
         for (home, ports) in &live.borrowed {
             home.ports.release(now, ports);
         }

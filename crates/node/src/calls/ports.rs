@@ -12,7 +12,7 @@ use env::{RelayEntry, RelayKind, SideConfig, Tap};
 use machine::Instant;
 use trunk::Name;
 
-use crate::calls::actor::media::{MediaHandle, STREAMS_MAX, Session};
+use crate::calls::actor::media::{MediaHandle, Msg, STREAMS_MAX, Session};
 use crate::calls::{Calls, tenant_shares};
 use crate::lock;
 use crate::observe::metrics::add;
@@ -44,6 +44,24 @@ impl<'a> PortsOf<'a> {
             home,
             call,
             now,
+        }
+    }
+
+    /// Whether the call holds all these ports already, as after a failure of its actor.
+    fn holds(&self, ports: &Ports) -> bool {
+        let table = lock(&self.calls.table);
+        let Some(live) = table.get(self.call) else {
+            return false;
+        };
+        !live.ports.is_empty() && ports.pairs().all(|pair| live.ports.contains(&pair))
+    }
+
+    /// Releases the ports that a failed actor had drawn, and that have not reached the record.
+    fn release_unrecorded(&self) {
+        if self.calls.streams(self.call) > 0
+            && let Some(media) = self.calls.release_media(self.call)
+        {
+            media.send(Msg::Remove(None));
         }
     }
 
@@ -220,6 +238,7 @@ pub(crate) fn track_waiting(
 
 impl TakePorts for PortsOf<'_> {
     fn take(&mut self, streams: usize, ranges: Ranges) -> Option<Ports> {
+        self.release_unrecorded();
         for _ in 0..TRIES {
             let (taken, ports) = draw(self.home, self.now, streams, ranges)?;
             if self.open(taken, &ports) {
@@ -230,26 +249,16 @@ impl TakePorts for PortsOf<'_> {
     }
 
     fn keep(&mut self, ports: &Ports) -> bool {
-        if self.calls.streams(self.call) > 0 {
-            return true; // Its actor failed, and the call still holds the ports.
+        if self.holds(ports) {
+            return true;
         }
-        let pairs = ports.ingress.iter().chain(&ports.egress);
-        let Some(pairs) = pairs
-            .map(|port| PortPair::new(*port))
-            .collect::<Option<Vec<_>>>()
-        else {
-            return false;
-        };
-        let claimed = self.home.ports.claim(pairs.iter().copied());
-        if claimed.len() == pairs.len() {
-            return self.open(claimed, ports);
+        self.release_unrecorded();
+        // A takeover has reserved them already, but a restart of the actor has not.
+        self.home.ports.reserve(self.now, self.call, ports);
+        match self.home.ports.take_reserved(self.call) {
+            Some(pairs) => self.open(pairs, ports),
+            None => false,
         }
-        self.home.ports.release(self.now, &claimed);
-        false
-    }
-
-    fn awaits_calls(&self) -> bool {
-        self.home.ports.awaits_calls() && self.calls.streams(self.call) == 0
     }
 
     fn exceeded_share(&self, tenant: &Name, streams: usize) -> Option<&'static str> {

@@ -1,9 +1,11 @@
 //! The media ports of a home, with the reserve for emergency calls and the shares of tenants and of waiting callers.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
 use ::media::{PortPair, PortPool};
+use call::{CallId, Ports};
 use machine::Instant;
 use trunk::{Name, Resources, Share};
 
@@ -13,6 +15,8 @@ use crate::runtime::pool::{Permit, Pool};
 /// The port pairs of one home.
 pub(crate) struct HomePorts {
     pool: Mutex<PortPool>,
+    /// The pairs that were taken for recorded calls whose actors have not run yet.
+    reserved: Mutex<BTreeMap<CallId, Vec<PortPair>>>,
     /// The pairs that each tenant's calls hold.
     tenants: Pool,
     /// The pairs that each customer's callers hold in flows, queues and voice bots.
@@ -23,6 +27,7 @@ impl HomePorts {
     pub(crate) fn new(pool: PortPool) -> Arc<HomePorts> {
         Arc::new(HomePorts {
             pool: Mutex::new(pool),
+            reserved: Mutex::default(),
             tenants: Pool::new(Share::NINE_TENTHS),
             waiting: Pool::new(Share::THREE_QUARTERS),
         })
@@ -62,10 +67,26 @@ impl HomePorts {
         Some(taken)
     }
 
-    /// Takes those of the given pairs that are free.
-    pub(crate) fn claim(&self, pairs: impl Iterator<Item = PortPair>) -> Vec<PortPair> {
+    /// Reserves the ports in a call's record for it, unless another call has one of them.
+    pub(crate) fn reserve(&self, now: Instant, call: CallId, ports: &Ports) {
+        let mut reserved = lock(&self.reserved);
+        if reserved.contains_key(&call) {
+            return;
+        }
         let mut pool = lock(&self.pool);
-        pairs.filter(|pair| pool.claim(*pair)).collect()
+        let claimed: Vec<_> = ports.pairs().filter(|pair| pool.claim(*pair)).collect();
+        if claimed.len() < ports.ingress.len() + ports.egress.len() {
+            for pair in claimed {
+                pool.release(now, pair);
+            }
+            return;
+        }
+        reserved.insert(call, claimed);
+    }
+
+    /// Takes the pairs that are reserved for a call, which must release them.
+    pub(crate) fn take_reserved(&self, call: CallId) -> Option<Vec<PortPair>> {
+        lock(&self.reserved).remove(&call)
     }
 
     /// Releases pairs into quarantine.
@@ -83,11 +104,6 @@ impl HomePorts {
     pub(crate) fn free(&self, now: Instant) -> (usize, usize) {
         let mut pool = lock(&self.pool);
         (pool.free(now), pool.size())
-    }
-
-    /// Whether calls are still to come from a shard.
-    pub(crate) fn awaits_calls(&self) -> bool {
-        lock(&self.pool).awaits_calls()
     }
 
     /// Frees the pairs that were reserved for calls from a shard, since no more will come.

@@ -126,13 +126,7 @@ impl CallProfile {
 
     /// Whether the caller's INVITE came to another home.
     pub fn is_from_another_home(&self, record: &CallRecord) -> bool {
-        let Flow {
-            transport, local, ..
-        } = record.admit.ingress;
-        if record.admit.ingress.is_internal() {
-            return self.context.addresses.iter().all(|(_, at)| *at != local);
-        }
-        !self.context.addresses.contains(&(transport, local))
+        self.context.is_from_another_home(record)
     }
 }
 

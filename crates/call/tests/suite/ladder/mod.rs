@@ -43,12 +43,15 @@ pub struct HomePorts {
     pub first: u16,
     /// Whether it has those of a call from another home.
     pub keeps: bool,
-    /// Whether calls of its own are still to come.
-    pub awaits: bool,
+    /// Whether it has no port to draw.
+    pub is_full: bool,
 }
 
 impl TakePorts for HomePorts {
     fn take(&mut self, streams: usize, _: call::Ranges) -> Option<Ports> {
+        if self.is_full {
+            return None;
+        }
         let from = |first: u16| (0..streams as u16).map(|i| first + 2 * i).collect();
         Some(Ports {
             ingress: from(self.first),
@@ -58,10 +61,6 @@ impl TakePorts for HomePorts {
 
     fn keep(&mut self, ports: &Ports) -> bool {
         self.keeps || ports.ingress.first() == Some(&self.first)
-    }
-
-    fn awaits_calls(&self) -> bool {
-        self.awaits
     }
 }
 
@@ -251,7 +250,7 @@ impl World {
         let mut ports = HomePorts {
             first: 10_000,
             keeps: true,
-            awaits: false,
+            is_full: false,
         };
         let call = Call::new(now, wall, context.clone(), id, arrival, &mut ports);
         let mut world = World {

@@ -75,11 +75,27 @@ impl HomeController {
         }
     }
 
+    /// Reserves the ports that the peers of these calls send to. Their actors run in any order, also after those of new calls.
+    fn reserve_ports(&self, records: &[Arc<CallRecord>]) {
+        if planted("restored-ports-unreserved") {
+            return;
+        }
+        for record in records {
+            if !self.calls.has(record.id)
+                && let Some(home) = self.homes.get(record.home)
+                && let Some(ports) = call::advertised_ports(&home.context(), record)
+            {
+                home.ports.reserve(self.site.now(), record.id, ports);
+            }
+        }
+    }
+
     /// Rebuilds the calls that have no actor yet, in bursts. Returns their number.
     pub(super) async fn rebuild_all(&self, mut records: Vec<Arc<CallRecord>>) -> usize {
         if planted("ringing-left-behind") {
             records.retain(|record| matches!(record.phase, Phase::Answered { .. }));
         }
+        self.reserve_ports(&records);
         let mut count = 0;
         for record in records {
             let Some(home) = self.homes.get(record.home) else {
