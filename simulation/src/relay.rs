@@ -5,12 +5,12 @@ mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex};
 
 use env::{
-    Attachment, Clock as _, Exempt, Playback, Relay, RelayEntry, RelayEvent, RelayFigures, RelayId,
-    RelaySide, RelayUsage, Spawn as _, SrtpMark,
+    Attachment, Clock as _, Exempt, Playback, PortUse, Relay, RelayEntry, RelayEvent, RelayFigures,
+    RelayId, RelaySide, RelayUsage, RtpSource, Spawn as _, SrtpMark,
 };
 use machine::Instant;
 use media::{Component, Prompt, RelaySession};
@@ -28,6 +28,8 @@ use worker::{Port, Stream, Worker};
 pub struct MemoryRelay {
     worker: Arc<Worker>,
     services: Arc<Services>,
+    /// The RTP ports of the pairs that are bound only to be watched.
+    watched: Mutex<BTreeMap<IpAddr, BTreeSet<u16>>>,
 }
 
 impl MemoryRelay {
@@ -61,6 +63,7 @@ impl MemoryRelay {
         MemoryRelay {
             worker,
             services: world.services.clone(),
+            watched: Mutex::default(),
         }
     }
 
@@ -68,6 +71,9 @@ impl MemoryRelay {
         let worker = &self.worker;
         let old = worker.stream(id);
         let locals = [entry.ingress.local, entry.egress.local];
+        for local in locals {
+            self.close_watched(local);
+        }
         self.bind(id, locals, old.as_ref())?;
         let is_costly = entry.audio.as_ref().is_some_and(|audio| audio.is_costly());
         let step = worker.step(id, locals);
@@ -127,6 +133,40 @@ impl MemoryRelay {
         Ok(())
     }
 
+    fn bind_watched(&self, local: SocketAddr) -> io::Result<()> {
+        for (component, at) in [Component::Rtp, Component::Rtcp]
+            .into_iter()
+            .zip(pair_at(local))
+        {
+            let worker = Arc::downgrade(&self.worker);
+            let handler = move |from: SocketAddr, bytes: &[u8]| {
+                if let Some(worker) = worker.upgrade() {
+                    let now = worker.spawn.clock.now();
+                    worker
+                        .shared
+                        .free_ports()
+                        .observe(now, local, component, from, bytes);
+                }
+            };
+            self.worker
+                .wire
+                .attach(&self.worker.spawn.process, at, Arc::new(handler))?;
+        }
+        lock(&self.watched)
+            .entry(local.ip())
+            .or_default()
+            .insert(local.port());
+        Ok(())
+    }
+
+    fn close_watched(&self, local: SocketAddr) {
+        if let Some(ports) = lock(&self.watched).get_mut(&local.ip())
+            && ports.remove(&local.port())
+        {
+            self.close(pair_at(local));
+        }
+    }
+
     fn close(&self, addresses: impl IntoIterator<Item = SocketAddr>) {
         for at in addresses {
             self.worker.wire.detach(&self.worker.spawn.process, at);
@@ -179,6 +219,39 @@ impl Relay for MemoryRelay {
         self.close(PORTS.map(|port| port.address(stream.locals)));
         let session = self.worker.step(id, stream.locals).end(&stream.session)?;
         Some(session.figures())
+    }
+
+    fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool {
+        let ports: BTreeSet<u16> = ports.iter().copied().collect();
+        let before = lock(&self.watched).entry(ip).or_default().clone();
+        for port in before.difference(&ports) {
+            self.close_watched(SocketAddr::new(ip, *port));
+        }
+        let mut is_complete = true;
+        for port in ports.difference(&before) {
+            is_complete &= self.bind_watched(SocketAddr::new(ip, *port)).is_ok();
+        }
+        self.worker.shared.free_ports().watch(ip, ports);
+        is_complete
+    }
+
+    fn is_receiving(&self, local: SocketAddr) -> bool {
+        self.worker
+            .shared
+            .free_ports()
+            .is_receiving(self.worker.spawn.clock.now(), local)
+    }
+
+    fn assign(&self, local: SocketAddr, port_use: PortUse) {
+        self.worker.shared.free_ports().assign(local, port_use);
+    }
+
+    fn set_advertised(&self, id: RelayId, side: RelaySide, is_advertised: bool) {
+        self.change(id, |session, _| session.set_advertised(side, is_advertised));
+    }
+
+    fn block(&self, id: RelayId, side: RelaySide, source: RtpSource) {
+        self.change(id, |session, now| session.block(now, side, source));
     }
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {
@@ -265,6 +338,11 @@ impl Relay for MemoryRelay {
     fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
         self.worker.shared.set_paid_until(ends);
     }
+}
+
+/// The RTP and RTCP addresses of a pair.
+const fn pair_at(rtp: SocketAddr) -> [SocketAddr; 2] {
+    [rtp, SocketAddr::new(rtp.ip(), rtp.port() + 1)]
 }
 
 const PORTS: [Port; 4] = [

@@ -48,6 +48,24 @@ pub struct RelayRemote {
     pub rtcp: SocketAddr,
 }
 
+/// Identifies a received RTP stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RtpSource {
+    /// The address and port that it comes from.
+    pub address: SocketAddr,
+    /// Its synchronisation source.
+    pub ssrc: u32,
+}
+
+/// How a call comes to have a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PortUse {
+    /// It has not advertised the port yet, so the streams that were seen there are foreign.
+    New,
+    /// It is restored with the port, so the streams that were seen there may be its own.
+    Continued,
+}
+
 /// One side of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SideConfig {
@@ -159,6 +177,15 @@ pub enum RelayEvent {
         side: RelaySide,
         /// The peer's source address, which is also the destination from now on.
         remote: RelayRemote,
+    },
+    /// A stream of an earlier call arrives at this side's port, and is dropped. Reported once for each such stream.
+    Foreign {
+        /// Which stream.
+        id: RelayId,
+        /// The side that it arrives on.
+        side: RelaySide,
+        /// The foreign stream.
+        source: RtpSource,
     },
     /// Nothing was received from this side for the configured time. Reported once per silence.
     Silent {
@@ -307,6 +334,18 @@ pub trait Relay: Send + Sync + 'static {
     /// Closes the ports that stayed open, so that another process can bind them. Those of the present entries will be
     /// closed when they are removed.
     fn close_idle_sockets(&self) {}
+    /// Sets the free pairs of an address, by their RTP ports, at which the relay notes the streams that arrive. The next
+    /// entry on such a pair drops them. If sockets are short, the first ports count. False if one could not be bound.
+    fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool;
+    /// Whether a stream still arrives at a free pair.
+    fn is_receiving(&self, local: SocketAddr) -> bool;
+    /// Ends the watch of a pair, because a call has taken it.
+    fn assign(&self, local: SocketAddr, port_use: PortUse);
+    /// Sets whether a side's port has been sent in SDP, as it is presumed at first. Any stream that arrives while it
+    /// has not is foreign. An unknown id is ignored.
+    fn set_advertised(&self, id: RelayId, side: RelaySide, is_advertised: bool);
+    /// Drops a stream that [`RelayEvent::Foreign`] has reported to an earlier owner of the call.
+    fn block(&self, id: RelayId, side: RelaySide, source: RtpSource);
     /// The statistics of an entry so far.
     fn figures(&self, id: RelayId) -> Option<RelayFigures>;
     /// Confirms that the checkpoint requested by `RelayEvent::Mark` is committed. An unknown id is ignored.

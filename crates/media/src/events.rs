@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use env::{RelayRemote, SrtpMark};
+use env::{RelayRemote, RtpSource, SrtpMark};
 use machine::Instant;
 
 use crate::endpoint::EndpointId;
@@ -13,6 +13,8 @@ use crate::endpoint::EndpointId;
 pub(crate) enum Event {
     /// The peer's address was latched.
     Latched(RelayRemote),
+    /// A stream of an earlier call arrives.
+    Foreign(RtpSource),
     /// The peer has stopped sending.
     Silent,
     /// The peer sends again after a reported silence.

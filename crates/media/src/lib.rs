@@ -20,6 +20,7 @@
 
 mod capture;
 mod dtmf;
+mod earlier_streams;
 mod endpoint;
 mod events;
 mod link;
@@ -43,6 +44,7 @@ pub use capture::CapturedPacket;
 pub use codec::{decode, encode};
 pub use dtmf::converter::REPLACED_MAX;
 pub use dtmf::tones::ToneDetector;
+pub use earlier_streams::EarlierStreams;
 pub use endpoint::Prompt;
 pub use mos::{codec_mos_x100, mos_x100};
 pub use nat::Nat;

@@ -33,6 +33,10 @@ impl PortPair {
     pub const fn is_spare(self) -> bool {
         self.0 % 16 == 14
     }
+
+    fn is_within(self, ports: &RangeInclusive<u16>) -> bool {
+        ports.contains(&self.rtp()) && ports.contains(&self.rtcp())
+    }
 }
 
 /// Why a range of ports cannot serve.
@@ -124,7 +128,7 @@ enum PairState {
 
 /// The pairs of a port range. A pair is never handed out twice at a time, and one that is released is quarantined
 /// before it is used again, so that a late packet of the last call does not reach the next. Where no other is left, the
-/// one that has been quarantined longest goes to the next call all the same: a stray packet is better than no call.
+/// one that has been quarantined longest goes to the next call all the same. A pair that still receives is used last.
 #[derive(Clone, Debug)]
 pub struct PortPool {
     first: u16,
@@ -187,52 +191,102 @@ impl PortPool {
         }
     }
 
-    /// Takes the pair that has been free for the longest time, or else quarantined longest; `None` if all are in use.
-    pub fn allocate(&mut self, now: Instant) -> Option<PortPair> {
-        self.allocate_within(now, &(0..=u16::MAX))
-    }
-
-    /// Takes a pair of which both ports lie within `ports` (a trunk's own range).
-    pub fn allocate_within(
+    /// Takes a pair within `ports`: the one that has been free for the longest time, or else quarantined longest. One that
+    /// `is_receiving` comes after all others. `None` if all are in use.
+    pub fn allocate(
         &mut self,
         now: Instant,
         ports: &RangeInclusive<u16>,
+        is_receiving: impl Fn(PortPair) -> bool,
     ) -> Option<PortPair> {
         self.end_quarantines(now);
-        let fits = |pair: PortPair| ports.contains(&pair.rtp()) && ports.contains(&pair.rtcp());
-        for is_spare in [self.awaits_calls, !self.awaits_calls] {
-            if let Some(index) = self.dequeue(is_spare, fits) {
-                self.set(index, PairState::Taken);
-                self.free -= 1;
-                return Some(self.pair(index));
-            }
-        }
-        let at = self
-            .quarantined
-            .iter()
-            .position(|(_, index)| fits(self.pair(*index)))?;
-        let (_, index) = self.quarantined.remove(at)?;
+        let index = self
+            .take_next(ports, &is_receiving)
+            .or_else(|| self.take_next(ports, &|_| false))?;
         self.set(index, PairState::Taken);
         Some(self.pair(index))
     }
 
-    /// Takes the first free pair that fits out of one of the queues.
-    fn dequeue(&mut self, is_spare: bool, fits: impl Fn(PortPair) -> bool) -> Option<u16> {
+    /// The pairs within `ports` that are allocated next: `count` of them, or all unused ones.
+    pub fn upcoming(
+        &mut self,
+        now: Instant,
+        ports: &RangeInclusive<u16>,
+        count: usize,
+    ) -> Vec<PortPair> {
+        self.end_quarantines(now);
+        let free_in = |queue: Option<&VecDeque<u16>>| -> Vec<PortPair> {
+            let free = queue
+                .into_iter()
+                .flatten()
+                .filter(|index| self.is_free(**index));
+            free.map(|index| self.pair(*index))
+                .filter(|pair| pair.is_within(ports))
+                .take(count)
+                .collect()
+        };
+        let mut pairs = free_in(Some(&self.queue));
+        let is_short = pairs.len() < count;
+        // Spare pairs go first only until the awaited calls have come, so the others are included as well.
+        if is_short || self.awaits_calls {
+            pairs.extend(free_in(self.spare.as_ref()));
+        }
+        if is_short {
+            let quarantined = self.quarantined.iter().map(|(_, index)| self.pair(*index));
+            pairs.extend(quarantined.filter(|pair| pair.is_within(ports)).take(count));
+        }
+        pairs
+    }
+
+    fn take_next(
+        &mut self,
+        ports: &RangeInclusive<u16>,
+        is_avoided: &dyn Fn(PortPair) -> bool,
+    ) -> Option<u16> {
+        for is_spare in [self.awaits_calls, !self.awaits_calls] {
+            if let Some(index) = self.dequeue(is_spare, ports, is_avoided) {
+                self.free -= 1;
+                return Some(index);
+            }
+        }
+        let at = self.quarantined.iter().position(|(_, index)| {
+            let pair = self.pair(*index);
+            pair.is_within(ports) && !is_avoided(pair)
+        })?;
+        self.quarantined.remove(at).map(|(_, index)| index)
+    }
+
+    /// Takes the first free pair within `ports` out of one of the queues. Avoided pairs go to its end.
+    fn dequeue(
+        &mut self,
+        is_spare: bool,
+        ports: &RangeInclusive<u16>,
+        is_avoided: &dyn Fn(PortPair) -> bool,
+    ) -> Option<u16> {
         let mut at = 0;
-        loop {
+        for _ in 0..self.queue_of(is_spare)?.len() {
             let index = *self.queue_of(is_spare)?.get(at)?;
             // It may have been claimed while it was queued.
-            let is_free = self.states.get(usize::from(index)) == Some(&PairState::Free);
-            if is_free && !fits(self.pair(index)) {
+            let is_free = self.is_free(index);
+            if is_free && !self.pair(index).is_within(ports) {
                 at += 1;
                 continue;
             }
             self.queue_of(is_spare)?.remove(at);
+            if is_free && is_avoided(self.pair(index)) {
+                self.queue_of(is_spare)?.push_back(index);
+                continue;
+            }
             self.set_queued(index, false);
             if is_free {
                 return Some(index);
             }
         }
+        None
+    }
+
+    fn is_free(&self, index: u16) -> bool {
+        self.states.get(usize::from(index)) == Some(&PairState::Free)
     }
 
     fn queue_of(&mut self, is_spare: bool) -> Option<&mut VecDeque<u16>> {
@@ -275,9 +329,8 @@ impl PortPool {
         }
     }
 
-    /// Ends the wait for restored calls, and releases the reserved pairs that were not claimed.
-    pub fn end_reservations(&mut self, now: Instant) {
-        self.awaits_calls = false;
+    /// Ends the wait for restored calls, and releases the reserved pairs that were not claimed. False if there was no wait.
+    pub fn end_reservations(&mut self, now: Instant) -> bool {
         for pair in std::mem::take(&mut self.reserved) {
             let state = self
                 .index(pair)
@@ -286,6 +339,7 @@ impl PortPool {
                 self.release(now, pair);
             }
         }
+        std::mem::take(&mut self.awaits_calls)
     }
 
     /// Gives a pair back. A pair that is not in use is left alone.
@@ -370,19 +424,42 @@ mod tests {
         Instant::ZERO + Duration::from_secs(s)
     }
 
+    impl PortPool {
+        fn draw(&mut self, now: Instant) -> Option<PortPair> {
+            self.draw_within(now, &(0..=u16::MAX))
+        }
+
+        fn draw_within(&mut self, now: Instant, ports: &RangeInclusive<u16>) -> Option<PortPair> {
+            self.allocate(now, ports, |_| false)
+        }
+    }
+
+    #[test]
+    fn a_receiving_pair_is_used_after_quarantined_ones_and_before_a_refusal() {
+        let all = 100..=105;
+        let mut pool = pool(all.clone());
+        let quarantined = pool.draw(at(0)).expect("free");
+        pool.release(at(0), quarantined);
+        let upcoming = pool.upcoming(at(0), &all, 3);
+        assert_eq!(upcoming[2], quarantined);
+        let order: Vec<_> =
+            std::iter::from_fn(|| pool.allocate(at(0), &all, |pair| pair == upcoming[0])).collect();
+        assert_eq!(order, [upcoming[1], quarantined, upcoming[0]]);
+    }
+
     #[test]
     fn a_reserved_pair_is_only_claimed_until_reservations_end() {
         let mut pool = pool(100..=105);
         let now = Instant::ZERO;
         pool.await_calls([PortPair(100), PortPair(102)]);
         assert_eq!(
-            [pool.allocate(now), pool.allocate(now)],
+            [pool.draw(now), pool.draw(now)],
             [Some(PortPair(104)), None]
         );
         assert!(pool.claim(PortPair(100)));
         pool.end_reservations(now);
         assert_eq!(
-            [pool.allocate(now), pool.allocate(now)],
+            [pool.draw(now), pool.draw(now)],
             [Some(PortPair(102)), None]
         );
     }
@@ -392,7 +469,7 @@ mod tests {
     fn spare_pairs_are_allocated_last_but_first_while_calls_are_awaited() {
         let draw = |pool: &mut PortPool, second: u64, count: usize| -> BTreeSet<u16> {
             (0..count)
-                .filter_map(|_| pool.allocate(at(second)))
+                .filter_map(|_| pool.draw(at(second)))
                 .map(PortPair::rtp)
                 .collect()
         };
@@ -426,7 +503,7 @@ mod tests {
             (0..=3, vec![2]),
         ] {
             let mut pool = pool(ports);
-            let mut all: Vec<u16> = std::iter::from_fn(|| pool.allocate(at(0)))
+            let mut all: Vec<u16> = std::iter::from_fn(|| pool.draw(at(0)))
                 .map(PortPair::rtp)
                 .collect();
             all.sort_unstable();
@@ -461,13 +538,13 @@ mod tests {
     #[test]
     fn a_released_pair_is_quarantined_while_others_are_free() {
         let mut pool = pool(10_000..=10_003);
-        let first = pool.allocate(at(0)).expect("free");
+        let first = pool.draw(at(0)).expect("free");
         pool.release(at(1), first);
-        let second = pool.allocate(at(1)).expect("the other is free");
+        let second = pool.draw(at(1)).expect("the other is free");
         assert_ne!(second, first);
         pool.release(at(2), second);
         // The first is free again since second 3, the other will be in second 4.
-        assert_eq!(pool.allocate(at(3)), Some(first));
+        assert_eq!(pool.draw(at(3)), Some(first));
     }
 
     /// Three pairs, given back in the seconds 1, 2 and 3. In second 3 the first is out of quarantine; the others yield, the oldest
@@ -482,7 +559,7 @@ mod tests {
         }
         assert_eq!(pool.free(at(3)), 1);
         assert_eq!(
-            [(); 4].map(|()| pool.allocate(at(3))),
+            [(); 4].map(|()| pool.draw(at(3))),
             [Some(pairs[0]), Some(pairs[1]), Some(pairs[2]), None]
         );
         // A pair that was reused early counts as taken until it is released, and is then quarantined again.
@@ -497,10 +574,10 @@ mod tests {
         let (own, foreign) = (10_004..=10_005, PortPair::new(10_000).expect("even"));
         assert!(pool.claim(foreign));
         pool.release(at(0), foreign);
-        let pair = pool.allocate_within(at(0), &own).expect("free");
-        assert_eq!(pool.allocate_within(at(0), &own), None);
+        let pair = pool.draw_within(at(0), &own).expect("free");
+        assert_eq!(pool.draw_within(at(0), &own), None);
         pool.release(at(0), pair);
-        assert_eq!(pool.allocate_within(at(1), &own), Some(pair));
+        assert_eq!(pool.draw_within(at(1), &own), Some(pair));
     }
 
     #[test]
@@ -510,18 +587,18 @@ mod tests {
         assert!(pool.claim(pair));
         assert!(!pool.claim(pair));
         assert!(!pool.claim(PortPair::new(10_004).expect("even")));
-        assert_eq!(pool.allocate(at(0)).map(PortPair::rtp), Some(10_000));
-        assert_eq!(pool.allocate(at(0)), None);
+        assert_eq!(pool.draw(at(0)).map(PortPair::rtp), Some(10_000));
+        assert_eq!(pool.draw(at(0)), None);
         // A quarantined pair may be claimed by the call that had it.
         pool.release(at(0), pair);
         assert!(pool.claim(pair));
-        assert_eq!(pool.allocate(at(9)), None);
+        assert_eq!(pool.draw(at(9)), None);
     }
 
     #[test]
     fn pairs_out_of_quarantine_count_as_free_without_an_allocation() {
         let mut pool = pool(10_000..=10_003);
-        let pair = pool.allocate(at(0)).unwrap();
+        let pair = pool.draw(at(0)).unwrap();
         pool.release(at(0), pair);
         assert_eq!((pool.free(at(1)), pool.free(at(60))), (1, 2));
     }
@@ -530,7 +607,7 @@ mod tests {
     fn fl12_ex12_a_trunk_gets_ports_of_its_own_range_only() {
         let mut pool = pool(10_000..=10_019);
         let own = 10_004..=10_008;
-        let mut got: Vec<u16> = std::iter::from_fn(|| pool.allocate_within(at(0), &own))
+        let mut got: Vec<u16> = std::iter::from_fn(|| pool.draw_within(at(0), &own))
             .map(PortPair::rtp)
             .collect();
         got.sort_unstable();
@@ -549,7 +626,7 @@ mod tests {
             for (i, (step, n)) in steps.into_iter().enumerate() {
                 let now = at(i as u64 / 4);
                 match step {
-                    0 | 1 => match pool.allocate(now) {
+                    0 | 1 => match pool.draw(now) {
                         Some(pair) => {
                             let is_quarantined = |(at, p): &&(Instant, PortPair)| now.since(*at) < QUARANTINE && !owned.contains(p);
                             let quarantined: BTreeSet<_> = released.iter().filter(is_quarantined).map(|(_, p)| *p).collect();

@@ -7,11 +7,12 @@ use std::net::SocketAddr;
 
 use env::{
     AttachmentEvent, Audio, Playback, RelayEntry, RelayEvent, RelayFigures, RelayId, RelayRemote,
-    RelaySide, SideConfig, SrtpMark, Tap,
+    RelaySide, RtpSource, SideConfig, SrtpMark, Tap,
 };
 use machine::Instant;
 
 use crate::capture::{Capture, CapturedPacket};
+use crate::earlier_streams::EarlierStreams;
 use crate::endpoint::{Endpoint, EndpointId, Player, Prompt, UdpEndpoint};
 use crate::events::Event;
 use crate::link::Link;
@@ -239,6 +240,7 @@ impl RelaySession {
         let (side, event) = next.or_else(|| self.router.processor_mut(PROCESSOR)?.poll_event())?;
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
+            Event::Foreign(source) => RelayEvent::Foreign { id, side, source },
             Event::Silent => RelayEvent::Silent { id, side },
             Event::Resumed => RelayEvent::Resumed { id, side },
             Event::Forged(packets) => RelayEvent::Forged { id, side, packets },
@@ -299,6 +301,40 @@ impl RelaySession {
         self.router.udp(endpoint_of(side))?.remote()
     }
 
+    /// The address of a side's RTP port.
+    pub fn local(&self, side: RelaySide) -> SocketAddr {
+        self.router
+            .udp(endpoint_of(side))
+            .expect("each side has a UDP endpoint")
+            .local()
+    }
+
+    /// Adds the streams that a side's port has received before this session had it.
+    pub fn inherit(&mut self, now: Instant, side: RelaySide, streams: EarlierStreams) {
+        self.endpoint(side).earlier_streams().merge(now, streams);
+    }
+
+    /// See [`env::Relay::set_advertised`].
+    pub fn set_advertised(&mut self, side: RelaySide, is_advertised: bool) {
+        self.endpoint(side).set_advertised(is_advertised);
+    }
+
+    /// See [`env::Relay::block`].
+    pub fn block(&mut self, now: Instant, side: RelaySide, source: RtpSource) {
+        self.endpoint(side).earlier_streams().block(now, source);
+    }
+
+    /// At the end of the session, takes the streams that the next one on a side's port must inherit.
+    pub fn take_streams(&mut self, now: Instant, side: RelaySide) -> EarlierStreams {
+        self.endpoint(side).take_streams(now)
+    }
+
+    fn endpoint(&mut self, side: RelaySide) -> &mut UdpEndpoint {
+        self.router
+            .udp_mut(endpoint_of(side))
+            .expect("each side has a UDP endpoint")
+    }
+
     /// The link from this side to the other.
     fn link_from(&mut self, side: RelaySide) -> Option<&mut Link> {
         self.router
@@ -337,6 +373,8 @@ const PROCESSOR: EndpointId = EndpointId::new(3);
 mod playback_tests;
 #[cfg(test)]
 mod report_tests;
+#[cfg(test)]
+mod screening_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub enum Verdict {
 pub enum DropReason {
     /// It is not valid for its port's protocol.
     Invalid,
-    /// Its source was neither signalled nor latched, or belongs to a replaced peer.
+    /// Its source was neither signalled nor latched, or belongs to a replaced peer or an earlier call.
     UnknownSource,
     /// The destination has not signalled a media address.
     NoDestination,

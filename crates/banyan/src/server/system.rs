@@ -65,7 +65,10 @@ pub fn world(
         .with_codec_budget(budget);
     let relay = match config {
         Some(config) => {
-            relay::with_kernel(relay.with_socket_pool(media_sockets(config)), file, config)
+            let relay = relay
+                .with_socket_pool(media_sockets(config))
+                .with_watch_limit(file_limit() / 16);
+            relay::with_kernel(relay, file, config)
         }
         None => Arc::new(relay),
     };
@@ -150,9 +153,12 @@ fn cores() -> usize {
 
 /// The number of sockets that media may keep open without need: those of one home, and at most half of all files.
 fn media_sockets(config: &NodeConfig) -> usize {
+    config.media_ports.len().min(file_limit() / 2)
+}
+
+fn file_limit() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let half = usize::try_from(files / 2).unwrap_or(usize::MAX);
-    config.media_ports.len().min(half)
+    usize::try_from(files).unwrap_or(usize::MAX)
 }
 
 /// Raises the limit on open files to what the node may need; where that fails, fewer connections are taken.

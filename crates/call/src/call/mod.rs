@@ -434,6 +434,11 @@ impl Call {
         Some(self.application.as_ref()?.owner())
     }
 
+    /// Whether a new call has written SDP for a side. Until then, no peer knows that side's ports.
+    pub fn has_written_sdp(&self, side: Side) -> bool {
+        self.media.has_written_sdp(side)
+    }
+
     /// Whether the call is answered and waits for no commit.
     pub fn is_settled(&self) -> bool {
         self.cx.is_answered() && self.cx.waiting().next().is_none()

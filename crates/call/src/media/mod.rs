@@ -55,6 +55,8 @@ pub(crate) struct Media {
     offers: Option<Offers>,
     /// The version of the `o=` line that each side saw last.
     versions: Sides<u64>,
+    /// Whether this owner of the call has written SDP for each side.
+    has_written: Sides<bool>,
     /// The address in our `o=` lines, where it is that of an earlier home: it stays (RFC 3264 §8).
     origins: Sides<Option<IpAddr>>,
     /// Whether media may be secured.
@@ -251,6 +253,10 @@ impl Media {
     /// Whether media goes through the relay.
     pub const fn is_anchored(&self) -> bool {
         self.ports.is_some()
+    }
+
+    pub fn has_written_sdp(&self, side: Side) -> bool {
+        *self.has_written.of(side)
     }
 
     pub const fn is_resumed(&self) -> bool {

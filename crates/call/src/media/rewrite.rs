@@ -237,6 +237,7 @@ impl Media {
         session: &Session<'_>,
         rewrite: Rewrite<'_>,
     ) -> Result<Bytes, LocalResponse> {
+        *self.has_written.of_mut(to) = true;
         let version = self.next_version(to);
         let anchor = self.anchor(profile, to);
         match session.rewritten(&Rewrite {

@@ -243,6 +243,10 @@ impl Latch {
         self.accept_rtp(now, from, Some(ssrc), Admission::Expected);
     }
 
+    pub const fn signalled(&self) -> Option<RelayRemote> {
+        self.signalled
+    }
+
     pub const fn remote(&self) -> Option<RelayRemote> {
         self.remote
     }

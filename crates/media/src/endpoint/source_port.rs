@@ -1,6 +1,6 @@
 //! Selects the accepted source ports of a peer's IP address. RFC 3264 does not require a peer to send from the port it
 //! receives on. However, a gateway that missed the end of an earlier call still sends that call's RTP to one of our
-//! ports, which the next call may be using.
+//! ports, which the next call may be using. `earlier_streams.rs` drops those that were seen in time.
 
 use std::net::SocketAddr;
 use std::time::Duration;

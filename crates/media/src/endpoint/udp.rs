@@ -11,6 +11,7 @@ use super::latch::Latch;
 use super::silence::Silence;
 use super::srtp_context::SrtpContext;
 use super::statistics::Statistics;
+use crate::earlier_streams::{Arrival, EarlierStreams, Peer, Screening};
 use crate::events::{Event, Events};
 use crate::offload::{Forwarded, Offload, Position};
 use crate::packet::{Component, Packet, is_rtcp, read_rtp};
@@ -25,6 +26,11 @@ pub(crate) struct UdpEndpoint {
     local: SocketAddr,
     /// False while the peer is on hold.
     receives: bool,
+    /// Whether the peer can know the port.
+    is_advertised: bool,
+    earlier: EarlierStreams,
+    /// The last datagram that was accepted at the RTP port.
+    last: Option<Arrival>,
     latch: Latch,
     srtp: SrtpContext,
     silence: Silence,
@@ -48,6 +54,9 @@ impl UdpEndpoint {
             kind,
             local: config.local,
             receives: config.receives,
+            is_advertised: true,
+            earlier: EarlierStreams::default(),
+            last: None,
             latch: Latch::new(config),
             srtp,
             silence: Silence::new(now, silence, config.sends),
@@ -94,6 +103,9 @@ impl UdpEndpoint {
         events: &mut Events,
     ) -> Result<Packet, DropReason> {
         let received = match component {
+            _ if self.is_foreign(now, component, from, bytes, events) => {
+                Err(DropReason::UnknownSource)
+            }
             Component::Rtp => self.receive_rtp(now, from, bytes, events),
             Component::Rtcp => self.receive_rtcp(now, from, bytes, events),
         };
@@ -101,6 +113,54 @@ impl UdpEndpoint {
             self.statistics.dropped(reason);
         }
         received
+    }
+
+    /// Whether a datagram belongs to an earlier call on this port.
+    #[inline]
+    fn is_foreign(
+        &mut self,
+        now: Instant,
+        component: Component,
+        from: SocketAddr,
+        bytes: &[u8],
+        events: &mut Events,
+    ) -> bool {
+        if !self.is_advertised {
+            self.earlier.observe(now, component, from, bytes);
+            return true;
+        }
+        if self.earlier.is_empty() {
+            return false;
+        }
+        let arrival = Arrival::read(now, component, from, bytes);
+        let screening = match component {
+            Component::Rtp => self.earlier.screen_rtp(arrival, self.peer()),
+            Component::Rtcp => self.earlier.screen_rtcp(arrival, self.peer()),
+        };
+        if let Screening::Report(source) = screening {
+            events.push(self.id, Event::Foreign(source));
+        }
+        screening != Screening::Pass
+    }
+
+    const fn peer(&self) -> Peer {
+        Peer {
+            signalled: self.latch.signalled(),
+            last: self.last,
+        }
+    }
+
+    pub const fn set_advertised(&mut self, is_advertised: bool) {
+        self.is_advertised = is_advertised;
+    }
+
+    pub const fn earlier_streams(&mut self) -> &mut EarlierStreams {
+        &mut self.earlier
+    }
+
+    /// Takes the streams that may still arrive after the call.
+    pub fn take_streams(&mut self, now: Instant) -> EarlierStreams {
+        std::mem::take(&mut self.earlier).after_call(now, self.peer())
     }
 
     /// A packet changes the latched address only after it has been authenticated.
@@ -131,6 +191,12 @@ impl UdpEndpoint {
             self.statistics.received_rtp(now, header, clock_rate);
         }
         self.statistics.received(now, bytes.len());
+        self.last = Some(Arrival {
+            at: now,
+            from,
+            ssrc,
+            sequence: header.map_or(0, |header| header.sequence),
+        });
         if self.latch.accept_rtp(now, from, ssrc, admission) {
             self.report_latch(events);
         }
@@ -244,8 +310,11 @@ impl UdpEndpoint {
         };
         let source = self.remote()?.rtp;
         let destination = to.remote()?.rtp;
-        let needs_packets =
-            self.silence.is_reported() || self.statistics.reception().may_be_restarting();
+        // A rule passes one SSRC. Before the peer's first packet it would take the first that it sees.
+        let may_take_foreign = self.last.is_none() && !self.earlier.is_empty();
+        let needs_packets = may_take_foreign
+            || self.silence.is_reported()
+            || self.statistics.reception().may_be_restarting();
         let is_plain = to.receives
             && !self.uses_srtp()
             && !to.uses_srtp()
@@ -269,6 +338,12 @@ impl UdpEndpoint {
             return;
         };
         self.statistics.forwarded(forwarded, clock_rate);
+        self.last = self.remote().map(|remote| Arrival {
+            at: forwarded.last_at,
+            from: remote.rtp,
+            ssrc: Some(forwarded.position.ssrc),
+            sequence: forwarded.position.newest as u16,
+        });
         self.latch
             .forwarded(forwarded.last_at, forwarded.position.ssrc);
         let is_comfort_noise = forwarded.last_payload == COMFORT_NOISE;

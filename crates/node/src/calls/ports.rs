@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ::media::PortPair;
 use call::Side;
-use call::{CallId, Ports, Ranges, TakePorts};
+use call::{Call, CallId, Ports, Ranges, TakePorts};
 use env::{RelayEntry, RelayKind, SideConfig, Tap};
 use machine::Instant;
 use trunk::Name;
@@ -126,6 +126,10 @@ fn draw(
     streams: usize,
     ranges: Ranges,
 ) -> Option<(Vec<PortPair>, Ports)> {
+    // A range may have been configured since the home came here.
+    for range in ranges.sides.into_iter().flatten() {
+        home.ports.watch_range(range);
+    }
     let taken = home
         .ports
         .take(now, streams, &within(home, ranges), ranges.is_emergency)?;
@@ -211,6 +215,42 @@ pub(crate) fn more(
     None
 }
 
+/// The sides of a new call whose ports have been in no SDP yet. Any stream that arrives there is another call's.
+#[derive(Default)]
+pub(crate) struct UnadvertisedSides([Option<Side>; 2]);
+
+impl UnadvertisedSides {
+    /// Both sides of a call that has just taken its ports.
+    pub(crate) fn both(calls: &Calls, id: CallId) -> UnadvertisedSides {
+        for side in Side::BOTH {
+            set_advertised(calls, id, side, false);
+        }
+        UnadvertisedSides(Side::BOTH.map(Some))
+    }
+
+    /// Opens the sides for which the call has written SDP. It is due before each message.
+    pub(crate) fn update(&mut self, calls: &Calls, id: CallId, call: &Call) {
+        for side in &mut self.0 {
+            if let Some(side) = side.take_if(|side| call.has_written_sdp(*side)) {
+                set_advertised(calls, id, side, true);
+            }
+        }
+    }
+}
+
+fn set_advertised(calls: &Calls, id: CallId, side: Side, is_advertised: bool) {
+    let Some(session) = calls.session(id) else {
+        return;
+    };
+    for index in 0..calls.streams(id) {
+        calls
+            .site
+            .world
+            .relay
+            .set_advertised(session.stream(index), side.into(), is_advertised);
+    }
+}
+
 /// Keeps a call's ports counted in its customer's share while the caller waits for a trunk.
 pub(crate) fn track_waiting(
     calls: &Calls,
@@ -250,6 +290,10 @@ impl TakePorts for PortsOf<'_> {
 
     fn keep(&mut self, ports: &Ports) -> bool {
         if self.holds(ports) {
+            // The failed actor may not have got as far as the record.
+            for side in Side::BOTH {
+                set_advertised(self.calls, self.call, side, true);
+            }
             return true;
         }
         self.release_unrecorded();

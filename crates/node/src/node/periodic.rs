@@ -48,7 +48,7 @@ async fn enforce_lease(parts: Arc<Parts>) {
     }
 }
 
-/// Measures scheduling delay, and passes relay events and queue turns to their calls. Never returns.
+/// Measures scheduling delay, watches free ports, and passes relay events and queue turns to their calls. Never returns.
 async fn tick(parts: Arc<Parts>) {
     let mut events = Vec::new();
     loop {
@@ -56,6 +56,13 @@ async fn tick(parts: Arc<Parts>) {
         parts.site.world.spawn.sleep_until(due).await;
         parts.overload.tick(due);
         parts.calls.tick();
+        // Without a lease, a floating home's ports may be another process's already.
+        let has_lease = parts.site.cluster.may_send();
+        for home in parts.homes.all() {
+            if has_lease || parts.site.config.is_own(home.media) {
+                home.ports.refresh_watch(parts.site.now());
+            }
+        }
         if !parts.calls.common.sessions.is_empty() {
             parts.site.world.relay.poll_events(&mut events);
             for event in events.drain(..) {

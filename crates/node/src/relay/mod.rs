@@ -10,6 +10,7 @@
 
 mod attachments;
 mod batch;
+mod free_ports;
 mod kernel;
 mod prompts;
 mod rule_table;
@@ -31,12 +32,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use env::{
-    Attachment, AttachmentServices, Clock, Exempt, Playback, Relay, RelayEntry, RelayEvent,
-    RelayFigures, RelayId, RelaySide, RelayUsage, SrtpMark, UploadedAudio,
+    Attachment, AttachmentServices, Clock, Exempt, Playback, PortUse, Relay, RelayEntry,
+    RelayEvent, RelayFigures, RelayId, RelaySide, RelayUsage, RtpSource, SrtpMark, UploadedAudio,
 };
 use machine::Instant;
 use media::RelaySession;
 
+pub use free_ports::FreePorts;
 pub use kernel::Relayed;
 use prompts::Prompts;
 pub use prompts::{PromptError, decode as decode_prompt, read as read_prompt};
@@ -61,6 +63,8 @@ pub struct SocketRelay {
     pool: Arc<Mutex<SocketPool>>,
     /// Idle pairs stay open only while they and those in use are at most this many.
     pairs_max: usize,
+    /// The most pairs that are watched at one address.
+    watched_max: usize,
     floating: BTreeSet<IpAddr>,
     traffic_class: u8,
     prompts: Arc<Prompts>,
@@ -125,6 +129,7 @@ impl SocketRelay {
             entries: Mutex::default(),
             pool,
             pairs_max: 0,
+            watched_max: usize::MAX,
             floating: BTreeSet::new(),
             traffic_class: 0,
             prompts: Arc::default(),
@@ -141,6 +146,12 @@ impl SocketRelay {
     /// Keeps the sockets of ended calls for later calls, as long as the relay has no more than this many open.
     pub fn with_socket_pool(mut self, sockets_max: usize) -> SocketRelay {
         self.pairs_max = sockets_max / 2;
+        self
+    }
+
+    /// Limits the sockets with which the free ports of one address are watched.
+    pub fn with_watch_limit(mut self, sockets_max: usize) -> SocketRelay {
+        self.watched_max = sockets_max / 2;
         self
     }
 
@@ -209,13 +220,25 @@ impl SocketRelay {
         drop(pool);
         let pair = match idle {
             Some(pair) => pair,
-            None => Pair::bind(
-                local,
-                self.floating.contains(&local.ip()),
-                self.traffic_class,
-            )?,
+            None => self.bind_pair(local)?,
         };
         Ok(pair.with_reusable(reusable))
+    }
+
+    fn bind_pair(&self, local: SocketAddr) -> io::Result<Pair> {
+        Pair::bind(
+            local,
+            self.floating.contains(&local.ip()),
+            self.traffic_class,
+        )
+    }
+
+    fn bind_watched(&self, local: SocketAddr) -> io::Result<()> {
+        let pair = self.bind_pair(local)?;
+        let thread = self.threads.first().expect("there is at least one");
+        thread.watch(&pair)?;
+        lock(&self.pool).add_watched(pair);
+        Ok(())
     }
 
     /// Binds what an entry needs, keeping sockets that are bound already.
@@ -382,6 +405,35 @@ impl Relay for SocketRelay {
         let idle = lock(&self.pool).take_all();
         // Closing thousands takes a while, for which no thread must wait.
         drop(idle);
+    }
+
+    fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool {
+        let ports = ports.iter().copied().take(self.watched_max).collect();
+        let missing = lock(&self.pool).watch(ip, &ports);
+        self.shared.free_ports().watch(ip, ports);
+        let mut is_complete = true;
+        for local in missing {
+            is_complete &= self.bind_watched(local).is_ok();
+        }
+        is_complete
+    }
+
+    fn is_receiving(&self, local: SocketAddr) -> bool {
+        self.shared
+            .free_ports()
+            .is_receiving(self.clock.now(), local)
+    }
+
+    fn assign(&self, local: SocketAddr, port_use: PortUse) {
+        self.shared.free_ports().assign(local, port_use);
+    }
+
+    fn set_advertised(&self, id: RelayId, side: RelaySide, is_advertised: bool) {
+        self.change(id, |session, _| session.set_advertised(side, is_advertised));
+    }
+
+    fn block(&self, id: RelayId, side: RelaySide, source: RtpSource) {
+        self.change(id, |session, now| session.block(now, side, source));
     }
 
     fn figures(&self, id: RelayId) -> Option<RelayFigures> {

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use env::{Attachment, AttachmentServices, Clock, Exempt, RelayEvent, RelayId, RelayUsage};
 use machine::Instant;
 
 use super::attachments::Consumers;
 use super::kernel::Kernel;
-use super::{RtpCapture, RuleTable, SharedSession, lock};
+use super::{FreePorts, RtpCapture, RuleTable, SharedSession, lock};
 
 /// The state that all threads of a relay and its control side share.
 #[derive(Default)]
@@ -24,6 +24,7 @@ pub struct Shared {
     pub(super) sound: Option<Arc<RtpCapture>>,
     pub(super) consumers: Consumers,
     pub(super) kernel: OnceLock<Kernel>,
+    pub(super) free_ports: Mutex<FreePorts>,
 }
 
 impl Shared {
@@ -72,6 +73,11 @@ impl Shared {
             costly_max,
             ..self.consumers.usage()
         }
+    }
+
+    /// The streams at ports without a session. No other lock is taken while this one is held.
+    pub fn free_ports(&self) -> MutexGuard<'_, FreePorts> {
+        lock(&self.free_ports)
     }
 
     /// See [`env::Relay::poll_events`].

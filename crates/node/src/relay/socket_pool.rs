@@ -1,16 +1,17 @@
-//! Keeps the media sockets of ended calls open for the next calls on the same ports.
+//! The open media sockets that no call has: those of watched ports, and the idle ones of ended calls.
 //!
-//! The pool does not choose ports, so a port rests as long as it would without it. It keeps a pair only if the pair's last
-//! rest was short, which it is on a busy node. Nothing that arrives for an idle pair reaches a later call: a relay thread
-//! discards it, and a pair that is not empty when it is needed is replaced.
+//! The pool does not choose ports, so a port rests as long as it would without it. It keeps an idle pair only if the pair's last
+//! rest was short, which it is on a busy node. Nothing that arrives for a pair here reaches a later call: a relay thread
+//! reads it, and a pair that is not empty when it is needed is replaced.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use machine::Instant;
 
+use super::Shared;
 use super::sockets::Pair;
 
 /// The time after which an idle pair is closed.
@@ -19,7 +20,7 @@ pub(super) const IDLE_MAX: Duration = Duration::from_secs(10);
 /// The most pairs that one sweep closes, which takes about a millisecond.
 const EXPIRED_MAX: usize = 128;
 
-/// The pairs that were released within [`IDLE_MAX`].
+/// The pairs that are watched, or were released within [`IDLE_MAX`].
 #[derive(Default)]
 pub(super) struct SocketPool {
     /// The port comes first, since it is all that an epoll key has.
@@ -28,6 +29,7 @@ pub(super) struct SocketPool {
     expiry: VecDeque<(Instant, SocketAddr)>,
     /// The number of open pairs in `released`.
     idle: usize,
+    watched: BTreeMap<(u16, IpAddr), Pair>,
     /// Counts the calls of [`SocketPool::take_all`].
     generation: u64,
 }
@@ -51,14 +53,44 @@ impl SocketPool {
         now: Instant,
         local: SocketAddr,
     ) -> (Option<Pair>, Option<Reusable>) {
-        let Some(Released { at, pair }) = self.released.remove(&key(local)) else {
-            return (None, None);
-        };
-        self.idle -= usize::from(pair.is_some());
-        let reusable = (now.since(at) < IDLE_MAX).then_some(Reusable {
+        let pair = self
+            .watched
+            .remove(&key(local))
+            .or_else(|| self.take_idle(local));
+        let released = self.released.remove(&key(local));
+        let was_rest_short = released.is_some_and(|released| now.since(released.at) < IDLE_MAX);
+        let reusable = was_rest_short.then_some(Reusable {
             generation: self.generation,
         });
         (pair.filter(Pair::is_empty), reusable)
+    }
+
+    fn take_idle(&mut self, local: SocketAddr) -> Option<Pair> {
+        let pair = self.released.get_mut(&key(local))?.pair.take()?;
+        self.idle -= 1;
+        Some(pair)
+    }
+
+    /// Watches these ports of an address and no others. Returns those that need a pair from [`SocketPool::add_watched`].
+    pub(super) fn watch(&mut self, ip: IpAddr, ports: &BTreeSet<u16>) -> Vec<SocketAddr> {
+        self.watched
+            .retain(|(port, at), _| *at != ip || ports.contains(port));
+        let mut missing = Vec::new();
+        for local in ports.iter().map(|port| SocketAddr::new(ip, *port)) {
+            if self.watched.contains_key(&key(local)) {
+                continue;
+            }
+            match self.take_idle(local) {
+                Some(pair) => self.add_watched(pair),
+                None => missing.push(local),
+            }
+        }
+        missing
+    }
+
+    /// Adds a pair that a thread serves with [`idle_keys`].
+    pub(super) fn add_watched(&mut self, pair: Pair) {
+        self.watched.insert(key(pair.local()), pair);
     }
 
     /// Takes the pair of a call that has ended. It is closed unless it may stay, and fewer than `room` pairs are idle.
@@ -76,17 +108,20 @@ impl SocketPool {
         self.expiry.push_back((now, local));
     }
 
-    /// Discards a packet of each idle socket on this RTP port and its neighbour.
-    pub(super) fn discard(&self, port: u16) {
-        let lowest = IpAddr::from([0; 4]);
-        for (_, released) in self
+    /// Reads a packet of each socket on this RTP port and its neighbour, and notes its stream.
+    pub(super) fn receive(&self, now: Instant, shared: &Shared, port: u16) {
+        let keys = (port, IpAddr::from([0_u8; 4]))..=(port, IpAddr::from([u8::MAX; 16]));
+        let watched = self.watched.range(keys.clone()).map(|(_, pair)| pair);
+        let idle = self
             .released
-            .range((port, lowest)..)
-            .take_while(|((found, _), _)| *found == port)
-        {
-            if let Some(pair) = &released.pair {
-                pair.discard();
-            }
+            .range(keys)
+            .filter_map(|(_, released)| released.pair.as_ref());
+        for pair in watched.chain(idle) {
+            pair.receive(|component, from, packet| {
+                shared
+                    .free_ports()
+                    .observe(now, pair.local(), component, from, packet);
+            });
         }
     }
 
@@ -110,6 +145,7 @@ impl SocketPool {
     pub(super) fn take_all(&mut self) -> SocketPool {
         let empty = SocketPool {
             generation: self.generation + 1,
+            watched: std::mem::take(&mut self.watched),
             ..SocketPool::default()
         };
         std::mem::replace(self, empty)
@@ -137,11 +173,16 @@ const fn key(local: SocketAddr) -> (u16, IpAddr) {
     (local.port(), local.ip())
 }
 
-/// Opens a pair to all sources, and has its thread discard what arrives.
+/// Opens a pair to all sources, and has its thread read what arrives.
 fn make_idle(mut pair: Pair) -> io::Result<Pair> {
     pair.reset()?;
-    pair.set_keys([IDLE_KEY | u64::from(pair.local().port()); 2])?;
+    pair.set_keys(idle_keys(&pair))?;
     Ok(pair)
+}
+
+/// The epoll keys of a pair that no call has.
+pub(super) fn idle_keys(pair: &Pair) -> [u64; 2] {
+    [IDLE_KEY | u64::from(pair.local().port()); 2]
 }
 
 /// The RTP port in an epoll key, if that is the key of an idle pair.

@@ -11,11 +11,11 @@ use machine::Instant;
 use media::Component;
 use rustix::event::epoll;
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, connect, connect_unspec, recv};
+use rustix::net::{RecvFlags, connect, connect_unspec, recv, recvfrom};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::socket_pool::Reusable;
-use super::{Shared, Step, lock};
+use super::{PACKET_MAX, Shared, Step, lock};
 use crate::world::{set_freebind, set_traffic_class};
 
 /// One of a stream's sockets, by number.
@@ -221,10 +221,21 @@ impl Pair {
         self.both().into_iter().all(is_empty)
     }
 
-    /// Discards the next packet or error of each socket.
-    pub(super) fn discard(&self) {
-        for socket in self.both() {
-            let _ = recv(socket, &mut [0_u8; 1], RecvFlags::DONTWAIT);
+    /// Takes the next packet or error of each socket, and passes the packets to `on_packet`.
+    pub(super) fn receive(&self, mut on_packet: impl FnMut(Component, SocketAddr, &[u8])) {
+        let mut buffer = [0_u8; PACKET_MAX];
+        for (socket, component) in self
+            .both()
+            .into_iter()
+            .zip([Component::Rtp, Component::Rtcp])
+        {
+            if let Ok((length, _, Some(from))) =
+                recvfrom(socket, &mut buffer[..], RecvFlags::DONTWAIT)
+                && let Ok(from) = SocketAddr::try_from(from)
+                && let Some(packet) = buffer.get(..length)
+            {
+                on_packet(component, from, packet);
+            }
         }
     }
 

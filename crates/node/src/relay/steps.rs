@@ -9,6 +9,7 @@ use env::{RelayEntry, RelayId, RelaySide};
 use machine::Instant;
 use media::{Component, RelaySession, Transmit, Verdict};
 
+use super::kernel::SIDES;
 use super::{Relayed, Shared, lock};
 
 /// A session shared by the control side and a thread; `None` once its entry is removed.
@@ -32,7 +33,8 @@ pub struct Step<'a> {
 impl Step<'_> {
     /// Creates the session of a new entry.
     pub fn begin(&self, entry: RelayEntry) -> SharedSession {
-        let session = RelaySession::new(self.now, self.id, entry);
+        let mut session = RelaySession::new(self.now, self.id, entry);
+        self.inherit_streams(&mut session);
         let session = if self.shared.sound.is_some() {
             session.with_capture()
         } else {
@@ -45,6 +47,17 @@ impl Step<'_> {
     pub fn update(&self, session: &mut Relayed, entry: RelayEntry) {
         session.withdraw_all(self.shared);
         session.update(self.now, entry);
+        // A side may have moved to another interface.
+        self.inherit_streams(session);
+    }
+
+    fn inherit_streams(&self, session: &mut RelaySession) {
+        let mut free_ports = self.shared.free_ports();
+        for side in SIDES {
+            if let Some(streams) = free_ports.take(session.local(side)) {
+                session.inherit(self.now, side, streams);
+            }
+        }
     }
 
     /// Applies a command of the call.
@@ -58,6 +71,12 @@ impl Step<'_> {
     pub fn end(&self, session: &SharedSession) -> Option<Relayed> {
         let mut session = lock(session).take()?;
         session.withdraw_all(self.shared);
+        for side in SIDES {
+            let streams = session.take_streams(self.now, side);
+            self.shared
+                .free_ports()
+                .put(self.now, session.local(side), streams);
+        }
         if session.is_processed() {
             session.detach_all(self.now);
             self.deliver(&mut session);

@@ -20,8 +20,8 @@ use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
 use super::kernel::SIDES;
-use super::socket_pool::{SocketPool, idle_port};
-use super::sockets::{SocketId, Sockets};
+use super::socket_pool::{SocketPool, idle_keys, idle_port};
+use super::sockets::{Pair, SocketId, Sockets};
 use super::stream::Stream;
 use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback};
 
@@ -140,6 +140,11 @@ impl RelayThread {
         slot
     }
 
+    /// Reads what arrives at a pair of the pool.
+    pub(super) fn watch(&self, pair: &Pair) -> io::Result<()> {
+        pair.register(&self.mailbox.poll, idle_keys(pair))
+    }
+
     /// Ends the service of a stream. `kept` are its sockets, unless they go to the pool.
     pub(super) fn remove(&self, slot: Slot, kept: Option<&Arc<Sockets>>) {
         self.post(Change::Remove(slot, kept.cloned()));
@@ -244,7 +249,7 @@ impl Worker {
             }
             while let Some(port) = events.last().and_then(|event| idle_port(event.data.u64())) {
                 events.pop();
-                lock(&self.pool).discard(port);
+                lock(&self.pool).receive(now, &self.shared, port);
             }
             if !self.apply_changes() {
                 return;

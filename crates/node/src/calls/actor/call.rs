@@ -18,7 +18,7 @@ use trunk::{Hop, Wanted};
 use crate::calls::actor::kept::KeptAddressState;
 use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
-use crate::calls::ports::{self, PortsOf};
+use crate::calls::ports::{self, PortsOf, UnadvertisedSides};
 use crate::calls::{Calls, tenant_shares};
 use crate::site::Site;
 use crate::site::home::{Home, OpenEnd};
@@ -92,6 +92,7 @@ pub(crate) struct State {
     has_missed_deadline: bool,
     open_end: Option<OpenEnd>,
     waiting: Option<Box<WaitingCaller>>,
+    unadvertised: UnadvertisedSides,
     kept: KeptAddressState,
     /// While the call is idle and its record is frozen in a shard: its reservations of CSeqs. Proposing them would move the
     /// records of all such calls to the main group at once.
@@ -134,6 +135,7 @@ impl State {
             has_missed_deadline: false,
             open_end: None,
             waiting: None,
+            unadvertised: UnadvertisedSides::default(),
             kept: KeptAddressState::default(),
             withheld: None,
             is_idling: false,
@@ -193,6 +195,13 @@ impl Actor for CallActor {
         let state = state
             .as_mut()
             .expect("an actor starts with the state of its call");
+        if let Some((_, Begin::Arrival(_) | Begin::Inquiry(..))) = state.begin {
+            // A home's new holder must first see which of its free ports still receive.
+            let ready_at = state.home.ports.ready_at();
+            if self.calls.site.now() < ready_at {
+                self.calls.thread.sleep_until(ready_at).await;
+            }
+        }
         match state.begin.take() {
             Some((context, Begin::Inquiry(arrival, findings))) => {
                 let slow = arrival
@@ -397,7 +406,9 @@ impl CallActor {
             Begin::Arrival(arrival) | Begin::Inquiry(arrival, _) => {
                 let mut ports = PortsOf::new(&self.calls, &state.home, state.id, now);
                 // The call's start is the arrival of the INVITE, before the look-ups.
-                Call::new(now, state.since.1, context, state.id, *arrival, &mut ports)
+                let call = Call::new(now, state.since.1, context, state.id, *arrival, &mut ports);
+                state.unadvertised = UnadvertisedSides::both(&self.calls, state.id);
+                call
             }
             Begin::Record(record) => {
                 if let Some(tenant) = &record.admit.plan.tenant {
@@ -469,6 +480,9 @@ impl CallActor {
         let Some(call) = &mut state.call else { return };
         let mut ended = None;
         while let Some(output) = call.poll_output() {
+            if let Output::Send { .. } = output {
+                state.unadvertised.update(&self.calls, state.id, call);
+            }
             match output {
                 Output::Send { flow, bytes } if state.committer.is_node() => {
                     self.calls.outlet.send_unleased(flow, bytes);

@@ -183,10 +183,11 @@ impl MediaSessions {
     /// Routes an event of the relay to its session.
     pub(crate) fn handle_event(&self, event: RelayEvent) {
         use RelayEvent::{
-            Attachment, Digit, Forged, InfoDigit, Latched, Mark, PlaybackFinished, Silent,
+            Attachment, Digit, Foreign, Forged, InfoDigit, Latched, Mark, PlaybackFinished, Silent,
         };
         let (Latched { id, .. }
         | Silent { id, .. }
+        | Foreign { id, .. }
         | Forged { id, .. }
         | Mark { id, .. }
         | PlaybackFinished { id, .. }
@@ -325,6 +326,10 @@ impl MediaActor {
         let input = match event {
             RelayEvent::Latched { id, side, remote } => {
                 Input::Latched(side_of(side), Session::index_of(id), remote.rtp)
+            }
+            RelayEvent::Foreign { source, .. } => {
+                tracing::warn!(call = %session.call, from = %source.address, "dropping the RTP of an earlier call on this port; its sender may have missed a BYE");
+                return;
             }
             RelayEvent::Silent { side, .. } => Input::Silent(side_of(side)),
             RelayEvent::Mark { id, side, mark } => {

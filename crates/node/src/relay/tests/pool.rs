@@ -184,3 +184,35 @@ fn idle_sockets_stay_within_the_limit_and_give_way_to_calls() {
     assert_eq!(idle(&world), 0);
     assert!(!is_open(first));
 }
+
+#[test]
+fn a_stream_at_a_watched_port_does_not_reach_the_next_call() {
+    let mut world = World::new();
+    end_call(&world);
+    move_to_own_address(&mut world);
+    let ingress = world.entry.ingress.local;
+    assert!(world.relay.watch(ingress.ip(), &[ingress.port()]));
+    assert!(!world.relay.is_receiving(ingress));
+    let earlier = Peer::new();
+    earlier.rtp.send_to(&rtp(1), ingress).expect("send");
+    wait_until(|| world.relay.is_receiving(ingress));
+
+    world.relay.assign(ingress, env::PortUse::New);
+    begin_call(&world);
+    earlier.rtp.send_to(&rtp(2), ingress).expect("send");
+    world.caller.rtp.send_to(&rtp(3), ingress).expect("send");
+    assert_eq!(receive(&world.callee.rtp).0, rtp(3));
+}
+
+#[test]
+fn a_watched_port_stays_open_until_its_own_watch_ends() {
+    let world = busy_world(100);
+    let ingress = world.entry.ingress.local;
+    assert!(!world.relay.watch(ingress.ip(), &[ingress.port()]));
+    end_call(&world);
+    assert!(world.relay.watch(ingress.ip(), &[ingress.port()]));
+    world.relay.close_idle_sockets();
+    assert!(is_open(ingress));
+    world.relay.watch(ingress.ip(), &[]);
+    assert!(!is_open(ingress));
+}

@@ -33,7 +33,7 @@ use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
 use crate::site::home::{Home, Homes, LINGER, Sockets};
-use crate::site::home_ports::HomePorts;
+use crate::site::home_ports::{HomePorts, PortWatch};
 use crate::site::signing_key::SigningKey;
 use crate::takeover::connections::HomeConnections;
 use crate::takeover::former_holders::{FormerHolder, FormerHolders};
@@ -206,7 +206,9 @@ impl HomeController {
         held: &Held,
         sockets: Sockets,
     ) -> Result<(), StartError> {
-        let ports = HomePorts::new(self.ports(config, held.home)?);
+        let media_ips = config.interfaces.iter().map(|interface| interface.media);
+        let watch = PortWatch::new(self.site.world.relay.clone(), media_ips.collect());
+        let ports = HomePorts::new(self.ports(config, held.home)?, watch);
         let former = self
             .site
             .cluster
@@ -425,6 +427,7 @@ impl HomeController {
         streams.ignore_attempts(|local| home.listens_at(local));
         home.stop_receiving();
         // The next holder may be a process on this host.
+        home.ports.stop_watch();
         self.site.world.relay.close_idle_sockets();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
@@ -469,6 +472,8 @@ impl HomeController {
 
     /// Starts receiving at a home's addresses.
     fn listen(&self, home: &Arc<Home>, sockets: Sockets) {
+        home.ports
+            .start_watch(self.site.now(), &home.context().resources);
         for socket in sockets.datagrams {
             let site = self.site.clone();
             let switch = self.switch.clone();

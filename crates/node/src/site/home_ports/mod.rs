@@ -1,20 +1,30 @@
 //! The media ports of a home, with the reserve for emergency calls and the shares of tenants and of waiting callers.
 
+mod port_watch;
+
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
 use ::media::{PortPair, PortPool};
 use call::{CallId, Ports};
+use env::PortUse;
 use machine::Instant;
+use trunk::settings::PortRange;
 use trunk::{Name, Resources, Share};
 
+use self::port_watch::FIRST_WATCH;
+pub(crate) use self::port_watch::PortWatch;
 use crate::lock;
 use crate::runtime::pool::{Permit, Pool};
 
 /// The port pairs of one home.
 pub(crate) struct HomePorts {
     pool: Mutex<PortPool>,
+    /// It is changed under the lock of `pool`, so that no pair is watched once a call has it.
+    watch: Mutex<PortWatch>,
+    /// The time from which the next free ports have been watched for long enough.
+    ready_at: Mutex<Instant>,
     /// The pairs that were taken for recorded calls whose actors have not run yet.
     reserved: Mutex<BTreeMap<CallId, Vec<PortPair>>>,
     /// The pairs that each tenant's calls hold.
@@ -24,9 +34,11 @@ pub(crate) struct HomePorts {
 }
 
 impl HomePorts {
-    pub(crate) fn new(pool: PortPool) -> Arc<HomePorts> {
+    pub(crate) fn new(pool: PortPool, watch: PortWatch) -> Arc<HomePorts> {
         Arc::new(HomePorts {
             pool: Mutex::new(pool),
+            watch: Mutex::new(watch),
+            ready_at: Mutex::new(Instant::ZERO),
             reserved: Mutex::default(),
             tenants: Pool::new(Share::NINE_TENTHS),
             waiting: Pool::new(Share::THREE_QUARTERS),
@@ -47,24 +59,62 @@ impl HomePorts {
         if !is_emergency && pool.unreserved() < wanted {
             return None;
         }
+        let mut watch = lock(&self.watch);
         let mut taken = Vec::with_capacity(wanted);
         for range in ranges
             .iter()
             .flat_map(|range| std::iter::repeat_n(range, count))
         {
-            let mut pair = pool.allocate_within(now, range);
+            let mut pair = pool.allocate(now, range, |pair| watch.is_receiving(pair));
             if pair.is_none() && is_emergency {
-                pair = pool.allocate(now);
+                pair = pool.allocate(now, &(0..=u16::MAX), |pair| watch.is_receiving(pair));
             }
             let Some(pair) = pair else {
                 for pair in taken {
                     pool.release(now, pair);
                 }
+                watch.outdate();
                 return None;
             };
             taken.push(pair);
         }
+        watch.assign(&taken, PortUse::New);
         Some(taken)
+    }
+
+    /// Begins to watch the free ports, now that the home's packets arrive here.
+    pub(crate) fn start_watch(&self, now: Instant, resources: &Resources) {
+        let trunks = resources.trunks.values().map(|trunk| &trunk.settings);
+        let gateways = resources.gateways.values().map(|gateway| &gateway.settings);
+        for range in trunks
+            .chain(gateways)
+            .filter_map(|settings| settings.media.ports)
+        {
+            self.watch_range(range);
+        }
+        self.refresh_watch(now);
+        *lock(&self.ready_at) = now + FIRST_WATCH;
+    }
+
+    /// Watches the next free ports within the range of a trunk or gateway too.
+    pub(crate) fn watch_range(&self, range: PortRange) {
+        lock(&self.watch).add_range(range);
+    }
+
+    /// Moves the watch to the ports that are next now.
+    pub(crate) fn refresh_watch(&self, now: Instant) {
+        let mut pool = lock(&self.pool);
+        lock(&self.watch).refresh(now, &mut pool);
+    }
+
+    /// Closes the watched ports, because the home leaves this node.
+    pub(crate) fn stop_watch(&self) {
+        lock(&self.watch).stop();
+    }
+
+    /// The time before which no new call should take a port.
+    pub(crate) fn ready_at(&self) -> Instant {
+        *lock(&self.ready_at)
     }
 
     /// Reserves the ports in a call's record for it, unless another call has one of them.
@@ -81,6 +131,7 @@ impl HomePorts {
             }
             return;
         }
+        lock(&self.watch).assign(&claimed, PortUse::Continued);
         reserved.insert(call, claimed);
     }
 
@@ -98,6 +149,7 @@ impl HomePorts {
         for pair in pairs {
             pool.release(now, *pair);
         }
+        lock(&self.watch).outdate();
     }
 
     /// The numbers of free and of all pairs.
@@ -108,7 +160,9 @@ impl HomePorts {
 
     /// Frees the pairs that were reserved for calls from a shard, since no more will come.
     pub(crate) fn end_reservations(&self, now: Instant) {
-        lock(&self.pool).end_reservations(now);
+        if lock(&self.pool).end_reservations(now) {
+            lock(&self.watch).outdate();
+        }
     }
 
     /// Whether there are pairs for `streams` more streams, but not within a tenant's share.

@@ -1,0 +1,107 @@
+//! Has the relay watch the free ports that a home's next calls will get, so that the streams of earlier calls are known
+//! before a port is advertised. Watching all free ports would take 10,000 sockets for an idle home.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::media::{PortPair, PortPool};
+use env::{PortUse, Relay};
+use machine::Instant;
+use trunk::settings::PortRange;
+
+/// The watch over one home's free ports.
+pub(crate) struct PortWatch {
+    relay: Arc<dyn Relay>,
+    /// The media addresses of the home's interfaces. A call's port may be used at any of them.
+    ips: BTreeSet<IpAddr>,
+    /// The ranges of trunks and gateways, each of which has its own next ports.
+    ranges: BTreeSet<PortRange>,
+    /// The pairs that new calls have taken since the last refresh.
+    taken: usize,
+    is_outdated: bool,
+}
+
+impl PortWatch {
+    pub(crate) fn new(relay: Arc<dyn Relay>, ips: BTreeSet<IpAddr>) -> PortWatch {
+        PortWatch {
+            relay,
+            ips,
+            ranges: BTreeSet::new(),
+            taken: 0,
+            is_outdated: true,
+        }
+    }
+
+    /// Watches the next ports within this range too.
+    pub(crate) fn add_range(&mut self, range: PortRange) {
+        if self.ranges.len() < RANGES_MAX {
+            self.is_outdated |= self.ranges.insert(range);
+        }
+    }
+
+    /// Notes that the pool's next ports may be others now.
+    pub(crate) const fn outdate(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Whether a stream still arrives at a free pair.
+    pub(crate) fn is_receiving(&self, pair: PortPair) -> bool {
+        self.addresses(pair)
+            .any(|local| self.relay.is_receiving(local))
+    }
+
+    /// Ends the watch of pairs that a call has taken.
+    pub(crate) fn assign(&mut self, pairs: &[PortPair], port_use: PortUse) {
+        for local in pairs.iter().flat_map(|pair| self.addresses(*pair)) {
+            self.relay.assign(local, port_use);
+        }
+        if port_use == PortUse::New {
+            self.taken += pairs.len();
+        }
+        self.is_outdated = true;
+    }
+
+    /// Watches the pairs that are next in the pool. It is due every 40 ms.
+    pub(crate) fn refresh(&mut self, now: Instant, pool: &mut PortPool) {
+        if !self.is_outdated {
+            return;
+        }
+        let lead = LEAD_REFRESHES * std::mem::take(&mut self.taken);
+        let mut pairs = pool.upcoming(now, &(0..=u16::MAX), lead.clamp(PAIRS_MIN, PAIRS_MAX));
+        for range in &self.ranges {
+            let count = lead.clamp(RANGE_PAIRS_MIN, PAIRS_MIN);
+            pairs.extend(pool.upcoming(now, &(range.first..=range.last), count));
+        }
+        let ports: Vec<u16> = pairs.into_iter().map(PortPair::rtp).collect();
+        self.is_outdated = false;
+        for ip in &self.ips {
+            // The session of a call that has just ended may still have its sockets.
+            self.is_outdated |= !self.relay.watch(*ip, &ports);
+        }
+    }
+
+    /// Closes all watched ports, for good.
+    pub(crate) fn stop(&mut self) {
+        for ip in std::mem::take(&mut self.ips) {
+            self.relay.watch(ip, &[]);
+        }
+    }
+
+    fn addresses(&self, pair: PortPair) -> impl Iterator<Item = SocketAddr> {
+        self.ips
+            .iter()
+            .map(move |ip| SocketAddr::new(*ip, pair.rtp()))
+    }
+}
+
+/// The time for which a home's new holder watches before its first new call. Packets are at most 60 ms apart.
+pub(crate) const FIRST_WATCH: Duration = Duration::from_millis(80);
+/// The watched pairs are enough for this many refreshes at the present call rate.
+const LEAD_REFRESHES: usize = 4;
+const PAIRS_MIN: usize = 128;
+const PAIRS_MAX: usize = 1_024;
+const RANGE_PAIRS_MIN: usize = 8;
+/// Each range costs a search of the pool at each refresh.
+const RANGES_MAX: usize = 32;
