@@ -43,9 +43,9 @@ fn listed(output: &str) -> impl Iterator<Item = (&'static str, bool)> {
 mod tests {
     use super::*;
 
-    /// Each output with its header in release 0.4.
+    /// Each output with its header in release 0.5.
     fn released() -> impl Iterator<Item = (&'static str, &'static str)> {
-        include_str!("../../../../tests/data/csv-headers-0.4.txt")
+        include_str!("../../../../tests/data/csv-headers-0.5.txt")
             .lines()
             .filter_map(|line| line.split_once(' '))
     }
