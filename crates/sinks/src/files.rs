@@ -191,11 +191,16 @@ impl Files {
         self.open()?;
         let mut lines = Vec::new();
         for record in batch.records() {
+            // A restored cluster repeats the records since its backup, which may be older than the lost cluster's last part.
+            let is_later = |part: &mut Part| !part.is_ours && record.number < part.name.first;
+            if let Some(part) = self.part.take_if(is_later) {
+                self.finish(&part.name)?;
+            }
             if let Some(part) = &mut self.part
                 && record.number <= part.last
             {
                 let path = self.directory.join(part.name.part_name(&self.sink));
-                // The record is a repetition, unless this cluster was restored from a backup and has reused the number.
+                // The record is a repetition, unless another cluster has written the part.
                 if !part.is_ours && !contains_record(&path, record.number, record.line)? {
                     return Err(foreign_records_error());
                 }
@@ -208,8 +213,19 @@ impl Files {
                 .as_ref()
                 .is_none_or(|part| record.hour > part.name.hour)
             {
+                let name = PartName {
+                    hour: record.hour,
+                    first: record.number,
+                    node: self.node,
+                };
+                // A part that began with this repeated record could never get its final name.
+                let finished = self.directory.join(name.final_name(&self.sink));
+                if finished.try_exists()? && contains_record(&finished, record.number, record.line)?
+                {
+                    continue;
+                }
                 self.append(&mut lines)?;
-                self.rotate(record.hour, record.number)?;
+                self.rotate(name)?;
             }
             lines.extend_from_slice(record.line);
             if let Some(part) = &mut self.part {
@@ -220,15 +236,10 @@ impl Files {
     }
 
     /// Finishes the present part and begins the next.
-    fn rotate(&mut self, hour: String, first: u64) -> io::Result<()> {
+    fn rotate(&mut self, name: PartName) -> io::Result<()> {
         if let Some(part) = self.part.take() {
             self.finish(&part.name)?;
         }
-        let name = PartName {
-            hour,
-            first,
-            node: self.node,
-        };
         let path = self.directory.join(name.part_name(&self.sink));
         // Callers' numbers are private, so the file is not world-readable.
         let file = OpenOptions::new()
@@ -238,9 +249,9 @@ impl Files {
             .open(path)?;
         sync_directory(&self.directory)?;
         self.part = Some(Part {
+            last: name.first - 1,
             name,
             file,
-            last: first - 1,
             is_ours: true,
         });
         Ok(())
@@ -536,6 +547,25 @@ mod tests {
             (names(&directory), numbers(&directory, &part(3))),
             (vec![part(3)], vec![3])
         );
+    }
+
+    #[test]
+    fn a_restored_cluster_repeats_records_of_finished_files_and_continues_after_its_gap() {
+        let temporary = tempfile::tempdir().expect("a directory");
+        let directory = temporary.path();
+        let lost = batch(&[(1, "02:10:00"), (2, "02:11:00"), (3, "03:10:00")]);
+        files(directory, 1)
+            .deliver(&lost, wall(3, 0, 0))
+            .expect("delivered");
+        let restored = batch(&[(1, "02:10:00"), (2, "02:11:00"), (900, "04:10:00")]);
+        let mut sink = files(directory, 1);
+        sink.deliver(&restored, wall(4, 0, 0)).expect("delivered");
+        sink.on_idle(wall(6, 0, 0)).expect("finished");
+        let found: Vec<_> = names(directory)
+            .iter()
+            .map(|name| numbers(directory, name))
+            .collect();
+        assert_eq!(found, [vec![1, 2], vec![2], vec![3], vec![900]]);
     }
 
     #[test]
