@@ -48,7 +48,9 @@ pub use model::quality::AttemptSums;
 pub use model::registration::{
     Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
 };
+pub use model::seq_gap::SeqGap;
 pub use model::sink::{SinkProgress, SinkReport, SinkStep};
+pub use model::skipped::{Sequence, Skipped};
 pub use model::stage::{Activation, StageOrder};
 pub use model::statement::{ClosedStatement, SavedUsage, Statements, UsageExtent, UsageSum};
 pub use model::unpriced::UnpricedCall;
@@ -72,7 +74,7 @@ pub use seams::Seams;
 pub use services::lease_service::LeaseStatus;
 pub use state::{
     Calendar, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures, QueueHistory,
-    QueueInterval, Restore, SnapshotError, State, Usage,
+    QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
 };
 
 pub use state::{Placement, Prompt, Prompts};

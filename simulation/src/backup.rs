@@ -1,13 +1,14 @@
 //! A backup that is taken through the API during the faults, and restored into a fresh cluster at the end of the run.
 //!
 //! I-76: every node of that cluster has the resources, block lists, prompts, balances, payments, statements, tokens,
-//! users and registrations of the moment of the backup. It has no call, no CDR and no reserved money.
+//! users and registrations of the moment of the backup. It has no call, no CDR and no reserved money. Its next
+//! CDR, alert and audit entry have numbers above all that the first cluster has used, also after the backup.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{APPLY_VERSION, Balance, State};
+use cluster::{APPLY_VERSION, Balance, Sequence, State};
 use env::{BoxFuture, Clock as _};
 use futures::FutureExt as _;
 use machine::{Instant, Rng};
@@ -126,7 +127,7 @@ impl Backup {
     }
 
     /// Restores the backup at one node of a fresh cluster, and checks all of them.
-    async fn restore(self, fresh: &Members) -> Result<(), String> {
+    async fn restore(self, first: &Members, fresh: &Members) -> Result<(), String> {
         let (original, file) = match self.progress {
             Progress::Taken { state, file } => (state, file),
             Progress::Failed(reason) => return Err(format!("the backup fails with {reason}")),
@@ -151,6 +152,7 @@ impl Backup {
             {
                 return Err(format!("after the restore, node {id} has {found}"));
             }
+            check_numbers(first, &node)?;
             let response = api(id)
                 .send(Request {
                     token: Some(self.token.clone()),
@@ -173,7 +175,7 @@ pub(crate) async fn judge(injector: &mut Injector<'_>) {
         return;
     };
     let mut fresh = fresh_cluster(injector.plan, injector.world).await;
-    if let Err(found) = backup.restore(&fresh).await {
+    if let Err(found) = backup.restore(injector.members, &fresh).await {
         injector
             .oracle
             .found(injector.world.clock.now(), CLAUSE, found);
@@ -291,6 +293,24 @@ fn difference(original: &State, copy: &State) -> Option<String> {
         .iter()
         .find(|(_, is_equal)| !is_equal)
         .map(|(part, _)| format!("other {part}"))
+}
+
+/// Checks that a restored node has skipped the numbers of the first cluster.
+fn check_numbers(first: &Members, restored: &NodeHandle) -> Result<(), String> {
+    for sequence in Sequence::ALL {
+        let skipped = restored
+            .cluster()
+            .read(|state| state.skipped(sequence).clone());
+        for node in first.alive() {
+            let used = node.cluster().read(|state| state.last_seq(sequence));
+            if skipped.spans().last().is_none_or(|(_, to)| *to < used) {
+                return Err(format!(
+                    "{sequence:?} had reached seq {used}, and the restore skips [{skipped}]"
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The remains of the first cluster's calls in a restored state.

@@ -215,7 +215,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Call { .. } => "change",
         Command::PutResources(_) => "put",
         Command::DeleteResource { .. } => "delete",
-        Command::CdrsDurable(_) => "cdrs-durable",
+        Command::CdrsDurable(_) | Command::AdoptCdrs(..) => "cdrs-durable",
         Command::Tick => "tick",
         Command::Evict { .. } => "evict",
         Command::Leave => "leave",

@@ -11,6 +11,7 @@ use crate::projection::{
     Unwritten, UsageError, UsageQuery, UsageReport,
 };
 use crate::replica::Replica;
+use crate::state::SavedDeed;
 
 impl Cluster {
     /// Goes through CDRs step by step: those in the files, then those not yet written.
@@ -69,6 +70,27 @@ impl Cluster {
         limit: usize,
     ) -> Result<Vec<AuditEntry>, ProjectionError> {
         self.shared.audit_log(owner, after, limit)
+    }
+
+    /// The newest entries of the audit log for a backup, oldest first, and whether those are all. Does blocking reads.
+    ///
+    /// # Errors
+    /// A file can't be read.
+    pub fn saved_audit_log(&self) -> Result<(Vec<SavedDeed>, bool), ProjectionError> {
+        let files = self.shared.replica.audit_files();
+        let is_fetching = files.durable() > files.complete();
+        let entries = self.audit_log(None, None, SAVED_DEEDS_MAX + 1)?;
+        let excess = entries.len().saturating_sub(SAVED_DEEDS_MAX);
+        let saved = entries.into_iter().skip(excess).map(|entry| {
+            let seq = entry.seq;
+            let noted = entry.into_noted();
+            SavedDeed {
+                seq,
+                deed: noted.deed,
+                attribution: noted.attribution,
+            }
+        });
+        Ok((saved.collect(), excess == 0 && !is_fetching))
     }
 
     /// Records that every sink has the CDRs up to this number, so retention may remove them. Until this is called, no
@@ -169,3 +191,5 @@ pub(super) fn check_numbers(files: &Projection, replica: &Replica) {
 
 /// The maximum number of CDRs copied from the state at once, since `apply` blocks meanwhile.
 const WAITING_MAX: usize = 256;
+/// The most audit entries in a backup. A restore has all of them in the state at once.
+const SAVED_DEEDS_MAX: usize = 100_000;

@@ -104,9 +104,16 @@ impl Shared {
         let reported = self
             .replica
             .read(|state| state.node(self.node).map_or(0, |node| node.cdrs_durable));
-        if durable > reported && self.proposer.backlog().commands < REPORT_MAX {
+        if durable <= reported || self.proposer.backlog().commands >= REPORT_MAX {
+            return;
+        }
+        let skipped = self.projection.skipped_in_restored_files();
+        if skipped.is_empty() || self.replica.read(State::cdrs_made) > 0 {
             self.proposer
                 .submit(Command::CdrsDurable(durable), Urgency::Lazy);
+        } else if self.replica.read(State::version).skips_seq() {
+            let command = Command::AdoptCdrs(durable, Box::new(skipped.clone()));
+            self.proposer.submit(command, Urgency::Lazy);
         }
     }
 

@@ -169,6 +169,8 @@ pub enum Command {
     Connections(Box<crate::ConnectionUpdate>),
     /// The leader reports calendar time. Since version 16.
     Calendar(Box<crate::CalendarReport>),
+    /// The proposer's restored files have the CDRs up to this number, among which these numbers are skipped. Since version 17.
+    AdoptCdrs(u64, Box<crate::Skipped>),
 }
 
 impl Command {
@@ -206,6 +208,7 @@ impl Command {
             }
             Command::Call { .. }
             | Command::CdrsDurable(_)
+            | Command::AdoptCdrs(..)
             | Command::Tick
             | Command::Register(_)
             | Command::RegistrationUpdate(_)

@@ -117,7 +117,7 @@ pub(crate) struct NotedDeed {
 }
 
 /// The owner of an entry of the audit log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attribution {
     /// The tenant that may read it.
     pub(crate) owner: Option<TenantId>,

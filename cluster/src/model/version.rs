@@ -155,6 +155,10 @@ gates! {
         /// Whether a shard keeps calls that wait in a queue, call agents or are recorded.
         shards_keep_flows
     }
+    SIXTH {
+        /// Whether a restore skips values of `seq`, and backups have the audit log.
+        skips_seq
+    }
 }
 
 impl Version {

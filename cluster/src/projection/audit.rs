@@ -8,7 +8,7 @@ use trunk::{Name, TenantId};
 
 use super::filter::Facts;
 use super::series::Entry;
-use crate::model::access::NotedDeed;
+use crate::model::access::{Attribution, Deed, NotedDeed};
 
 /// An entry of the audit log, as a line has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,32 @@ pub struct AuditEntry {
     pub is_by_tenant: Option<bool>,
     /// The id of the tenant that may read it.
     tenant_id: Option<String>,
+}
+
+impl AuditEntry {
+    /// The entry from which this line is written.
+    pub(crate) fn into_noted(self) -> NotedDeed {
+        let mut deed = Deed {
+            // An entry with a damaged time is still worth keeping.
+            at: trunk::parse_time(&self.at).unwrap_or_default(),
+            who: self.who,
+            from: self.from,
+            what: self.what,
+            kind: self.kind,
+            name: self.name,
+            tenant: self.tenant,
+        };
+        for key in &self.keys {
+            deed.push_key(key);
+        }
+        let owner = self.tenant_id.as_deref().and_then(TenantId::parse);
+        NotedDeed {
+            deed: deed.into(),
+            attribution: self
+                .is_by_tenant
+                .map(|is_by_owner| Attribution { owner, is_by_owner }),
+        }
+    }
 }
 
 impl Entry for NotedDeed {

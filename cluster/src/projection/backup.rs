@@ -7,6 +7,9 @@ use super::{Series, whole_number};
 pub struct RecordFiles;
 
 impl RecordFiles {
+    /// The name of the file that has the [skipped](crate::Skipped) numbers between the CDRs of a backup.
+    pub const SKIPPED: &str = "cdrs-skipped";
+
     /// The name of the file whose first CDR has this number.
     pub fn name(first: u64) -> String {
         Series::Cdrs.file(first).to_string()

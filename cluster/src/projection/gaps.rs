@@ -9,6 +9,8 @@ use std::time::Duration;
 use machine::Instant;
 use serde::{Deserialize, Serialize};
 
+use crate::model::skipped::Skipped;
+
 /// Numbers of CDRs, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Span {
@@ -36,6 +38,8 @@ pub(super) struct Gaps {
     backoff_until: Instant,
     /// Readers wait for no gap up to this number: possibly no node has ever written it.
     optional: u64,
+    /// These numbers are part of no gap.
+    skipped: Skipped,
 }
 
 #[derive(Debug)]
@@ -63,12 +67,27 @@ impl Gap {
 impl Gaps {
     /// Records that these numbers are missing.
     pub(super) fn open(&mut self, from: u64, to: u64) {
-        if from <= to {
+        for (from, to) in self.skipped.others(from, to) {
             self.open.push_back(Gap::new(
                 Span { from, to },
                 BTreeSet::new(),
                 BTreeSet::new(),
             ));
+        }
+    }
+
+    pub(super) const fn skipped(&self) -> &Skipped {
+        &self.skipped
+    }
+
+    /// Takes the skipped numbers out of the present gaps and of later ones.
+    pub(super) fn set_skipped(&mut self, skipped: Skipped) {
+        if self.skipped == skipped {
+            return;
+        }
+        self.skipped = skipped;
+        for gap in std::mem::take(&mut self.open) {
+            self.open(gap.span.from, gap.span.to);
         }
     }
 
@@ -88,20 +107,12 @@ impl Gaps {
 
     /// The number at which the last `count` existing CDRs up to `newest` begin.
     pub(super) fn back(&self, newest: u64, count: u64) -> u64 {
-        let mut begin = u64::MAX;
-        loop {
-            let within =
-                |span: Span| (span.to.min(newest) + 1).saturating_sub(span.from.max(begin));
-            let missing: u64 = self.open.iter().map(|gap| within(gap.span)).sum();
-            let earlier = newest
-                .saturating_add(1)
-                .saturating_sub(count.saturating_add(missing))
-                .max(1);
-            if earlier >= begin {
-                return begin;
-            }
-            begin = earlier;
+        let mut absent = self.skipped.clone();
+        for gap in &self.open {
+            absent.add(gap.span.from, gap.span.to);
         }
+        let earlier = absent.lines_up_to(newest).saturating_sub(count);
+        absent.seq_at(earlier.saturating_add(1))
     }
 
     /// Drops the gaps up to this number: they no longer need to be filled.

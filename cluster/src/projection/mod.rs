@@ -47,6 +47,8 @@ use thiserror::Error;
 pub use usage::{Dimension, Figures, Period, UsageError, UsageQuery, UsageReport, UsageRow};
 pub(crate) use usage::{Rollups, RollupsFound, RollupsWanted};
 
+use crate::model::skipped::Skipped;
+
 /// Why the files of CDRs or of the audit log can't be used.
 #[derive(Debug, Error)]
 #[error("the {series} file {file} can't be used: {error}")]
@@ -64,6 +66,8 @@ pub struct Projection {
     disk: Arc<dyn Disk>,
     /// A file that has grown to this is followed by the next.
     file_len: u64,
+    /// The numbers that were skipped between the files of `banyan node restore-records`.
+    restored_skipped: Skipped,
     inner: Mutex<Inner>,
     /// Locked only by searches, never by the writer.
     memory_index: Mutex<MemoryIndex>,
@@ -160,6 +164,12 @@ impl Projection {
         inner
             .restore(&*disk, series, &listed)
             .map_err(|error| failed(".", error))?;
+        let mut restored_skipped = Skipped::default();
+        if series == Series::Cdrs && listed.iter().any(|file| file.name == RecordFiles::SKIPPED) {
+            restored_skipped =
+                read_skipped(&*disk).map_err(|error| failed(RecordFiles::SKIPPED, error))?;
+        }
+        inner.gaps.set_skipped(restored_skipped.clone());
         let spans = missing(&*disk, &inner.files, inner.retention.removed() + 1);
         for (from, to) in spans.map_err(|error| failed(".", error))? {
             inner.gaps.open(from, to);
@@ -169,6 +179,7 @@ impl Projection {
             series,
             disk,
             file_len,
+            restored_skipped,
             inner: Mutex::new(inner),
             memory_index: Mutex::default(),
             rollups: Mutex::default(),
@@ -468,6 +479,22 @@ impl Projection {
         )
     }
 
+    /// Takes the numbers that the state has skipped.
+    pub(crate) fn set_skipped(&self, skipped: &Skipped) {
+        let mut all = self.restored_skipped.clone();
+        all.merge(skipped);
+        self.lock().gaps.set_skipped(all);
+    }
+
+    /// The skipped numbers that a cluster must take over with these files.
+    pub(crate) fn skipped_in_restored_files(&self) -> &Skipped {
+        &self.restored_skipped
+    }
+
+    fn skipped(&self) -> Skipped {
+        self.lock().gaps.skipped().clone()
+    }
+
     /// Lets readers pass the gaps up to a number.
     pub(crate) fn set_optional(&self, up_to: u64) {
         self.lock().gaps.set_optional(up_to);
@@ -553,6 +580,12 @@ fn missing(disk: &dyn Disk, files: &BTreeMap<u64, File>, from: u64) -> io::Resul
         next = from.max(last.unwrap_or(first - 1).max(first - 1) + 1);
     }
     Ok(spans)
+}
+
+fn read_skipped(disk: &dyn Disk) -> io::Result<Skipped> {
+    let bytes = crate::log::read_file(disk, RecordFiles::SKIPPED)?;
+    Skipped::parse(&String::from_utf8_lossy(&bytes))
+        .ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
 /// The maximum size of a response to a node that lacks CDRs.

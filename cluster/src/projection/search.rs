@@ -175,8 +175,10 @@ impl CdrSearch {
     fn take_waiting(&mut self) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         let mut any = false;
+        let skipped = self.projection.skipped();
         for (number, entry) in (self.waiting)(self.next) {
-            if self.left == 0 || (self.is_strict && number != self.next) {
+            let is_next = number == skipped.next_after(self.next.saturating_sub(1));
+            if self.left == 0 || (self.is_strict && !is_next) {
                 break;
             }
             self.next = number + 1;

@@ -14,6 +14,7 @@ use machine::{ClusterTime, Instant};
 use record::{CallRecord, NodeId};
 
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
+use crate::model::skipped::Sequence;
 use crate::projection::Projection;
 use crate::state::{Delta, SnapshotError, StageOrder, State};
 use marks::{Mark, Marks};
@@ -117,6 +118,7 @@ impl Replica {
             staged: AtomicU64::new(0),
             term: AtomicU64::new(0),
         };
+        replica.read(|state| replica.project_skipped(state));
         replica.project_cdrs();
         replica.project_audit_log();
         replica
@@ -154,6 +156,7 @@ impl Replica {
         self.keeps_calendar
             .store(state.calendar().is_kept(), Ordering::Relaxed);
         self.proposer.follow_version(&state);
+        self.project_skipped(&state);
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
         self.marks().clear();
         self.applied.store(index, Ordering::Relaxed);
@@ -164,6 +167,12 @@ impl Replica {
         }
         // The snapshot may contain the batch in flight. If so, resending it yields `Repeated`.
         self.proposer.retry(self.clock.now());
+    }
+
+    /// Tells the files which numbers are skipped. No reader may see a line behind a gap before that.
+    fn project_skipped(&self, state: &State) {
+        self.projection.set_skipped(state.skipped(Sequence::Cdrs));
+        self.audit_files.set_skipped(state.skipped(Sequence::Audit));
     }
 
     /// Passes a snapshot's CDRs that are on too few disks to the projection, ahead of any later CDR.
@@ -294,6 +303,9 @@ impl Replicated for Replica {
             }
             self.keeps_calendar
                 .store(state.calendar().is_kept(), Ordering::Relaxed);
+            if stamped.batch.commands.iter().any(may_skip_numbers) {
+                self.project_skipped(&state);
+            }
             (verdict, state.digest())
         };
         self.marks().note(Mark { index, digest });
@@ -317,7 +329,7 @@ impl Replicated for Replica {
         if batch
             .commands
             .iter()
-            .any(|command| matches!(command, Command::Access(_)))
+            .any(|command| matches!(command, Command::Access(_) | Command::Stage(_)))
         {
             self.project_audit_log();
         }
@@ -349,4 +361,12 @@ impl Replicated for Replica {
         let (_, state) = State::from_snapshot(bytes)?;
         Ok(Arc::new(move |at| self.replace(at, state.clone())))
     }
+}
+
+/// Whether a command can restore a backup or adopt restored files.
+fn may_skip_numbers(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Stage(StageOrder::Activate(..)) | Command::CdrsDurable(_) | Command::AdoptCdrs(..)
+    )
 }

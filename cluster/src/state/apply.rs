@@ -10,6 +10,7 @@ use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 use super::billing::JournalWriter;
 use super::consistency::debug_assert_call;
 use super::digest::{self, Mixer};
+use super::numbering::Continuation;
 use super::quality::Counter;
 use super::shards::{Ledger, Quotas};
 use super::stage::Staging;
@@ -21,6 +22,7 @@ use super::{CalendarReport, Delta, State};
 use crate::command::{Batch, Command, Outcome, Refused, Stamped, Verdict};
 use crate::model::access::{AccessOrder, Edit};
 use crate::model::balance::BalanceOrder;
+use crate::model::skipped::{Sequence, Skipped};
 use crate::model::user::UserOrder;
 use crate::v2::{self, Frozen as _};
 
@@ -94,10 +96,8 @@ impl State {
             Command::DeleteResource { kind, name } => {
                 Outcome::Deleted(self.delete(*kind, name, deltas))
             }
-            Command::CdrsDurable(up_to) => {
-                self.note_cdrs_durable(batch.node, *up_to);
-                Outcome::Done
-            }
+            Command::CdrsDurable(up_to) => self.note_cdrs(batch.node, *up_to, &Skipped::default()),
+            Command::AdoptCdrs(up_to, skipped) => self.note_cdrs(batch.node, *up_to, skipped),
             Command::Tick => Outcome::Done,
             Command::Evict {
                 node,
@@ -165,15 +165,12 @@ impl State {
     }
 
     /// Records that the CDRs up to `up_to` are on a node's disk, and releases those that are on enough disks.
-    fn note_cdrs_durable(&mut self, node: NodeId, up_to: u64) {
-        if self.version().adopts_records() && self.cdrs.made() == 0 {
-            // The node's files were restored from a backup, and new CDRs follow theirs.
-            self.cdrs = super::cdrs::Cdrs::restored(up_to);
-            JournalWriter::of(self).follow_adoption(up_to);
-        }
+    fn note_cdrs(&mut self, node: NodeId, up_to: u64, skipped: &Skipped) -> Outcome {
+        Continuation { state: self }.adopt_cdrs(up_to, skipped);
         self.roster
             .raise_cdrs_durable(node, self.cdrs.made().min(up_to));
         self.cdrs.release(self.cdrs_safe());
+        Outcome::Done
     }
 
     fn order_access(&mut self, node: NodeId, order: &AccessOrder) -> Result<(), Refused> {
@@ -200,7 +197,8 @@ impl State {
                 self.audit.note_by(author.as_ref(), deeds, &self.resources)
             }
             AccessOrder::AuditDurable(up_to) => {
-                self.audit.raise_durable(node, *up_to, &self.roster)
+                let position = self.skipped(Sequence::Audit).lines_up_to(*up_to);
+                self.audit.raise_durable(node, position, &self.roster)
             }
         }
         self.audit.trim(self.version(), &self.roster);
@@ -322,7 +320,9 @@ impl State {
         if let Some(mut counter) = Counter::of(self) {
             counter.count_ended(&cdr);
         }
-        let number = self.cdrs.keep(cdr.clone());
+        let number = self
+            .cdrs
+            .keep(cdr.clone(), self.numbering.of(Sequence::Cdrs));
         let mut mixer = Mixer::new(b'd');
         mixer.number(number);
         mixer.number(cdr.id.0);

@@ -13,7 +13,7 @@ use super::nodes::on_two_disks;
 use super::roster::Roster;
 use crate::model::access::{Attribution, Deed, NotedDeed};
 
-/// The end of the audit log. Its entries are numbered from 1 over the life of the cluster.
+/// The end of the audit log. Its numbers are positions, from 1 and without gaps: `numbering.rs` has their `seq`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AuditLog {
     entries: VecDeque<Arc<NotedDeed>>,
@@ -175,7 +175,7 @@ impl AuditLog {
             .saturating_add(1)
     }
 
-    fn push(&mut self, entry: NotedDeed) {
+    pub(super) fn push(&mut self, entry: NotedDeed) {
         self.made = self.made.saturating_add(1);
         self.digest = self
             .digest

@@ -1,15 +1,17 @@
 //! Backups: the part of the state that outlives its cluster. It has the resources, the counts of the rate windows, balances,
-//! statements, recent usage, API tokens, users, prompts and registrations. It has no calls, and no CDRs: those are in files.
+//! statements, recent usage, API tokens, users, prompts, registrations and the audit log. It has no calls, and no CDRs:
+//! those are in files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::ClusterTime;
+use machine::{ClusterTime, WallTime};
 use record::HomeId;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
 use super::billing::{BooksRow, JournalWriter, Part};
+use super::numbering::{Continuation, Numbering, SavedDeed, SavedNumbers};
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
 use super::stage::Item;
@@ -22,6 +24,8 @@ use crate::model::balance::Balance;
 use crate::model::billing::Journal;
 use crate::model::home::{Bound, Home};
 use crate::model::registration::{Binding, Device};
+use crate::model::seq_gap::SeqGap;
+use crate::model::skipped::Sequence;
 use crate::model::statement::{SavedUsage, Statements};
 use crate::model::user::{User, UserOrder};
 use crate::model::windows::Windows;
@@ -46,6 +50,10 @@ pub struct Restore {
     delivered: Vec<(Name, u64)>,
     prompts: Prompts,
     domain: Option<String>,
+    made_at: WallTime,
+    numbers: SavedNumbers,
+    /// The items that [`Restore::continue_numbers`] has made of `numbers`.
+    continuation: Vec<Kept>,
 }
 
 /// An item of the stage other than a resource.
@@ -64,6 +72,9 @@ pub(crate) enum Kept {
     FormerTenant(trunk::FormerTenantRow),
     Books(BooksRow),
     Delivered(Name, u64),
+    /// The next line gets a higher number. Since version 17, as is the next.
+    Skip(Sequence, u64),
+    Deed(SavedDeed),
 }
 
 impl Restore {
@@ -144,6 +155,9 @@ impl Restore {
         let progress = |sink: &Name| Some((sink.clone(), state.sink(sink)?.delivered));
         let delivered = state.resources.sinks.keys().filter_map(progress).collect();
         Ok(Restore {
+            made_at: state.calendar.date(state.time),
+            numbers: SavedNumbers::of(&state),
+            continuation: Vec::new(),
             statements: state.statements().clone(),
             usage: state.saved_usage().cloned(),
             delivered,
@@ -159,6 +173,18 @@ impl Restore {
             prompts: state.prompts,
             domain,
         })
+    }
+
+    /// Decides where the numbers continue in a cluster that has this state and these entries in its audit log.
+    pub fn continue_numbers(&mut self, gap: SeqGap, state: &State, own_log: &[SavedDeed]) {
+        if state.version().skips_seq() {
+            self.continuation = std::mem::take(&mut self.numbers).into_items(gap, state, own_log);
+        }
+    }
+
+    /// The time of its state, by the clocks of its cluster.
+    pub const fn made_at(&self) -> WallTime {
+        self.made_at
     }
 
     /// All of it that a cluster at this version can read, for the stage.
@@ -220,6 +246,7 @@ impl Restore {
                     .into_iter()
                     .map(|(sink, seq)| Kept::Delivered(sink, seq)),
             )
+            .chain(self.continuation)
             .chain(self.users.into_iter().map(Box::new).map(Kept::User))
             .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
             .chain(
@@ -281,14 +308,15 @@ impl OldRestore {
 impl State {
     /// A snapshot of only the state that outlives the cluster, as lazily produced chunks.
     pub fn backup(&self) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
-        self.at_rest().into_backup(None, None)
+        self.at_rest().into_backup(None, None, Vec::new())
     }
 
-    /// The backup of a state [at rest](State::at_rest), with its usage and the `sip.domain` of the node that makes it.
+    /// The backup of a state [at rest](State::at_rest), with its usage, its audit log and the `sip.domain` of the node that makes it.
     pub fn into_backup(
         mut self,
         domain: Option<&str>,
         usage: Option<SavedUsage>,
+        audit_log: Vec<SavedDeed>,
     ) -> impl Iterator<Item = Vec<u8>> + Send + use<> {
         // An older program accepts the bare label only.
         let label = match domain {
@@ -299,6 +327,9 @@ impl State {
         };
         if self.version().closes_months() {
             self.billing.set_saved_usage(usage);
+        }
+        if self.version().skips_seq() {
+            Continuation { state: &mut self }.save_audit_log(audit_log);
         }
         self.into_snapshot(label)
     }
@@ -312,6 +343,7 @@ impl State {
                 Default::default()
             },
             time: self.time,
+            numbering: Numbering::at_rest(self),
             calendar: self.calendar.clone(),
             resources: self.resources.clone(),
             roster: Roster::new(
@@ -396,6 +428,8 @@ impl State {
                 let delivered = self.last_seq_for(sink).min(*seq);
                 self.sinks.begin(sink, self.resources.version, delivered);
             }
+            Kept::Skip(sequence, up_to) => Continuation { state: self }.skip(*sequence, *up_to),
+            Kept::Deed(entry) => Continuation { state: self }.append(entry.clone()),
             Kept::Prompt(piece) if piece.key().has_owner(&self.resources) => {
                 self.prompts.put(piece)
             }

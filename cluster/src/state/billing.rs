@@ -16,6 +16,7 @@ use crate::codec;
 use crate::command::Refused;
 use crate::model::balance::Payment;
 use crate::model::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
+use crate::model::skipped::Skipped;
 use crate::model::statement::{
     ClosedStatement, SavedUsage, Statements, StatementsHead, UsageExtent, UsageSum,
 };
@@ -235,11 +236,12 @@ impl Billing {
     }
 
     /// The JSON lines of the kept alerts that follow a number: as many as fit, but at least one.
-    pub(super) fn alerts_after(&self, seq: u64, max_bytes: usize) -> Vec<u8> {
+    pub(super) fn alerts_after(&self, seq: u64, max_bytes: usize, skipped: &Skipped) -> Vec<u8> {
         let Billing { log, made, .. } = self;
         let mut lines = String::new();
         let first = made.saturating_sub(log.len() as u64) + 1;
         for (number, alert) in (first..)
+            .map(|position| skipped.seq_at(position))
             .zip(log)
             .skip_while(|(number, _)| *number <= seq)
             .take(LINES_MAX)

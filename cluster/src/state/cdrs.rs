@@ -6,7 +6,9 @@ use std::sync::Arc;
 use record::Cdr;
 use trunk::Price;
 
-/// CDRs by number, counted from 1 over the life of the cluster.
+use crate::model::skipped::Skipped;
+
+/// CDRs by their `seq`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cdrs {
     made: u64,
@@ -34,8 +36,8 @@ impl Cdrs {
     }
 
     /// Appends a new CDR, and returns its number.
-    pub(super) fn keep(&mut self, cdr: Arc<Cdr>) -> u64 {
-        self.made += 1;
+    pub(super) fn keep(&mut self, cdr: Arc<Cdr>, skipped: &Skipped) -> u64 {
+        self.made = skipped.next_after(self.made);
         self.kept.insert(self.made, cdr);
         self.made
     }

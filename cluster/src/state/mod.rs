@@ -26,6 +26,7 @@ mod invites;
 mod live;
 mod nodes;
 mod nonce_uses;
+mod numbering;
 mod outbound_registrations;
 mod owners;
 mod party_calls;
@@ -65,6 +66,7 @@ use crate::model::balance::Balance;
 use crate::model::certificate::SharedCertificate;
 use crate::model::shard::{CallSummary, Decision, QueuedCaller};
 use crate::model::sink::SinkProgress;
+use crate::model::skipped::{Sequence, Skipped};
 use crate::model::version::SECOND;
 
 pub use crate::model::calendar::CalendarReport;
@@ -81,6 +83,7 @@ pub use invites::Placement;
 pub use live::{LiveCall, LiveCalls};
 pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
+pub use numbering::SavedDeed;
 pub use owners::Owners;
 pub(crate) use prompts::Piece;
 pub use prompts::{Prompt, Prompts};
@@ -108,6 +111,7 @@ pub struct State {
     connections: connections::Connections,
     invites: invites::Invites,
     cdrs: cdrs::Cdrs,
+    numbering: numbering::Numbering,
     bindings: bindings::Bindings,
     proofs: nonce_uses::NonceUses,
     outbound_registrations: outbound_registrations::OutboundRegistrations,
@@ -324,7 +328,7 @@ impl State {
             .map_or(self.cdrs_made(), |(first, _)| first - 1)
     }
 
-    /// The total number of CDRs ever made, which is the number of the last one.
+    /// The number of the last CDR.
     pub fn cdrs_made(&self) -> u64 {
         self.cdrs.made()
     }
@@ -452,14 +456,20 @@ impl State {
 
     /// The latest entries of the audit log, each with its number, the oldest first.
     pub fn deeds(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<Deed>)> {
-        self.audit
-            .from(0)
+        self.audit_from(0)
             .map(|(number, entry)| (number, &entry.deed))
     }
 
     /// The same from a number on, as the files have them.
-    pub(crate) fn audit_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<NotedDeed>)> {
-        self.audit.from(number)
+    pub(crate) fn audit_from(
+        &self,
+        number: u64,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Arc<NotedDeed>)> {
+        let skipped = self.skipped(Sequence::Audit);
+        let entries = self
+            .audit
+            .from(skipped.lines_up_to(number.saturating_sub(1)) + 1);
+        entries.map(|(position, entry)| (skipped.seq_at(position), entry))
     }
 
     /// The entries up to this number may be in no node's files.
@@ -469,16 +479,19 @@ impl State {
 
     /// The entries up to this number are on enough disks.
     pub(crate) fn audit_safe(&self) -> u64 {
-        self.audit.safe(&self.roster)
+        self.skipped(Sequence::Audit)
+            .seq_at(self.audit.safe(&self.roster))
     }
 
     /// Whether a node that has written the entries up to `durable` should report that.
     pub(crate) fn wants_audit_report(&self, node: NodeId, durable: u64) -> bool {
+        let durable = self.skipped(Sequence::Audit).lines_up_to(durable);
         self.version().keeps_audit_files() && self.audit.wants_report(node, durable)
     }
 
     /// Whether a node that has written the entries up to `durable` has not reported all of them.
     pub(crate) fn lacks_audit_report(&self, node: NodeId, durable: u64) -> bool {
+        let durable = self.skipped(Sequence::Audit).lines_up_to(durable);
         self.version().keeps_audit_files()
             && durable.min(self.audit.made()) > self.audit.durable_at(node)
     }
@@ -576,6 +589,7 @@ impl State {
             self.balances.digest(),
             self.tokens.digest(),
             self.audit.digest(),
+            self.numbering.digest(),
             self.certificate.digest(),
             self.prompts.digest(),
             self.users.digest(),
@@ -652,20 +666,47 @@ impl State {
 
     /// The JSON lines of the kept alerts that follow a number: as many as fit, but at least one.
     pub fn alerts_after(&self, seq: u64, max_bytes: usize) -> Vec<u8> {
-        self.billing.alerts_after(seq, max_bytes)
+        self.billing
+            .alerts_after(seq, max_bytes, self.skipped(Sequence::Alerts))
+    }
+
+    /// The numbers that restores have skipped.
+    pub fn skipped(&self, sequence: Sequence) -> &Skipped {
+        self.numbering.of(sequence)
+    }
+
+    /// The number of the last line; 0 if there is none.
+    pub fn last_seq(&self, sequence: Sequence) -> u64 {
+        match sequence {
+            Sequence::Cdrs => self.cdrs.made(),
+            Sequence::Alerts => self.skipped(sequence).seq_at(self.billing.alerts_made()),
+            Sequence::Audit => self.skipped(sequence).seq_at(self.audit.made()),
+        }
     }
 
     /// The number of the last line that there is for a sink: of alerts, or of CDRs.
     pub fn last_seq_for(&self, sink: &Name) -> u64 {
+        self.last_seq(self.sequence_for(sink))
+    }
+
+    /// The number of lines that a sink does not have yet.
+    pub fn sink_backlog(&self, sink: &Name) -> u64 {
+        let sequence = self.sequence_for(sink);
+        let delivered = self.sink(sink).map_or(0, |progress| progress.delivered);
+        self.skipped(sequence)
+            .lines_between(delivered, self.last_seq(sequence))
+    }
+
+    fn sequence_for(&self, sink: &Name) -> Sequence {
         let is_for_alerts = self
             .resources
             .sinks
             .get(sink)
             .is_some_and(|sink| sink.is_for_alerts());
         if is_for_alerts {
-            self.billing.alerts_made()
+            Sequence::Alerts
         } else {
-            self.cdrs.made()
+            Sequence::Cdrs
         }
     }
 }

@@ -116,6 +116,8 @@ enum Section {
     QueueInterval(super::QueueInterval, Box<super::queue_history::Row>),
     /// In place of `CallSummary`.
     CallSummaryWithStatus(Box<CallSummary>, Box<CallStatus>),
+    /// Since version 17.
+    Skipped(crate::Sequence, crate::Skipped),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -198,6 +200,7 @@ impl SectionReader {
             Section::FormerTenant(row) => self.former_tenants.put(row),
             Section::FormerOwners(call, former) => state.former_owners.put(call, former),
             Section::Calendar(calendar) => state.calendar = *calendar,
+            Section::Skipped(sequence, skipped) => state.numbering.of_mut(sequence).merge(&skipped),
             Section::User(row) => state.users.put(row),
             Section::Right(principal, right) => state.rights.put((principal, right)),
             Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
@@ -366,6 +369,7 @@ impl State {
         let deleted_parties = take(&mut self.deleted_parties).into_rows();
         let former_tenants = self.resources.former_tenants.clone().into_rows();
         let former_owners = take(&mut self.former_owners).into_rows();
+        let skipped = take(&mut self.numbering).into_rows();
         let calendar = Some(take(&mut self.calendar)).filter(super::Calendar::is_kept);
 
         std::iter::empty()
@@ -394,6 +398,7 @@ impl State {
             .chain(former_tenants.map(Section::FormerTenant))
             .chain(former_owners.map(|(call, former)| Section::FormerOwners(call, former)))
             .chain(calendar.map(Box::new).map(Section::Calendar))
+            .chain(skipped.map(|(sequence, skipped)| Section::Skipped(sequence, skipped)))
     }
 
     /// Takes out what grows with the resources, as sections of bounded size.

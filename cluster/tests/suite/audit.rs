@@ -26,7 +26,7 @@ fn deed(number: u64, tenant: &str) -> Deed {
     }
 }
 
-async fn note(cluster: &Cluster, numbers: RangeInclusive<u64>, tenant: &str) {
+pub async fn note(cluster: &Cluster, numbers: RangeInclusive<u64>, tenant: &str) {
     let deeds: Vec<Deed> = numbers.map(|number| deed(number, tenant)).collect();
     for some in deeds.chunks(10) {
         cluster

@@ -33,6 +33,7 @@ mod quic;
 mod rating;
 mod registrations;
 mod replication;
+mod restored_numbers;
 mod shards;
 mod single_sender;
 mod sinks;

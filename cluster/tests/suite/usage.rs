@@ -16,10 +16,10 @@ use crate::nodes::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// 2027-01-15T08:00:00Z, when the nodes' clocks start.
-const START: i64 = 1_800_000_000_000;
+pub const START: i64 = 1_800_000_000_000;
 
 /// Three nodes with a tenant whose calls cost 0.01 a second.
-async fn nodes_with_tenant(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
+pub async fn nodes_with_tenant(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes {
     let nodes = Nodes::found_with(seed, 3, |config| config.snapshot_every = 32 << 10).await;
     pause(2_000).await;
     let mut tenant = Tenant {
@@ -42,7 +42,7 @@ async fn nodes_with_tenant(seed: u64, change: impl FnOnce(&mut Tenant)) -> Nodes
 }
 
 /// A call of so many seconds that begins at a time.
-async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
+pub async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
     let booted = cluster.booted();
     let mut admit = admit(n, "t", &["g"]);
     admit.started_at = WallTime(at);
@@ -68,7 +68,7 @@ async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
     }
 }
 
-async fn maintain(nodes: &Nodes, retention: Retention) {
+pub async fn maintain(nodes: &Nodes, retention: Retention) {
     for _ in 0..4 {
         pause(1_000).await;
         for cluster in nodes.all() {
@@ -78,7 +78,7 @@ async fn maintain(nodes: &Nodes, retention: Retention) {
 }
 
 /// Calls, billed seconds and amount.
-fn usage(cluster: &Cluster) -> Option<(u64, u64, String)> {
+pub fn usage(cluster: &Cluster) -> Option<(u64, u64, String)> {
     let report = cluster
         .usage(&UsageQuery::default(), cluster.read(State::cdrs_made))
         .ok()?;
@@ -143,7 +143,7 @@ fn a_node_that_joins_after_retention_has_removed_the_records_has_their_usage() {
 }
 
 /// Every node looks twice at this time. Gives all alerts so far.
-async fn look(nodes: &Nodes, at: i64) -> Vec<String> {
+pub async fn look(nodes: &Nodes, at: i64) -> Vec<String> {
     pause(1_000).await;
     for cluster in nodes.all().chain(nodes.all()) {
         BillingWatch::default().check(cluster, WallTime(at));
@@ -165,7 +165,7 @@ async fn look(nodes: &Nodes, at: i64) -> Vec<String> {
         .collect()
 }
 
-async fn pay(cluster: &Cluster, id: &str, amount: &str) {
+pub async fn pay(cluster: &Cluster, id: &str, amount: &str) {
     let payment = Payment {
         id: id.to_owned(),
         amount: Sum::parse(amount).unwrap(),

@@ -254,12 +254,7 @@ pub enum Command {
         after_help = "Example:\n  banyan restore banyan-2026-11-30.backup\n\nThe cluster must be started with \
         empty data_dirs and with the secret_file and the sip.domain that it had."
     )]
-    Restore {
-        /// The backup file
-        file: PathBuf,
-        #[command(flatten)]
-        report: Report,
-    },
+    Restore(crate::admin::backup::RestoreArgs),
     /// Node files
     #[command(subcommand, after_help = "Example:\n  banyan config init > node.toml")]
     Config(ConfigCommand),

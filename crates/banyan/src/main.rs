@@ -93,7 +93,7 @@ fn run(cli: Cli) -> Result {
             records,
             report,
         } => backup::backup(&client(), &file, records.as_deref(), report),
-        Command::Restore { file, report } => backup::restore(&client(), &file, report),
+        Command::Restore(args) => backup::restore(&client(), &args),
         Command::Config(ConfigCommand::Init) => {
             output::print_text(config::NODE_TEMPLATE);
             Ok(())

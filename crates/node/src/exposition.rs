@@ -558,7 +558,7 @@ fn write_sinks(state: &State, out: &mut String) {
                 let _ = writeln!(
                     out,
                     "banyan_{name}{{sink=\"{sink}\"}} {}",
-                    value(progress, state.last_seq_for(sink))
+                    value(progress, state.sink_backlog(sink))
                 );
             }
         };
@@ -573,7 +573,7 @@ fn write_sinks(state: &State, out: &mut String) {
         "sink_behind",
         "CDRs that a sink does not have yet",
         "gauge",
-        &|progress, made| made.saturating_sub(progress.delivered),
+        &|_, backlog| backlog,
     );
     write(
         "sink_failing",

@@ -9,12 +9,13 @@ use super::figures::Figures;
 use super::grouping::Dimension;
 use super::record::{NAMES, RECEIVED, Record};
 use crate::codec;
+use crate::model::skipped::Skipped;
 
 /// What a rollup covers. Block `index` has the numbers from `index * BLOCK + 1` to `(index + 1) * BLOCK`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
     pub(super) index: u64,
-    /// Numbers up to this one are accounted for: summed, or missing.
+    /// Numbers up to this one are accounted for: summed, skipped or missing.
     pub(super) up_to: u64,
     /// The number of CDRs that are summed.
     pub(super) count: u64,
@@ -43,18 +44,19 @@ impl Head {
         (self.index + 1) * BLOCK
     }
 
-    /// Notes that the numbers up to `number` that were not summed are missing.
-    pub(super) fn skip_to(&mut self, number: u64) {
-        if number > self.up_to {
-            self.up_to = number;
-            self.last_missing = number;
+    /// Notes that the numbers up to `number` that were neither summed nor skipped are missing.
+    pub(super) fn skip_to(&mut self, number: u64, skipped: &Skipped) {
+        let last = skipped.last_up_to(number);
+        if last > self.up_to {
+            self.last_missing = last;
             self.resumed_at = None;
         }
+        self.up_to = self.up_to.max(number);
     }
 
     /// Notes the next CDR.
-    pub(super) fn count(&mut self, number: u64, ended_at: WallTime) {
-        self.skip_to(number - 1);
+    pub(super) fn count(&mut self, number: u64, ended_at: WallTime, skipped: &Skipped) {
+        self.skip_to(number - 1, skipped);
         let quarter = quarter_of(ended_at);
         let (first, last) = self.quarters.unwrap_or((quarter, quarter));
         self.quarters = Some((first.min(quarter), last.max(quarter)));
@@ -189,9 +191,15 @@ pub(super) fn quarter_of(at: WallTime) -> i64 {
     at.0.div_euclid(QUARTER_MS)
 }
 
-/// The number of blocks that hold the CDRs up to this number.
-pub(super) fn blocks_to(number: u64) -> u64 {
-    number.div_ceil(BLOCK)
+/// The blocks that hold the CDRs up to this number. A restore may have skipped millions of others.
+pub(super) fn blocks_to(number: u64, skipped: &Skipped) -> impl Iterator<Item = u64> {
+    let block_after = move |after: u64| {
+        let next = skipped.next_after(after);
+        (next <= number).then_some((next - 1) / BLOCK)
+    };
+    std::iter::successors(block_after(0), move |index| {
+        block_after((index + 1) * BLOCK)
+    })
 }
 
 /// The number of CDRs in a block. It is part of the stored format.

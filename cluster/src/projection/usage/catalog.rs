@@ -8,6 +8,7 @@ use env::{DiskOp, Lane};
 
 use super::Rollups;
 use super::block::{self, BLOCK, Body, Head};
+use crate::model::skipped::Skipped;
 use crate::projection::{ProjectionError, RollupFile, Series};
 
 /// The heads of all rollups, by block.
@@ -48,19 +49,19 @@ impl Catalog {
     }
 
     /// The number up to which every CDR is summed or known to be missing.
-    pub(super) fn summed(&self) -> u64 {
-        self.contiguous_up_to(|entry| entry.head.up_to)
+    pub(super) fn summed(&self, skipped: &Skipped) -> u64 {
+        self.contiguous_up_to(skipped, |entry| entry.head.up_to)
     }
 
     /// Like [`Catalog::summed`], for the files on disk.
-    pub(super) fn written(&self) -> u64 {
-        self.contiguous_up_to(|entry| entry.written)
+    pub(super) fn written(&self, skipped: &Skipped) -> u64 {
+        self.contiguous_up_to(skipped, |entry| entry.written)
     }
 
-    fn contiguous_up_to(&self, reached: fn(&Entry) -> u64) -> u64 {
+    fn contiguous_up_to(&self, skipped: &Skipped, reached: fn(&Entry) -> u64) -> u64 {
         let mut up_to = 0;
         for (index, entry) in &self.entries {
-            if up_to < index * BLOCK {
+            if skipped.lines_between(up_to, index * BLOCK) > 0 {
                 break;
             }
             up_to = reached(entry);
@@ -305,7 +306,8 @@ impl Rollups {
 
     /// CDRs up to this number are in rollups on disk, so retention may remove them.
     pub(crate) fn summed_on_disk(&self) -> u64 {
-        self.catalog().written()
+        let skipped = self.files.skipped();
+        self.catalog().written(&skipped)
     }
 }
 

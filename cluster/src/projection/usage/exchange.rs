@@ -41,7 +41,7 @@ impl Rollups {
             runs: Vec::new(),
             up_to: 0,
         };
-        for head in (0..block::blocks_to(made)).map(|index| catalog.head(index)) {
+        for head in block::blocks_to(made, inner.gaps.skipped()).map(|index| catalog.head(index)) {
             let end = head.end().min(made);
             let is_blocked =
                 head.up_to < end && inner.gaps.complete_after(head.up_to).min(inner.last) < end;
@@ -67,6 +67,7 @@ impl Rollups {
 
     /// Answers a request, unless this node does not know its rollups yet.
     pub(crate) fn rollups_for(&self, wanted: &RollupsWanted) -> Option<RollupsFound> {
+        let skipped = self.files.skipped();
         let (fuller, summed) = {
             let catalog = self.catalog();
             if !catalog.is_loaded() {
@@ -80,7 +81,7 @@ impl Rollups {
             });
             (
                 fuller.take(FILES_MAX).collect::<Vec<u64>>(),
-                catalog.summed(),
+                catalog.summed(&skipped),
             )
         };
         let mut found = RollupsFound {

@@ -10,6 +10,7 @@ use super::Rollups;
 use super::block::{self, Builder, Head, QUARTER_MS, quarter_of};
 use super::grouping::{Dimension, Grouping, UsageRow};
 use super::record::Record;
+use crate::model::skipped::Skipped;
 use crate::projection::{ProjectionError, Unwritten, line};
 
 /// Gives the start of the period that holds a time. Periods begin on quarter-hours.
@@ -83,6 +84,7 @@ struct Run<'a> {
     rollups: &'a Rollups,
     waiting: &'a Unwritten,
     query: &'a UsageQuery,
+    skipped_seq: &'a Skipped,
     /// The quarter-hours that the query touches.
     quarters: Range<i64>,
     grouping: Grouping<'a>,
@@ -97,18 +99,17 @@ impl UsageQuery {
         waiting: &Unwritten,
     ) -> Result<UsageReport, UsageError> {
         rollups.read_catalog()?;
+        let skipped = rollups.files.skipped();
         let (heads, lost_up_to) = {
             let catalog = rollups.catalog();
-            let heads: Vec<Head> = (0..block::blocks_to(made))
+            let heads: Vec<Head> = block::blocks_to(made, &skipped)
                 .map(|index| catalog.head(index))
                 .collect();
             (heads, catalog.lost_up_to())
         };
         let durable = rollups.files.durable().min(made);
         let unsummed = |head: &Head| {
-            head.end()
-                .min(durable)
-                .saturating_sub(head.up_to.max(lost_up_to))
+            skipped.lines_between(head.up_to.max(lost_up_to), head.end().min(durable))
         };
         if heads.iter().map(unsummed).sum::<u64>() > UNSUMMED_MAX {
             return Err(UsageError::Pending);
@@ -121,6 +122,7 @@ impl UsageQuery {
             rollups,
             waiting,
             query: self,
+            skipped_seq: &skipped,
             quarters: first..end,
             grouping: Grouping::new(self),
         };
@@ -230,7 +232,7 @@ impl Run<'_> {
             let Some((ended_at, record)) = Record::read(line) else {
                 return;
             };
-            head.count(number, ended_at);
+            head.count(number, ended_at, self.skipped_seq);
             let quarter = quarter_of(ended_at);
             if skipped.contains(&quarter) || !self.quarters.contains(&quarter) {
                 return;
@@ -254,7 +256,7 @@ impl Run<'_> {
             }
             reached = batch.last().map_or(up_to, |(number, _)| *number);
         }
-        head.skip_to(up_to);
+        head.skip_to(up_to, self.skipped_seq);
         for (minute, builder) in builders {
             self.grouping.add(&builder.finish(), &self.quarters, minute);
         }

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use super::Rollups;
 use super::block::{self, BLOCK, Builder};
 use super::record::Record;
+use crate::model::skipped::Skipped;
 use crate::projection::{File, ProjectionError, Series, reader, whole_number};
 
 impl Rollups {
@@ -14,7 +15,8 @@ impl Rollups {
         self.read_catalog()?;
         let durable = self.files.durable();
         let mut left = STEP;
-        for index in 0..block::blocks_to(durable) {
+        let skipped = self.files.skipped();
+        for index in block::blocks_to(durable, &skipped) {
             let head = self.catalog().head(index);
             let complete = self.files.lock().gaps.complete_after(head.up_to);
             if head.up_to >= head.end().min(durable).min(complete) {
@@ -24,7 +26,7 @@ impl Rollups {
                 left = 0;
                 break;
             }
-            left = left.saturating_sub(self.sum_block(index)?);
+            left = left.saturating_sub(self.sum_block(index, durable, &skipped)?);
         }
         // The rollup of the file that still grows is made again after a restart.
         let in_full_files = self
@@ -36,18 +38,23 @@ impl Rollups {
         Ok(self.write_rollups(in_full_files) || left == 0)
     }
 
-    /// Extends a block's rollup. Returns the number of CDRs that it read.
-    fn sum_block(&self, index: u64) -> Result<u64, ProjectionError> {
+    /// Extends a block's rollup up to `durable`. Returns the number of CDRs that it read.
+    fn sum_block(
+        &self,
+        index: u64,
+        durable: u64,
+        skipped: &Skipped,
+    ) -> Result<u64, ProjectionError> {
         let (mut head, body) = self.rollup(index)?;
         let mut builder = Builder::of(body);
         let before = head.count;
-        let reached = self.scan(head.up_to, head.end(), |number, line| {
+        let reached = self.scan(head.up_to, head.end().min(durable), |number, line| {
             if let Some((ended_at, record)) = Record::read(line) {
-                head.count(number, ended_at);
+                head.count(number, ended_at, skipped);
                 builder.add(ended_at, &record);
             }
         })?;
-        head.skip_to(reached);
+        head.skip_to(reached, skipped);
         let bytes = (head.count > 0).then(|| block::encode(&head, &builder.finish()));
         self.catalog().put(head, bytes);
         Ok(head.count - before)

@@ -47,7 +47,7 @@ pub(crate) struct RecordList {
 #[serde(deny_unknown_fields)]
 #[allow(dead_code, reason = "it describes what is streamed")]
 pub(crate) struct CallDetailRecord {
-    /// Rises by one with each record of the cluster
+    /// Rises by one with each record of the cluster, and by more after a restore
     seq: u64,
     id: String,
     linked_id: Option<String>,

@@ -102,10 +102,10 @@ pub(crate) async fn overview(
             None => state.call_counts().of_tenants(|_| true),
         };
         let count = ringing + answered;
-        let placed = client
-            .tenant
-            .is_none()
-            .then(|| state.cdrs_made() + count as u64);
+        let ended = state
+            .skipped(cluster::Sequence::Cdrs)
+            .lines_up_to(state.cdrs_made());
+        let placed = client.tenant.is_none().then(|| ended + count as u64);
         Overview {
             calls: CallCounts {
                 answered,

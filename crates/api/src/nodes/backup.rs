@@ -4,18 +4,42 @@ use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};
-use cluster::{Restore, SnapshotError};
+use cluster::{Restore, SavedDeed, SeqGap, Sequence, SnapshotError};
 use machine::museum::planted;
 use node::NodeHandle;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use trunk::{Kind, Word};
+use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::billing::statement::saved_usage;
 use crate::billing::usage::Queries;
 use crate::commit::{await_large_commit, fenced};
+use crate::http::{Query, blocking};
 use crate::problem::Problem;
 use crate::uploads::Upload;
+
+/// Where `seq` continues.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RestoreQuery {
+    /// Continue `seq` without a gap: the old cluster has had no call and no change since the backup
+    no_gap: Option<bool>,
+    /// Continue `seq` above this number at least
+    seq_after: Option<u64>,
+}
+
+/// Values of `seq` that no line of this cluster has.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct SkippedRow {
+    /// cdrs, alerts or audit
+    of: &'static str,
+    /// The first
+    from: u64,
+    /// The last
+    to: u64,
+}
 
 /// GET /v1/backup.
 pub(crate) async fn backup(
@@ -27,7 +51,9 @@ pub(crate) async fn backup(
         || "none".to_owned(),
         |usage| usage.extent.since.to_rfc3339(),
     );
-    let chunks = state.into_backup(Some(node.domain()), usage);
+    let (entries, is_whole) = audit_log(&node).await;
+    let is_whole = is_whole && state.version().skips_seq();
+    let chunks = state.into_backup(Some(node.domain()), usage, entries);
     let chunks = futures::stream::unfold(chunks, |mut chunks| async move {
         // Other requests are served between two chunks.
         tokio::task::yield_now().await;
@@ -36,6 +62,10 @@ pub(crate) async fn backup(
     let headers = [
         ("content-type", "application/octet-stream"),
         ("banyan-usage-since", since.as_str()),
+        (
+            "banyan-audit-log",
+            if is_whole { "whole" } else { "partial" },
+        ),
     ];
     (headers, Body::from_stream(chunks)).into_response()
 }
@@ -46,8 +76,13 @@ pub(crate) async fn restore(
     Extension(client): Extension<Client>,
     Extension(upload): Extension<Upload>,
     Extension(queries): Extension<Queries>,
+    Query(query): Query<RestoreQuery>,
     body: Bytes,
 ) -> Result<Json<Value>, Problem> {
+    if query.seq_after > Some(SeqGap::AT_LEAST_MAX) {
+        let message = format!("seq_after: at most {}", SeqGap::AT_LEAST_MAX);
+        return Err(Problem::parameter("seq_after", message));
+    }
     let permit = upload.permit_up_to(usize::MAX).await;
     let mut backup = permit.run(move |_| read(&body, &upload)).await??;
     node.cluster().version_agreed().await;
@@ -91,6 +126,9 @@ pub(crate) async fn restore(
             done["trunks_with_passwords"] = trunks.into();
         }
     }
+    if let Some(warning) = continue_numbers(&node, &mut backup, &query).await {
+        done["seq_warning"] = warning.into();
+    }
     if planted("only-resources-restored") {
         let resources = Kind::ALL
             .iter()
@@ -101,6 +139,7 @@ pub(crate) async fn restore(
     }
     match await_large_commit(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
+            done["skipped_seq"] = json!(node.cluster().read(skipped_rows));
             client
                 .audit(&node, "restored", "cluster", "backup", None)
                 .await;
@@ -109,6 +148,64 @@ pub(crate) async fn restore(
         Some(Err(refused)) => Err(Problem::conflict(refused.to_string())),
         None => Err(fenced()),
     }
+}
+
+/// The values of `seq` that restores have skipped.
+pub(super) fn skipped_rows(state: &cluster::State) -> Vec<SkippedRow> {
+    let mut rows = Vec::new();
+    for sequence in Sequence::ALL {
+        let of = match sequence {
+            Sequence::Cdrs => "cdrs",
+            Sequence::Alerts => "alerts",
+            Sequence::Audit => "audit",
+        };
+        for &(from, to) in state.skipped(sequence).spans() {
+            rows.push(SkippedRow { of, from, to });
+        }
+    }
+    rows
+}
+
+/// The newest entries of the audit log, and whether those are all. An unreadable file must not prevent a backup.
+async fn audit_log(node: &NodeHandle) -> (Vec<SavedDeed>, bool) {
+    let cluster = node.cluster().clone();
+    match blocking::run(move || cluster.saved_audit_log()).await {
+        Ok(Ok(found)) => found,
+        failure => {
+            tracing::warn!(?failure, "the audit log can't be read");
+            (Vec::new(), false)
+        }
+    }
+}
+
+/// Decides where `seq` continues. Returns a warning if a number may be used twice.
+async fn continue_numbers(
+    node: &NodeHandle,
+    backup: &mut Restore,
+    query: &RestoreQuery,
+) -> Option<String> {
+    let gap = SeqGap {
+        made_at: backup.made_at(),
+        now: node.wall(),
+        is_planned: query.no_gap.unwrap_or(false),
+        at_least: query.seq_after.unwrap_or(0),
+    };
+    let (own_log, _) = audit_log(node).await;
+    let state = node.cluster().read(cluster::State::clone);
+    backup.continue_numbers(gap, &state, &own_log);
+    if !state.version().skips_seq() {
+        return Some(OLDER_PROGRAM.to_owned());
+    }
+    if gap.is_age_plausible() || gap.is_planned {
+        return None;
+    }
+    Some(format!(
+        "a clock is wrong: the backup is of {}, and now is {}. The gap in seq is that of {} days or more. If a receiver \
+         has a higher seq, restore into a new cluster with --seq-after",
+        gap.made_at.to_rfc3339(),
+        gap.now.to_rfc3339(),
+        SeqGap::ASSUMED_DAYS
+    ))
 }
 
 /// Refuses a backup whose statements or former rates this cluster can't take unchanged.
@@ -153,3 +250,5 @@ fn read(body: &[u8], upload: &Upload) -> Result<Restore, Problem> {
 }
 
 const SECTIONS_PER_CHECK: usize = 256;
+const OLDER_PROGRAM: &str = "a node runs an older program, so values of seq are used again, and receivers may drop new \
+    records as duplicates: upgrade all nodes, empty their data_dirs, and restore again";

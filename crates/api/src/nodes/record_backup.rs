@@ -6,7 +6,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cluster::{Cluster, ProjectionError, RecordFiles};
+use cluster::{Cluster, ProjectionError, RecordFiles, Sequence};
 use node::NodeHandle;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -56,7 +56,7 @@ pub(crate) async fn usage(
 }
 
 /// Sends pieces until there is none, or they have passed the CDRs that the node has now. Header fields have their number,
-/// and the number up to which the node is fetching none.
+/// the number up to which the node is fetching none, and the skipped numbers.
 fn stream(
     node: &NodeHandle,
     after: Option<u64>,
@@ -65,6 +65,7 @@ fn stream(
     let cluster = node.cluster().clone();
     let end = cluster.read(cluster::State::cdrs_made);
     let complete = cluster.cdrs_complete();
+    let skipped = cluster.read(|state| state.skipped(Sequence::Cdrs).to_string());
     let pieces = futures::stream::try_unfold(after.unwrap_or(0), move |after| {
         let cluster = cluster.clone();
         async move {
@@ -83,6 +84,7 @@ fn stream(
     let last = [
         ("banyan-last-seq", end.to_string()),
         ("banyan-complete-seq", complete.to_string()),
+        ("banyan-skipped-seq", skipped),
     ];
     (
         [(header::CONTENT_TYPE, "application/x-ndjson")],

@@ -2,6 +2,7 @@
 
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
+use utoipa::PartialSchema as _;
 
 use super::{backup, certificates, homes, members, record_backup, status};
 use crate::route::Access::Cluster;
@@ -72,6 +73,8 @@ fn restored() -> Value {
         "properties": {
             "unreadable_passwords": {"type": "array", "items": {"type": "string"}},
             "backup_domain": {"type": "string"},
+            "skipped_seq": {"type": "array", "items": backup::SkippedRow::schema()},
+            "seq_warning": {"type": "string"},
         },
         "additionalProperties": {"type": "integer"},
     })

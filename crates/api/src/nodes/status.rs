@@ -14,6 +14,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::{Paging, Query};
+use crate::nodes::backup::{self, SkippedRow};
 use crate::nodes::keys::{self, KeyRow};
 use crate::problem::Problem;
 
@@ -120,6 +121,8 @@ pub(crate) struct Status {
     pub(crate) shards: Vec<ShardRow>,
     /// The certificates and secrets of each node, with their warnings
     keys: Vec<KeyRow>,
+    /// The values of `seq` that restores have skipped
+    skipped_seq: Vec<SkippedRow>,
 }
 
 /// A group of a few nodes that keeps calls.
@@ -250,6 +253,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         moves: node.cluster().read(moves),
         shards: node.cluster().read(shards),
         keys: keys::rows(node),
+        skipped_seq: node.cluster().read(backup::skipped_rows),
     }
 }
 

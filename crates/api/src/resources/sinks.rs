@@ -12,13 +12,12 @@ pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value
         Some((
             state.sink(&sink.name)?.clone(),
             state.deliverer(&sink.name),
-            state.last_seq_for(&sink.name),
+            state.sink_backlog(&sink.name),
         ))
     });
-    let Some((progress, deliverer, made)) = known else {
+    let Some((progress, deliverer, backlog)) = known else {
         return Vec::new();
     };
-    let backlog = made.saturating_sub(progress.delivered);
     let next = (backlog > 0).then(|| {
         if sink.is_for_alerts() {
             cluster.read(|state| state.alerts_after(progress.delivered, 1))

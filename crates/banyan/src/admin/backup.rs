@@ -3,13 +3,28 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
+
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    /// The backup file
+    file: PathBuf,
+    /// Continue seq without a gap: the old cluster has had no call and no change since the backup
+    #[arg(long)]
+    no_gap: bool,
+    /// Continue seq above this number at least
+    #[arg(long, value_name = "SEQ", conflicts_with = "no_gap")]
+    seq_after: Option<u64>,
+    #[command(flatten)]
+    report: Report,
+}
 
 /// `banyan backup`.
 pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Report) -> Result {
@@ -21,6 +36,10 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
     let usage_since = usage_since
         .filter(|since| *since != "none")
         .map(str::to_owned);
+    let has_audit_log = response
+        .headers()
+        .get("banyan-audit-log")
+        .is_some_and(|extent| extent == "whole");
     let bytes = response
         .body_mut()
         .with_config()
@@ -62,6 +81,12 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
              node runs an older program, or this node is still fetching records; see its log"
         );
     }
+    if !has_audit_log {
+        eprintln!(
+            "warning: the file lacks entries of the audit log: it takes the newest 100,000 that this node has, and none \
+             while a node runs an older program. `banyan get audit` prints them"
+        );
+    }
     eprintln!(
         "note: passwords of gateways and sinks are encrypted in it. Keep their key too: the file that cluster.secret_file \
          names, or on a single node secret.key in its data_dir"
@@ -70,11 +95,17 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
 }
 
 /// `banyan restore`.
-pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
+pub fn restore(client: &Client, args: &RestoreArgs) -> Result {
+    let path = &args.file;
+    let query = match args.seq_after {
+        Some(seq) => format!("?seq_after={seq}"),
+        None if args.no_gap => "?no_gap=true".to_owned(),
+        None => String::new(),
+    };
     let bytes = fs::read(path)
         .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
     let response = client.upload(
-        "/v1/restore",
+        &format!("/v1/restore{query}"),
         "application/octet-stream",
         &bytes,
         api::BACKUP_MAX,
@@ -85,7 +116,7 @@ pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
             .and_then(Value::as_u64)
             .unwrap_or_default()
     };
-    report.print(
+    args.report.print(
         &format!(
             "{} resource(s), {} registration(s)",
             count("resources"),
@@ -93,6 +124,16 @@ pub fn restore(client: &Client, path: &Path, report: Report) -> Result {
         ),
         &response,
     );
+    for span in response["skipped_seq"].as_array().into_iter().flatten() {
+        let of = span["of"].as_str().unwrap_or_default();
+        eprintln!(
+            "note: {of}: seq {} to {} are skipped",
+            span["from"], span["to"]
+        );
+    }
+    if let Some(warning) = response["seq_warning"].as_str() {
+        eprintln!("warning: {warning}");
+    }
     if let Some(domain) = response.get("backup_domain").and_then(Value::as_str) {
         eprintln!(
             "warning: {} trunk(s) can't authenticate: their passwords are hashed over the sip.domain `{domain}`, and this \

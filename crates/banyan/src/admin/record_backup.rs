@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use cluster::{RecordFiles, RollupFile};
+use cluster::{RecordFiles, RollupFile, Skipped};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 
@@ -66,6 +66,10 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
     // Rollups come first, so that none sums a record that is newer than the folder's last.
     let mut lines = Lines::open(client, "usage", summed)?;
     let end = lines.last_seq;
+    let skipped = lines.skipped.clone();
+    if !skipped.is_empty() {
+        write_skipped(folder, &skipped).map_err(failed)?;
+    }
     while let Some(line) = lines.next()? {
         let bytes = serde_json::from_slice::<&str>(line)
             .ok()
@@ -77,7 +81,7 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
         summed = summed.max(file.up_to);
     }
 
-    let progress = progress_bar(end.saturating_sub(writer.last));
+    let progress = progress_bar(skipped.lines_between(writer.last, end));
     let mut added = 0;
     // The newest records reach the node's disk within a second.
     for _ in 0..TRIES {
@@ -99,7 +103,9 @@ pub fn save(client: &Client, folder: &Path) -> Result<Saved> {
             return Ok(Saved {
                 added,
                 last_seq,
-                missed: (last_seq - saved_before).saturating_sub(added),
+                missed: skipped
+                    .lines_between(saved_before, last_seq)
+                    .saturating_sub(added),
             });
         }
         std::thread::sleep(PAUSE);
@@ -121,6 +127,7 @@ pub fn restore(args: &RestoreArgs) -> Result {
             args.folder.display()
         )));
     }
+    let skipped = read_skipped(&args.folder).map_err(source)?;
     let data_dir = crate::server::load(&args.config)?.node.data_dir;
     let target = |error| file_failure(&data_dir, &error);
     // It holds the directory's lock, so that no server starts meanwhile.
@@ -167,14 +174,34 @@ pub fn restore(args: &RestoreArgs) -> Result {
         // The name of the newest file gives the next number.
         backup::write(&data_dir.join(RecordFiles::name(last + 1)), b"").map_err(target)?;
     }
+    let skipped = skipped.within(1, last);
+    if !skipped.is_empty() {
+        write_skipped(&data_dir, &skipped).map_err(target)?;
+    }
     let (name, text) = RecordFiles::removed_note(first.map_or(last, |first| first - 1));
     backup::write(&data_dir.join(name), text.as_bytes()).map_err(target)?;
     progress.finish_and_clear();
     args.report.print(
-        &format!("{count} record(s) copied, up to seq {last}. Start this node before the others, then run `banyan restore`.\nA sink that has got later records needs another table or directory."),
+        &format!("{count} record(s) copied, up to seq {last}. Start this node before the others, then run `banyan restore`."),
         &json!({"records": count, "last_seq": last}),
     );
     Ok(())
+}
+
+fn read_skipped(folder: &Path) -> io::Result<Skipped> {
+    match fs::read_to_string(folder.join(RecordFiles::SKIPPED)) {
+        Ok(text) => Skipped::parse(&text)
+            .ok_or_else(|| io::Error::other(format!("{} is damaged", RecordFiles::SKIPPED))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Skipped::default()),
+        Err(error) => Err(error),
+    }
+}
+
+fn write_skipped(folder: &Path, skipped: &Skipped) -> io::Result<()> {
+    backup::write(
+        &folder.join(RecordFiles::SKIPPED),
+        format!("{skipped}\n").as_bytes(),
+    )
 }
 
 /// Refuses a folder whose last record is not the cluster's record of that number.
@@ -195,7 +222,12 @@ fn check_same_cluster(
         (Some(own), Some(line)) => RecordFiles::number(line) == number && id(line) != id(own),
         _ => false,
     };
-    if differs || lines.last_seq < last {
+    // An interrupted run may have left an empty file that begins right after a gap.
+    let is_skipped = match number {
+        Some(number) => lines.skipped.contains(number),
+        None => lines.skipped.contains(last) && lines.skipped.contains(last + 1),
+    };
+    if differs || is_skipped || lines.last_seq < last {
         return Err(Failure::Usage(format!(
             "{} has records of another cluster, or of this one before a restore: use a new folder",
             folder.display()
@@ -306,6 +338,7 @@ struct Lines {
     last_seq: u64,
     /// The node has the records up to this number, unless they are removed or lost.
     complete_seq: u64,
+    skipped: Skipped,
 }
 
 impl Lines {
@@ -320,6 +353,15 @@ impl Lines {
         };
         let last_seq = number("banyan-last-seq")?;
         let complete_seq = number("banyan-complete-seq")?;
+        // An older program sends none.
+        let skipped = response
+            .headers()
+            .get("banyan-skipped-seq")
+            .map_or(Ok(""), |value| value.to_str());
+        let skipped = skipped
+            .ok()
+            .and_then(Skipped::parse)
+            .ok_or_else(|| bad_response("banyan-skipped-seq is damaged"))?;
         let reader = BufReader::new(
             response
                 .into_body()
@@ -332,6 +374,7 @@ impl Lines {
             line: Vec::new(),
             last_seq,
             complete_seq,
+            skipped,
         })
     }
 
