@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, BufWriter, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -180,6 +180,7 @@ pub fn restore(args: &RestoreArgs) -> Result {
     }
     let (name, text) = RecordFiles::removed_note(first.map_or(last, |first| first - 1));
     backup::write(&data_dir.join(name), text.as_bytes()).map_err(target)?;
+    give_to_owner(&data_dir).map_err(target)?;
     progress.finish_and_clear();
     args.report.print(
         &format!("{count} record(s) copied, up to seq {last}. Start this node before the others, then run `banyan restore`."),
@@ -232,6 +233,20 @@ fn check_same_cluster(
             "{} has records of another cluster, or of this one before a restore: use a new folder",
             folder.display()
         )));
+    }
+    Ok(())
+}
+
+/// Gives the files that root has written to the owner of the data directory, who runs the server.
+fn give_to_owner(data_dir: &Path) -> io::Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let owner = fs::metadata(data_dir)?;
+    for name in names(data_dir)? {
+        if name == "lock" || name.starts_with("cdrs-") || name.starts_with("usage-") {
+            lchown(data_dir.join(name), Some(owner.uid()), Some(owner.gid()))?;
+        }
     }
     Ok(())
 }
@@ -433,7 +448,11 @@ fn progress_bar(length: u64) -> ProgressBar {
 }
 
 fn file_failure(path: &Path, error: &io::Error) -> Failure {
-    Failure::General(format!("{}: {error}", path.display()))
+    let advice = match error.kind() {
+        io::ErrorKind::PermissionDenied => "; run the command as its owner, or as root",
+        _ => "",
+    };
+    Failure::General(format!("{}: {error}{advice}", path.display()))
 }
 
 fn bad_response(cause: &str) -> Failure {
