@@ -1,4 +1,4 @@
-//! The calls in the data directory of release 0.4 (`tests/data/fourth`) continue where its node was killed.
+//! The calls in the data directories of releases 0.4 and 0.5 (`tests/data`) continue where their node was killed.
 
 use std::net::UdpSocket;
 use std::sync::mpsc::{self, Receiver};
@@ -29,13 +29,16 @@ const QUEUED: [(&str, &str); 2] = [
     ("00000122c529e7ac", "+31612349991"),
     ("00000122c529e7ad", "+31612349992"),
 ];
+/// In the data of 0.5: a call whose tenant was deleted, and one between two tenants.
+const OF_DELETED_TENANT: &str = "00000222d353c4e0";
+const BETWEEN_TENANTS: &str = "00000222d353c4e1";
 
 #[test]
 fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
     netns::isolate();
     let carrier = Peer::bind(CARRIER);
     let transferor = Peer::bind(CLINIC);
-    let sample = open(&[TRANSFERRED, TRANSFER_TARGET]);
+    let sample = open("fourth", &[TRANSFERRED, TRANSFER_TARGET]);
     let node = &sample.nodes[0];
 
     let legs = &sample.expected["more"]["up"]["Transferring"];
@@ -71,7 +74,7 @@ fn t50_a_placed_call_of_the_fourth_release_keeps_its_key_and_both_parties() {
     netns::isolate();
     let carrier = Peer::bind(CARRIER);
     let agent = Peer::bind(CLINIC);
-    let sample = open(&[PLACED, PLACED_TARGET]);
+    let sample = open("fourth", &[PLACED, PLACED_TARGET]);
     let node = &sample.nodes[0];
 
     let order =
@@ -107,7 +110,7 @@ fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
     netns::isolate();
     let _carrier = Peer::bind(CARRIER);
     let desks = Peer::bind(DESKS);
-    let sample = open(&[SERVED, QUEUED[0].0, QUEUED[1].0]);
+    let sample = open("fourth", &[SERVED, QUEUED[0].0, QUEUED[1].0]);
     let node = &sample.nodes[0];
 
     let mut served = SERVED;
@@ -124,9 +127,25 @@ fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
     }
 }
 
+#[test]
+fn t50_calls_of_the_fifth_release_are_billed_to_their_tenants() {
+    netns::isolate();
+    let sample = open("fifth", &[OF_DELETED_TENANT, BETWEEN_TENANTS]);
+    let node = &sample.nodes[0];
+    for (call, tenant) in [
+        (OF_DELETED_TENANT, "kiosk@2"),
+        (BETWEEN_TENANTS, "bakery@2"),
+    ] {
+        hang_up(node, call);
+        let cdr = await_cdr(node, call);
+        assert_eq!(cdr["tenant_id"], tenant);
+        assert_eq!(cdr["amount"], "0.6");
+    }
+}
+
 /// Starts the killed node at its SIP address, and asserts that it lists these calls as the release did.
-fn open(calls: &[&str]) -> Sample {
-    let sample = Sample::start("fourth", "killed", 1, with_own_http_address);
+fn open(release: &str, calls: &[&str]) -> Sample {
+    let sample = Sample::start(release, "killed", 1, with_own_http_address);
     let recorded = sample.expected["calls"]
         .as_array()
         .expect("calls were up at the kill");

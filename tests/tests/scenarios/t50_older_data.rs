@@ -67,6 +67,11 @@ impl Sample {
         }
         let expected: Value =
             serde_json::from_str(&read(&nodes[0].dir().join("expected.json"))).expect("JSON");
+        if let Some(folder) = expected["restore-records"].as_str() {
+            let copied =
+                nodes[0].banyan(["node", "restore-records", folder, "--config", "node.toml"]);
+            assert!(copied.status.success(), "{copied:?}");
+        }
         let made = format!("@{}", expected["at"].as_str().expect("when it was made"));
         for node in &mut nodes {
             let clock = Clock::new(node.dir());
@@ -100,6 +105,7 @@ impl Sample {
                 lost.clear();
                 self.compare_listings(node, &mut lost);
                 self.compare_others(node, &mut lost);
+                self.compare_answers(node, &mut lost);
                 compare_weekly_count(node, &mut lost);
                 lost.is_empty().then_some(())
             });
@@ -147,6 +153,33 @@ impl Sample {
                 Some(&get_json(node, "/v1/tariffs/wholesale/rates")),
                 lost,
             );
+        }
+    }
+
+    /// Compares the responses that the samples have from 0.5 on.
+    fn compare_answers(&self, node: &Node, lost: &mut Vec<String>) {
+        let newer = &self.expected["newer"];
+        let groups: &[&str] = if self.expected["restore"].is_null() {
+            &["kept", "recorded", "local"]
+        } else if self.expected["restore-records"].is_null() {
+            &["kept"]
+        } else {
+            &["kept", "recorded"]
+        };
+        let answers = groups
+            .iter()
+            .filter_map(|group| newer["answers"][group].as_array());
+        for answer in answers.flatten() {
+            let secret = answer[0]
+                .as_str()
+                .and_then(|token| newer["tokens"][token].as_str());
+            let header = secret.map_or_else(String::new, |secret| {
+                format!("Authorization: Bearer {secret}\r\n")
+            });
+            let path = answer[1].as_str().expect("a path");
+            let response = http::request_with(node.http(), "GET", path, &header, "").ok();
+            let now = response.and_then(|response| serde_json::from_str(&response.body).ok());
+            compare(path, &answer[2], now.as_ref(), lost);
         }
     }
 
@@ -366,8 +399,8 @@ fn assert_data_opens(release: &str) {
     }
 }
 
-fn assert_backup_is_restored(release: &str) {
-    let mut sample = Sample::open(release, "backup", 1);
+fn assert_backup_is_restored(release: &str, name: &str) {
+    let mut sample = Sample::open(release, name, 1);
     let node = &sample.nodes[0];
     wait::until("the new cluster has raised its version", || {
         get_json(node, "/v1/status")["apply_version"] == APPLY_VERSION
@@ -377,6 +410,17 @@ fn assert_backup_is_restored(release: &str) {
         restored.status.success(),
         "{}",
         String::from_utf8_lossy(&restored.stderr)
+    );
+    // No release has saved all three counts, and each sequence gets a gap all the same.
+    let status = get_json(node, "/v1/status");
+    assert_eq!(
+        status["skipped_seq"].as_array().map(Vec::len),
+        Some(3),
+        "{status}"
+    );
+    assert!(
+        !String::from_utf8_lossy(&restored.stderr).contains("a clock is wrong"),
+        "{restored:?}"
     );
     // The counters of spending caps start again after a restore.
     if let Some(Value::Object(balance)) = sample.expected.pointer_mut("/others/balances/shop") {
@@ -393,7 +437,7 @@ fn t50_data_of_the_first_release_opens_whole() {
 
 #[test]
 fn t50_a_backup_of_the_first_release_is_restored_whole() {
-    assert_backup_is_restored("first");
+    assert_backup_is_restored("first", "backup");
 }
 
 #[test]
@@ -403,7 +447,7 @@ fn t50_data_of_the_second_release_opens_whole() {
 
 #[test]
 fn t50_a_backup_of_the_second_release_is_restored_whole() {
-    assert_backup_is_restored("second");
+    assert_backup_is_restored("second", "backup");
 }
 
 #[test]
@@ -413,7 +457,7 @@ fn t50_data_of_the_third_release_opens_whole() {
 
 #[test]
 fn t50_a_backup_of_the_third_release_is_restored_whole() {
-    assert_backup_is_restored("third");
+    assert_backup_is_restored("third", "backup");
 }
 
 #[test]
@@ -423,5 +467,16 @@ fn t50_data_of_the_fourth_release_opens_whole() {
 
 #[test]
 fn t50_a_backup_of_the_fourth_release_is_restored_whole() {
-    assert_backup_is_restored("fourth");
+    assert_backup_is_restored("fourth", "backup");
+}
+
+#[test]
+fn t50_data_of_the_fifth_release_opens_whole() {
+    assert_data_opens("fifth");
+}
+
+#[test]
+fn t50_a_backup_of_the_fifth_release_is_restored_whole() {
+    assert_backup_is_restored("fifth", "backup");
+    assert_backup_is_restored("fifth", "records");
 }
