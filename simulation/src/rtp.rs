@@ -1,5 +1,6 @@
 //! The RTP between the two ends of a call. Every packet names its call and direction. Ends send one packet a second,
-//! and at the full rate in one call of a hundred.
+//! and at the full rate in one call of a hundred. In a world with strays, they send at a real codec's lowest rate, and half
+//! of them go on after their calls.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -23,6 +24,7 @@ pub struct RtpNetwork {
     clock: Arc<VirtualClock>,
     process: Arc<Process>,
     received: Arc<Mutex<ReceivedRtp>>,
+    has_strays: bool,
 }
 
 /// The RTP received by all ends.
@@ -110,6 +112,23 @@ impl RtpNetwork {
             clock,
             process,
             received: Arc::default(),
+            has_strays: false,
+        }
+    }
+
+    /// Sets whether some ends keep sending after their calls.
+    pub(crate) fn with_strays(self, has_strays: bool) -> RtpNetwork {
+        RtpNetwork { has_strays, ..self }
+    }
+
+    /// The packet interval of a call.
+    const fn every(&self, number: u32) -> Duration {
+        if number % 100 == FULL_RATE {
+            Duration::from_millis(20)
+        } else if self.has_strays {
+            Duration::from_millis(60)
+        } else {
+            Duration::from_secs(1)
         }
     }
 
@@ -122,7 +141,7 @@ impl RtpNetwork {
     fn listen(&self, number: u32, side: Side, local: SocketAddr) {
         let rtp_network = self.clone();
         let now = self.clock.now();
-        let reception = RtpReception::every(every(number));
+        let reception = RtpReception::every(self.every(number));
         self.received().ends.insert((number, local), reception);
         let handler = move |from: SocketAddr, bytes: &[u8]| {
             rtp_network.receive((number, side), local, from, bytes)
@@ -186,6 +205,8 @@ struct RtpSender {
     remote: Option<(SocketAddr, u8)>,
     next: Instant,
     sequence: u64,
+    /// When it stops, if its call has ended.
+    strays_until: Option<Instant>,
 }
 
 /// Addresses for the media of one peer's calls; none is given twice.
@@ -235,6 +256,7 @@ impl RtpSenders {
                 remote: None,
                 next: now,
                 sequence: 0,
+                strays_until: None,
             }
         });
         rtp_sender.remote = Some(remote);
@@ -246,14 +268,20 @@ impl RtpSenders {
         let Some(rtp_sender) = self.rtp_senders.get_mut(&call) else {
             return;
         };
-        rtp_sender.remote = None;
+        let remote = rtp_sender.remote.take();
         self.rtp_network
             .set_expected(rtp_sender.number, rtp_sender.local, false);
         if ended {
             self.rtp_network
                 .wire
                 .detach(&self.rtp_network.process, rtp_sender.local);
-            self.rtp_senders.remove(&call);
+            let has_missed_bye = rtp_sender.number.is_multiple_of(2) == (call.side == Side::Caller);
+            if self.rtp_network.has_strays && has_missed_bye {
+                rtp_sender.remote = remote;
+                rtp_sender.strays_until = Some(self.rtp_network.clock.now() + STRAYS_FOR);
+            } else {
+                self.rtp_senders.remove(&call);
+            }
         }
     }
 
@@ -268,6 +296,8 @@ impl RtpSenders {
 
     /// Sends the packets that are due.
     pub fn send_due(&mut self, now: Instant) {
+        self.rtp_senders
+            .retain(|_, sender| sender.strays_until.is_none_or(|until| now < until));
         for (call, rtp_sender) in &mut self.rtp_senders {
             if rtp_sender.next > now {
                 continue;
@@ -286,7 +316,7 @@ impl RtpSenders {
                 sequence: rtp_sender.sequence,
             };
             rtp_sender.sequence += 1;
-            rtp_sender.next = now + every(rtp_sender.number);
+            rtp_sender.next = now + self.rtp_network.every(rtp_sender.number);
             let bytes = Bytes::copy_from_slice(&label.write(payload));
             self.rtp_network
                 .wire
@@ -295,15 +325,8 @@ impl RtpSenders {
     }
 }
 
-/// The packet interval of a call.
-const fn every(number: u32) -> Duration {
-    if number % 100 == FULL_RATE {
-        Duration::from_millis(20)
-    } else {
-        Duration::from_secs(1)
-    }
-}
-
+/// The time for which an end that has missed its BYE keeps sending.
+const STRAYS_FOR: Duration = Duration::from_secs(15);
 const RUN: u32 = 1;
 /// Which of a hundred calls has the rate of G.711.
 const FULL_RATE: u32 = 5;

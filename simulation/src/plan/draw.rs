@@ -103,6 +103,7 @@ impl Plan {
         }
         if cut.only.is_none() {
             plan.keep_floating(&mut options);
+            plan.crowd_ports(&mut options);
         }
         plan.calm = plan
             .faults
@@ -132,6 +133,25 @@ impl Plan {
         if rng.below(5) == 0 && is_possible {
             self.guarded = true;
             self.keep_floating_ms = if rng.below(2) == 0 { 3_000 } else { 60_000 };
+        }
+    }
+
+    /// Gives some small worlds with RTP parties that miss their BYE, and few more ports than their calls need.
+    fn crowd_ports(&mut self, rng: &mut Rng) {
+        if rng.below(2) != 0 || !self.variety.media || self.calls.len() > CROWDED_CALLS_MAX {
+            return;
+        }
+        self.stray_rtp = true;
+        // Calls in shards need spare ports for a takeover.
+        if self.shard_size == 0 {
+            let plain = self.calls.len().min(self.limit as usize);
+            let conversations: usize = self
+                .tenants
+                .iter()
+                .map(|tenant| tenant.conversations.len())
+                .sum();
+            // A transfer can make three calls of a conversation.
+            self.port_calls = (plain + 3 * conversations + PORT_CALLS_EXTRA) as u16;
         }
     }
 
@@ -322,4 +342,8 @@ const OPTIONS: u64 = 0x0971_0A50_5123_0000;
 /// Separates the random stream of the older program's version.
 const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
 const OVERLOAD_MAX: u32 = 120;
+/// More calls at the packet rate of such a world would slow it down.
+const CROWDED_CALLS_MAX: usize = 60;
+/// For the emergency reserve, and for calls that take ports before a limit refuses them.
+const PORT_CALLS_EXTRA: usize = 6;
 const BUSY: u32 = 8;

@@ -47,6 +47,10 @@ pub struct Plan {
     pub zones: Option<bool>,
     /// The number of floating homes.
     pub homes: u8,
+    /// The number of calls that each of them has media ports for.
+    pub port_calls: u16,
+    /// Whether some parties keep sending RTP after their calls, as if they had missed the BYE.
+    pub stray_rtp: bool,
     /// The behaviour of each caller; each has its own address.
     #[serde(with = "crate::stored::mixes")]
     pub callers: Vec<Mix>,
@@ -323,6 +327,8 @@ impl Default for Plan {
             shard_size: 0,
             zones: None,
             homes: 3,
+            port_calls: 250,
+            stray_rtp: false,
             callers: Vec::new(),
             callees: Vec::new(),
             limit: 10_000,

@@ -31,7 +31,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         sip: plan.transports(),
         media_ports: PortRange {
             first: 20_000,
-            last: 20_999,
+            last: plan.port_calls.saturating_mul(4).saturating_add(19_999),
         },
         nodes: Vec::new(),
         region: None,

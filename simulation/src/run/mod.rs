@@ -268,7 +268,8 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         .await
         .expect("it was not fenced off")
         .expect("good resources");
-    let peer_state = PeerState::new(plan.variety.media.then(|| world.rtp_network()));
+    let rtp_network = world.rtp_network().with_strays(plan.stray_rtp);
+    let peer_state = PeerState::new(plan.variety.media.then_some(rtp_network));
     let peers = create_peers(plan, &mut world);
     let environment = world.peers();
     let running_peers = futures::future::join_all(
