@@ -190,6 +190,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Identified(_) => "identified",
         Change::Reinvite(_) => "reinvite",
         Change::Event(_) => "event",
+        Change::Foreign(_) => "foreign",
         Change::Moved(..) => "moved",
         Change::Latched(..) => "latched",
         Change::Warned(_) => "warned",

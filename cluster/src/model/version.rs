@@ -156,6 +156,8 @@ gates! {
         shards_keep_flows
     }
     SIXTH {
+        /// Whether `Change::Foreign` can be proposed.
+        records_foreign_streams,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }
@@ -184,6 +186,7 @@ impl Version {
             separates_tenants: self.separates_tenants(),
             records_events: self.records_events(),
             passes_channels: self.passes_channels(),
+            records_foreign_streams: self.records_foreign_streams(),
             matching: self.matching(),
         }
     }

@@ -518,6 +518,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Latched(..)
         | Change::Transfers(_)
         | Change::Event(_)
+        | Change::Foreign(_)
         | Change::Warned(_) => true,
     }
 }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use crate::{
-    Admit, Attempt, CallId, Confirm, End, Identified, IvrState, Mark, PendingInvite, Progress,
-    Refuse, Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
+    Admit, Attempt, CallId, Confirm, End, ForeignStream, Identified, IvrState, Mark, PendingInvite,
+    Progress, Refuse, Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
 };
 
 /// A change to an admitted call.
@@ -60,6 +60,8 @@ pub enum Change {
     Reinvite(Option<Box<PendingInvite>>),
     /// An event for the CDR. Since version 16.
     Event(String),
+    /// The relay drops a stream of an earlier call. Since version 17.
+    Foreign(ForeignStream),
 }
 
 impl Change {
@@ -125,6 +127,7 @@ impl CallCommand {
                 | Change::Latched(..)
                 | Change::Warned(_)
                 | Change::Event(_)
+                | Change::Foreign(_)
                 | Change::Update(_)
                 | Change::End(_)
                 | Change::Mark(_)

@@ -16,8 +16,8 @@ use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, IvrState, LegState, Mark,
-    PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, ForeignStream, IvrState, LegState,
+    Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
 };
 
 /// The phase of a call.
@@ -153,6 +153,9 @@ pub struct CallRecord {
     /// Its visits to queues.
     #[serde(index = 21, skip_serializing_if = "QueueVisits::is_empty")]
     pub queues: QueueVisits,
+    /// The streams of earlier calls that arrive at its ports. Since version 17.
+    #[serde(index = 22, skip_serializing_if = "Vec::is_empty")]
+    pub foreign: Vec<ForeignStream>,
 }
 
 impl CallRecord {
@@ -192,6 +195,7 @@ impl CallRecord {
             events: Vec::new(),
             order: None,
             queues: QueueVisits::default(),
+            foreign: Vec::new(),
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -274,6 +278,7 @@ impl CallRecord {
             Change::Reinvite(pending) => self.reinvite.clone_from(pending),
             Change::Event(event) if self.events.contains(event) => {}
             Change::Event(event) => self.events.push(event.clone()),
+            Change::Foreign(stream) => self.foreign.push(*stream),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
             Change::Moved(side, remote) => {

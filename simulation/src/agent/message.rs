@@ -110,7 +110,8 @@ impl Message {
         self.media_address().expect("it has SDP")
     }
 
-    pub(super) fn media_address(&self) -> Option<SocketAddr> {
+    /// The address of the first stream in its SDP.
+    pub fn media_address(&self) -> Option<SocketAddr> {
         let address = self
             .sdp_line("c=")
             .rsplit(' ')

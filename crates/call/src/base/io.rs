@@ -8,7 +8,7 @@ use bytes::Bytes;
 use env::{Attachment, AttachmentEvent, Playback, RelayEntry};
 use machine::{Instant, WallTime};
 use passport::{Attestation, Verstat};
-use record::{CallCommand, Flow, LegQuality, Mark, Outcome, Ports, Side};
+use record::{CallCommand, Flow, ForeignStream, LegQuality, Mark, Outcome, Ports, Side};
 use sip::OwnedMessage;
 use trunk::{Hop, Name, Party, ServiceUrl, Wanted};
 
@@ -104,6 +104,8 @@ pub enum Input {
     Attachment(u16, AttachmentEvent),
     /// The relay latched onto the address that a peer really sends a stream from.
     Latched(Side, u8, SocketAddr),
+    /// The relay drops a stream of an earlier call.
+    Foreign(ForeignStream),
     /// The answer to `RelayChange::Count`.
     Counted {
         /// When the caller's last packet arrived at this node.
@@ -222,6 +224,8 @@ pub enum RelayChange {
     Borrow(Side, usize, Ranges),
     /// A mark that the relay asked for is recorded.
     Recorded(Mark),
+    /// Drop a stream that an earlier owner of the call has recorded.
+    Block(ForeignStream),
     /// Play audio on a stream and listen for DTMF until the next such command; `None` stops.
     PlayAudio(u8, Option<Box<Playback>>),
     /// The peer of this side sent a digit by INFO, with its duration in milliseconds: send it to the far side on this

@@ -13,7 +13,7 @@ use sip::{Framing, OwnedMessage};
 use crate::base::call_context::CallTimer;
 use crate::base::call_context::{CallContext, CallState, UnacknowledgedOk, Waiting};
 use crate::base::hangup::Hangup;
-use crate::base::io::TakePorts;
+use crate::base::io::{RelayChange, TakePorts};
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::call::Call;
@@ -68,6 +68,10 @@ impl Call {
         }
         call.abandoned = Abandoned::restore(record, call.cx.resources());
         let ports = call.media.find_ports(&call.cx, record, ports);
+        // Before the relay learns the peers' addresses, which would admit these streams.
+        for stream in &record.foreign {
+            call.cx.relay(RelayChange::Block(*stream));
+        }
         match &record.phase {
             Phase::Ringing { early, cancelled } => {
                 let caller = invite.zip(invitation.as_ref().map(|invitation| invitation.flow()));

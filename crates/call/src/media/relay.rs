@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
-use record::{CdrEvent, Change, Flow, Mark, Ports, Rehome, Side};
+use record::{CdrEvent, Change, Flow, ForeignStream, Mark, Ports, Rehome, Side};
 use sdp::{Direction, Session};
 use sip::{Message, OwnedMessage};
 use smallvec::SmallVec;
@@ -371,6 +371,16 @@ impl Media {
             })),
             waiting,
         );
+    }
+
+    /// Records a stream of an earlier call, so that a successor drops it too.
+    pub fn propose_foreign(cx: &mut CallContext, stream: ForeignStream) {
+        if machine::museum::planted("foreign-stream-forgotten") {
+            return;
+        }
+        if cx.is_active() && cx.context().features().records_foreign_streams {
+            cx.lazy(Change::Foreign(stream));
+        }
     }
 
     /// Proposes a mark that the relay has asked for.

@@ -392,6 +392,14 @@ pub static PLANTS: &[Plant] = &[
         .within("--only shard-crash --busy"),
     plant("no-ports-spared", "a new call gets the port of one that only a shard knows", "I-37")
         .by_test("a_call_with_a_spare_port_is_the_main_groups"),
+    plant("restored-ports-unreserved", "a call takes the ports of one that is still being restored", "I-37")
+        .by_test("a_takeover_reserves_the_ports_before_any_actor_runs"),
+    plant("free-ports-unwatched", "a port that still receives goes to the next call", "I-37")
+        .by_test("a_successor_watches_free_ports_before_its_first_call"),
+    plant("earlier-stream-forwarded", "a call gets the stream of its port's last call", "I-37")
+        .by_test("an_earlier_stream_stays_out_of_the_next_call_also_after_a_takeover"),
+    plant("foreign-stream-forgotten", "a successor forwards the stream of an earlier call", "I-37")
+        .by_test("an_earlier_stream_stays_out_of_the_next_call_also_after_a_takeover"),
     plant("salvaged-without-the-last-entries", "a lost shard's calls lack what its log has", "I-31")
         .by_test("the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_restarted"),
     plant(

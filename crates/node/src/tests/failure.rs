@@ -105,6 +105,33 @@ async fn a_call_that_is_given_up_before_its_actor_has_run_binds_no_ports() {
     assert_eq!(sessions.len(), 0);
 }
 
+#[tokio::test]
+async fn a_takeover_reserves_the_ports_before_any_actor_runs() {
+    let bench = Bench::beside(None).await;
+    bench.apply_with_media("anchored", "").await;
+    let call = bench.answered("restored").await.call;
+    let parts = &bench.node.parts;
+    let sessions = &parts.calls.common.sessions;
+    let record = parts.site.cluster.record(call).expect("committed");
+    let home = parts.homes.get(record.home).expect("held");
+    parts.calls.of(call).expect("live").abandon(call);
+    bench
+        .until("its media is gone", || sessions.is_empty())
+        .await;
+
+    parts.home_controller.adopt_all();
+    parts.home_controller.rebuild_adopted().await;
+    assert!(sessions.is_empty(), "its actor has not run");
+    // Emergency calls may take every port that is left.
+    let ranges = [home.media_ports.clone()];
+    let taken: Vec<_> = std::iter::from_fn(|| home.ports.take(parts.site.now(), 1, &ranges, true))
+        .flatten()
+        .collect();
+    let recorded = record.admit.ports.as_ref().expect("anchored");
+    assert!(recorded.pairs().all(|pair| !taken.contains(&pair)));
+    bench.until("it relays again", || sessions.len() == 1).await;
+}
+
 /// Entering a home takes time, in which the cluster may give it to another node.
 #[tokio::test]
 async fn a_home_that_the_node_no_longer_holds_is_not_opened() {

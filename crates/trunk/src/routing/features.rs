@@ -25,6 +25,8 @@ pub struct Features {
     pub records_events: bool,
     /// A placed call passes its channel on to its second leg.
     pub passes_channels: bool,
+    /// A call's record can have the streams of earlier calls that arrive at its ports.
+    pub records_foreign_streams: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -42,6 +44,7 @@ impl Features {
         separates_tenants: true,
         records_events: true,
         passes_channels: true,
+        records_foreign_streams: true,
         matching: Matching::ByForm,
     };
 }

@@ -137,6 +137,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Latched(..) => "Latched",
             Change::Warned(_) => "Warned",
             Change::Event(_) => "Event",
+            Change::Foreign(_) => "Foreign",
             Change::Transfers(_) => "Transfers",
             Change::Replace(_) => "Replace",
             Change::Proof(_) => "Proof",

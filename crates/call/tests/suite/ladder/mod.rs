@@ -409,7 +409,8 @@ impl World {
                         self.streams.push(stream.clone());
                     }
                 }
-                Output::Relay(call::RelayChange::Pause(..)) | Output::Locate { .. } => {}
+                Output::Relay(call::RelayChange::Pause(..) | call::RelayChange::Block(_))
+                | Output::Locate { .. } => {}
                 Output::Lookup(lookup_request) => self.lookup_requests.push(*lookup_request),
                 Output::LocatePeer { name, wanted, .. } => self.sought.push((name, wanted)),
             }

@@ -8,7 +8,7 @@ use ::call::{
     Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Context, Findings,
     Input, Output, RelayChange,
 };
-use env::{BoxFuture, RelayEntry};
+use env::{BoxFuture, RelayEntry, RtpSource};
 use futures::future::{Either, select};
 use machine::museum::planted;
 use machine::{Instant, WallTime};
@@ -718,6 +718,13 @@ impl CallActor {
                     relay.set_paused(id, is_paused, &except)
                 })
             }
+            RelayChange::Block(foreign) => self.on_stream(id, foreign.stream, |relay, id| {
+                let source = RtpSource {
+                    address: foreign.from,
+                    ssrc: foreign.ssrc,
+                };
+                relay.block(id, foreign.side.into(), source)
+            }),
             RelayChange::Recorded(mark) => {
                 if let Some((_, media)) = self.calls.media(id) {
                     media.send(media::Msg::Recorded(mark));

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
-use ::call::{Input, LegQuality, Mark, Side};
+use ::call::{ForeignStream, Input, LegQuality, Mark, Side};
 use env::{Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
@@ -327,9 +327,14 @@ impl MediaActor {
             RelayEvent::Latched { id, side, remote } => {
                 Input::Latched(side_of(side), Session::index_of(id), remote.rtp)
             }
-            RelayEvent::Foreign { source, .. } => {
+            RelayEvent::Foreign { id, side, source } => {
                 tracing::warn!(call = %session.call, from = %source.address, "dropping the RTP of an earlier call on this port; its sender may have missed a BYE");
-                return;
+                Input::Foreign(ForeignStream {
+                    side: side_of(side),
+                    stream: Session::index_of(id),
+                    from: source.address,
+                    ssrc: source.ssrc,
+                })
             }
             RelayEvent::Silent { side, .. } => Input::Silent(side_of(side)),
             RelayEvent::Mark { id, side, mark } => {

@@ -46,7 +46,7 @@ impl HomeController {
 
     /// Rebuilds the calls that were adopted into homes which this node holds already. Those of a home that it enters
     /// are rebuilt with it.
-    pub(super) async fn rebuild_adopted(&self) {
+    pub(crate) async fn rebuild_adopted(&self) {
         let adopted = std::mem::take(&mut *lock(&self.moves.adopted));
         let records = adopted
             .into_iter()
