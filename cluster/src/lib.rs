@@ -27,12 +27,12 @@ pub use cluster::billing_watch::BillingWatch;
 pub use cluster::dispatch::FrameSink;
 pub use cluster::{Cluster, Health, Status};
 pub use command::{
-    Batch, Boot, Booted, Command, DrainedUntil, Encoding, Held, NodePlacement, Outcome, Refused,
-    Stamped, Verdict,
+    Batch, Boot, Booted, Command, DrainedUntil, Encoding, ForTenants, Held, NodePlacement, Outcome,
+    Refused, Stamped, TenantCommand, Verdict,
 };
 pub use config::Config;
 pub use liveness::{detector, fence, lease};
-pub use model::access::{AccessOrder, Deed, Edit, Principal, Right, Role, Token};
+pub use model::access::{AccessOrder, Attribution, Deed, Edit, Principal, Right, Role, Token};
 pub use model::balance::{Balance, BalanceOrder, Payment};
 pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
 pub use model::calendar::CalendarReport;

@@ -258,6 +258,7 @@ fn command_name(command: &Command) -> &'static str {
             ShardCommand::HandOver(_) => "shard-hand-over",
         },
         Command::Orders(_) => "orders",
+        Command::ForTenants(order) => command_name(&order.command.clone().into()),
     }
 }
 

@@ -9,7 +9,7 @@ use machine::WallTime;
 use trunk::{Money, Name, Resources, Sum, Tenant, TenantId};
 
 use crate::cluster::Cluster;
-use crate::command::Command;
+use crate::command::{Command, TenantCommand};
 use crate::model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, TenantAlert};
 use crate::projection::{Dimension, Period, UsageError, UsageQuery};
 use crate::replica::proposer::Urgency;
@@ -77,7 +77,11 @@ impl BillingWatch {
             alerts.extend(changes(cluster, AlertKind::UnusualSpending, unusual, now));
         }
         for chunk in alerts.chunks(ORDER_MAX).take(ORDERS_MAX) {
-            propose(BillingOrder::Alerts(chunk.to_vec()));
+            // If a tenant is deleted meanwhile, the next check proposes the alerts of the others again.
+            let tenants = chunk.iter().map(|alert| resources.tenant_id(&alert.tenant));
+            let order = TenantCommand::Billing(Box::new(BillingOrder::Alerts(chunk.to_vec())));
+            let command = cluster.for_tenants(tenants).with_tenant_ids(order);
+            cluster.proposer().submit(command, Urgency::Soon);
         }
     }
 

@@ -7,7 +7,7 @@ use trunk::{Applied, ApplyError, Change, Resource, Row};
 
 use super::Cluster;
 use crate::codec;
-use crate::command::{Command, Outcome, Refused};
+use crate::command::{Command, Outcome, Refused, TenantCommand};
 use crate::model::access::Edit;
 use crate::replica::proposer::Urgency;
 use crate::state::{Activation, Item, Kept, Piece, PromptKey, Restore, StageOrder, State};
@@ -47,11 +47,11 @@ impl<'a> Loader<'a> {
         }
         let command = match seen {
             Some(seen) if self.cluster.read(|state| state.version().has_tokens()) => {
-                Command::Edit(Box::new(Edit::Put(seen, set)))
+                TenantCommand::Edit(Box::new(Edit::Put(seen, set)))
             }
-            _ => Command::PutResources(set),
+            _ => TenantCommand::PutResources(set),
         };
-        let outcome = self.cluster.proposer().ask(command).await?;
+        let outcome = self.cluster.ask(command).await?;
         put_result(outcome, Vec::new())
     }
 
@@ -161,12 +161,16 @@ impl<'a> Loader<'a> {
                 codec::append(&item, &mut chunk);
             }
             let is_last = chunk.is_empty();
-            let order = if is_last {
-                StageOrder::Activate(id, condition)
+            let outcome = if is_last {
+                let order = StageOrder::Activate(id, condition);
+                self.cluster.ask(TenantCommand::Stage(order)).await?
             } else {
-                StageOrder::Chunk(id, chunk)
+                self.ask(StageOrder::Chunk(id, chunk)).await?
             };
-            let outcome = self.ask(order).await?;
+            if matches!(outcome, Outcome::Refused(Refused::TenantDeleted(_))) {
+                // The order has not reached the stage, which remains to be abandoned.
+                return Some(outcome);
+            }
             if is_last || outcome != Outcome::Done {
                 self.open = None;
                 return Some(outcome);

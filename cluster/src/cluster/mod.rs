@@ -19,7 +19,6 @@ use env::{BoxFuture, Purpose, Task};
 use machine::{ClusterTime, Instant};
 use record::{Incarnation, NodeId};
 use tokio::sync::Notify;
-use trunk::Kind;
 
 use crate::command::{Boot, Booted, Command, Outcome};
 use crate::config::Config;
@@ -87,6 +86,8 @@ pub struct Status {
 #[derive(Clone)]
 pub struct Cluster {
     shared: Arc<Shared>,
+    /// See [`Cluster::for_tenants`].
+    tenants: Box<[trunk::TenantId]>,
 }
 
 struct Shared {
@@ -223,7 +224,10 @@ impl Cluster {
             seams,
         });
         shared.start_tasks();
-        Ok(Cluster { shared })
+        Ok(Cluster {
+            shared,
+            tenants: Box::default(),
+        })
     }
 
     /// This node's id.
@@ -408,18 +412,6 @@ impl Cluster {
                 }
                 result => return result,
             }
-        }
-    }
-
-    /// Removes a resource. `None` if this process was fenced off meanwhile.
-    pub async fn delete(&self, kind: Kind, name: String) -> Option<Result<(), trunk::DeleteError>> {
-        if !self.read(|state| state.version().knows(kind)) {
-            return Some(Err(trunk::DeleteError::Unknown { kind, name }));
-        }
-        let command = Command::DeleteResource { kind, name };
-        match self.shared.proposer.ask(command).await? {
-            Outcome::Deleted(result) => Some(result),
-            _ => None,
         }
     }
 

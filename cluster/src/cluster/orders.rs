@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use machine::museum::planted;
 use record::CallId;
-use trunk::{Kind, Name, Resource};
+use trunk::{Kind, Name, Resource, TenantId};
 
 use crate::cluster::Cluster;
 use crate::cluster::loader::{self, Loader};
-use crate::command::{Command, Outcome, Refused};
-use crate::model::access::{AccessOrder, Deed, Edit, Token};
+use crate::command::{Command, ForTenants, Outcome, Refused, TenantCommand};
+use crate::model::access::{AccessOrder, Attribution, Deed, Edit, Token};
 use crate::model::balance::{BalanceOrder, Payment};
 use crate::model::billing::BillingOrder;
 use crate::model::certificate::{CertificateNote, SharedCertificate};
@@ -17,6 +18,35 @@ use crate::replica::proposer::Urgency;
 use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_user_share};
 
 impl Cluster {
+    /// A handle whose changes are for these tenants. They are refused if they would reach a later tenant of the same name, or
+    /// the next owner of a trunk.
+    pub fn for_tenants(&self, tenants: impl IntoIterator<Item = TenantId>) -> Cluster {
+        Cluster {
+            shared: self.shared.clone(),
+            tenants: tenants.into_iter().collect(),
+        }
+    }
+
+    /// Proposes a command for this handle's tenants. `None` if this process was fenced off meanwhile.
+    pub async fn ask(&self, command: TenantCommand) -> Option<Outcome> {
+        self.proposer().ask(self.with_tenant_ids(command)).await
+    }
+
+    /// Adds the ids of this handle's tenants to a command, if every node can read them.
+    pub(super) fn with_tenant_ids(&self, command: TenantCommand) -> Command {
+        if !self.carries_tenant_ids() {
+            return command.into();
+        }
+        Command::ForTenants(Box::new(ForTenants {
+            tenants: self.tenants.to_vec(),
+            command,
+        }))
+    }
+
+    fn carries_tenant_ids(&self) -> bool {
+        !self.tenants.is_empty() && self.read(|state| state.version().carries_tenant_ids())
+    }
+
     /// Proposes this node's zone and weight unless the state has them. Call it periodically: during an upgrade it has
     /// to wait for the last node.
     pub fn set_placement(&self, placement: &crate::NodePlacement) {
@@ -31,9 +61,10 @@ impl Cluster {
         &self,
         set: Vec<Resource>,
     ) -> Option<Result<Vec<trunk::Applied>, trunk::ApplyError>> {
+        let by_name = self.for_tenants([]);
         loop {
             // Only another change of the same resources refuses it.
-            if let Ok(result) = self.put_at(None, set.clone()).await? {
+            if let Ok(result) = by_name.put_at(None, set.clone()).await? {
                 return Some(result);
             }
         }
@@ -56,7 +87,7 @@ impl Cluster {
 
     /// Deletes a prompt, and returns whether it existed. `None` if this process was fenced off meanwhile.
     pub async fn delete_prompt(&self, key: PromptKey) -> Option<bool> {
-        Some(self.proposer().ask(Command::DeletePrompt(key)).await? == Outcome::Done)
+        Some(self.ask(TenantCommand::DeletePrompt(key)).await? == Outcome::Done)
     }
 
     /// Puts resources in place; with a version, only if there was no other change since they were at it. `Refused::Stale` if there
@@ -68,18 +99,29 @@ impl Cluster {
         outcome
     }
 
-    /// Removes a resource, under the same condition.
+    /// Removes a resource, whoever owns it. `None` if this process was fenced off meanwhile.
+    pub async fn delete(&self, kind: Kind, name: String) -> Option<Result<(), trunk::DeleteError>> {
+        self.for_tenants([]).delete_at(None, kind, name).await?.ok()
+    }
+
+    /// Removes a resource, under the condition of [`Cluster::put_at`].
     pub async fn delete_at(
         &self,
-        version: u64,
+        version: Option<u64>,
         kind: Kind,
         name: String,
     ) -> Option<Result<Result<(), trunk::DeleteError>, Refused>> {
-        if !self.read(|state| state.version().has_tokens()) {
-            return self.delete(kind, name).await.map(Ok);
+        let format = self.read(crate::State::version);
+        if !format.knows(kind) {
+            return Some(Ok(Err(trunk::DeleteError::Unknown { kind, name })));
         }
-        let edit = Edit::Delete(version, kind, name);
-        match self.proposer().ask(Command::Edit(Box::new(edit))).await? {
+        let command = match version {
+            Some(version) if format.has_tokens() => {
+                TenantCommand::Edit(Box::new(Edit::Delete(version, kind, name)))
+            }
+            _ => TenantCommand::DeleteResource(kind, name),
+        };
+        match self.ask(command).await? {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -93,7 +135,7 @@ impl Cluster {
         numbers: Vec<Name>,
     ) -> Option<Result<Result<(), trunk::DeleteError>, Refused>> {
         let edit = Edit::DeleteNumbers(version, numbers);
-        match self.proposer().ask(Command::Edit(Box::new(edit))).await? {
+        match self.ask(TenantCommand::Edit(Box::new(edit))).await? {
             Outcome::Deleted(result) => Some(Ok(result)),
             Outcome::Refused(why) => Some(Err(why)),
             _ => None,
@@ -102,7 +144,8 @@ impl Cluster {
 
     /// Changes a block list. `None` if this process was fenced off meanwhile.
     pub async fn change_blocklist(&self, change: trunk::ListChange) -> Option<Result<(), Refused>> {
-        self.execute(Command::Blocklist(Box::new(change))).await
+        self.execute(self.with_tenant_ids(TenantCommand::Blocklist(Box::new(change))))
+            .await
     }
 
     /// Adds an API token. `None` if this process was fenced off meanwhile.
@@ -139,7 +182,8 @@ impl Cluster {
         {
             return Some(Err(why));
         }
-        self.execute(Command::User(Box::new(order))).await
+        self.execute(self.with_tenant_ids(TenantCommand::User(Box::new(order))))
+            .await
     }
 
     /// Appends entries to the audit log. `author` is the tenant of the token or user that has made them. `None` if this
@@ -149,18 +193,37 @@ impl Cluster {
         author: Option<Name>,
         deeds: Vec<Deed>,
     ) -> Option<Result<(), Refused>> {
-        let order = if self.read(|state| state.version().keeps_audit_files()) {
+        let mut has_ids = self.carries_tenant_ids();
+        if planted("late-audit-entry-by-name") {
+            has_ids = false;
+        }
+        let order = if has_ids {
+            let entries = deeds
+                .into_iter()
+                .map(|deed| self.attribute(deed, author.as_ref()));
+            AccessOrder::NoteFor(entries.collect())
+        } else if self.read(|state| state.version().keeps_audit_files()) {
             AccessOrder::NoteBy(author, deeds)
         } else {
             AccessOrder::Note(deeds)
         };
-        self.change_access(order).await
+        // The entry of a tenant that has been deleted meanwhile is not refused: the provider still reads it.
+        self.execute(Command::Access(Box::new(order))).await
+    }
+
+    fn attribute(&self, deed: Deed, author: Option<&Name>) -> (Deed, Attribution) {
+        let tenant = deed.tenant.as_ref();
+        let owner = self.tenants.iter().find(|id| Some(id.name()) == tenant);
+        let attribution = Attribution {
+            owner: owner.cloned(),
+            is_by_owner: owner.is_some() && author == tenant,
+        };
+        (deed, attribution)
     }
 
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.
     pub async fn unbind(&self, trunk: trunk::Name, account: u8, device: Option<u32>) -> Option<()> {
-        self.proposer()
-            .ask(Command::Unbind(trunk, account, device))
+        self.ask(TenantCommand::Unbind(trunk, account, device))
             .await
             .map(drop)
     }
@@ -201,7 +264,8 @@ impl Cluster {
     }
 
     async fn change_access(&self, order: AccessOrder) -> Option<Result<(), Refused>> {
-        self.execute(Command::Access(Box::new(order))).await
+        self.execute(self.with_tenant_ids(TenantCommand::Access(Box::new(order))))
+            .await
     }
 
     /// Adds money to a tenant's balance, or takes some back. `None` if this process was fenced off meanwhile.
@@ -244,7 +308,8 @@ impl Cluster {
     }
 
     async fn order_balance(&self, order: BalanceOrder) -> Option<Result<(), Refused>> {
-        self.execute(Command::Balance(Box::new(order))).await
+        self.execute(self.with_tenant_ids(TenantCommand::Balance(Box::new(order))))
+            .await
     }
 
     /// Extends the reservations of active calls. Does not wait: the result appears in the state.

@@ -3,6 +3,7 @@
 //! Variants are added at the end and never reordered. `tests/suite/golden.rs` holds their bytes.
 
 mod positional;
+mod tenant;
 
 use std::num::NonZeroU32;
 
@@ -10,7 +11,7 @@ use machine::ClusterTime;
 use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use trunk::{Applied, ApplyError, DeleteError, Kind, Money, Name, Resource};
+use trunk::{Applied, ApplyError, DeleteError, Kind, Money, Name, Resource, TenantId};
 
 use crate::model::access::{AccessOrder, Edit};
 use crate::model::balance::BalanceOrder;
@@ -28,6 +29,7 @@ use crate::v2::OldRestore;
 
 pub use crate::model::home::FloatingHome;
 pub(crate) use positional::has_positional_form;
+pub use tenant::{ForTenants, TenantCommand};
 
 /// Commands of one node, in their order. Applied whole or not at all.
 #[derive(Clone, Debug, PartialEq)]
@@ -171,6 +173,8 @@ pub enum Command {
     Calendar(Box<crate::CalendarReport>),
     /// The proposer's restored files have the CDRs up to this number, among which these numbers are skipped. Since version 17.
     AdoptCdrs(u64, Box<crate::Skipped>),
+    /// A command with the ids of its tenants. Since version 17.
+    ForTenants(Box<ForTenants>),
 }
 
 impl Command {
@@ -200,6 +204,7 @@ impl Command {
             | Command::DeletePrompt(_)
             | Command::User(_)
             | Command::NodePlacement(_) => true,
+            Command::ForTenants(order) => !matches!(order.command, TenantCommand::Register(_)),
             Command::Billing(order) => {
                 matches!(
                     **order,
@@ -375,6 +380,14 @@ pub enum Refused {
     /// No such tenant.
     #[error("no tenant is called {0}; `banyan get tenants` lists them")]
     UnknownTenant(Name),
+    /// A tenant of a command was deleted before the command was applied.
+    #[error(
+        "the tenant {0} has just been deleted, and nothing was changed: send the request again only if it is for a new tenant of that name"
+    )]
+    TenantDeleted(TenantId),
+    /// The trunk, user or token that a command names is not its tenant's any more.
+    #[error("it has just passed to another owner, and nothing was changed")]
+    OwnerChanged,
     /// The id of a payment was used for another one.
     #[error("payment id {id} was already used for {paid}: use another id")]
     PaymentIdReused {

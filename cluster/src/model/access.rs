@@ -118,7 +118,7 @@ pub(crate) struct NotedDeed {
 
 /// The owner of an entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Attribution {
+pub struct Attribution {
     /// The tenant that may read it.
     pub(crate) owner: Option<TenantId>,
     /// Whether a token or user of that tenant has made the change.
@@ -140,6 +140,8 @@ pub enum AccessOrder {
     NoteBy(Option<Name>, Vec<Deed>),
     /// The proposer has the audit log up to this number in its files. Since version 16.
     AuditDurable(u64),
+    /// Appends entries with the ids of their tenants. Since version 17.
+    NoteFor(Vec<(Deed, Attribution)>),
 }
 
 /// A conditional change of resources: it applies only if their version is still the one that the client read.

@@ -156,6 +156,8 @@ gates! {
         shards_keep_flows
     }
     SIXTH {
+        /// Whether commands, attempts and the admissions of shards carry the ids of their tenants.
+        carries_tenant_ids,
         /// Whether `Change::Foreign` can be proposed.
         records_foreign_streams,
         /// Whether a restore skips values of `seq`, and backups have the audit log.

@@ -9,9 +9,10 @@ impl Command {
     pub(crate) fn weight(&self) -> usize {
         match self {
             Command::Stage(StageOrder::Chunk(_, bytes)) => 1 + (bytes.len() >> 13),
-            Command::PutResources(_) | Command::Edit(_) | Command::Restore(_) => {
-                1 + (crate::codec::size(self) >> 13)
-            }
+            Command::PutResources(_)
+            | Command::Edit(_)
+            | Command::Restore(_)
+            | Command::ForTenants(_) => 1 + (crate::codec::size(self) >> 13),
             Command::Billing(order) if matches!(**order, BillingOrder::Close(_)) => {
                 1 + (crate::codec::size(self) >> 13)
             }

@@ -16,12 +16,14 @@ use super::shards::{Ledger, Quotas};
 use super::stage::Staging;
 use super::step::CallStep;
 use super::succession::Succession;
+use super::tenant_ids;
 use super::third_release;
 use super::windows::AllWindows;
 use super::{CalendarReport, Delta, State};
-use crate::command::{Batch, Command, Outcome, Refused, Stamped, Verdict};
+use crate::command::{Batch, Command, ForTenants, Outcome, Refused, Stamped, Verdict};
 use crate::model::access::{AccessOrder, Edit};
 use crate::model::balance::BalanceOrder;
+use crate::model::sink::SinkReport;
 use crate::model::skipped::{Sequence, Skipped};
 use crate::model::user::UserOrder;
 use crate::v2::{self, Frozen as _};
@@ -119,11 +121,7 @@ impl State {
             }
             Command::Restore(backup) => outcome(self.restore(backup, deltas)),
             Command::Health(health) => outcome(self.note_health(batch.node, health)),
-            Command::Sink(report) => {
-                let is_deliverer = self.deliverer(&report.sink) == Some(batch.node);
-                let made = self.last_seq_for(&report.sink);
-                outcome(self.sinks.note(batch.node, is_deliverer, made, report))
-            }
+            Command::Sink(report) => outcome(self.note_delivery(batch.node, report)),
             Command::Balance(order) => outcome(self.order_balance(order)),
             Command::Access(order) => outcome(self.order_access(batch.node, order)),
             Command::Edit(edit) => self.edit(batch, edit, deltas),
@@ -159,9 +157,28 @@ impl State {
             Command::User(order) => outcome(self.order_users(order)),
             Command::Connections(update) => outcome(self.update_connections(batch.node, update)),
             Command::Calendar(report) => outcome(self.set_calendar(report)),
+            Command::ForTenants(order) => self.command_for(batch, order, deltas),
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }
+    }
+
+    fn command_for(
+        &mut self,
+        batch: &Batch,
+        order: &ForTenants,
+        deltas: &mut Vec<Delta>,
+    ) -> Outcome {
+        match tenant_ids::check(self, order) {
+            Ok(()) => self.command(batch, &order.command.clone().into(), deltas),
+            Err(why) => Outcome::Refused(why),
+        }
+    }
+
+    fn note_delivery(&mut self, node: NodeId, report: &SinkReport) -> Result<(), Refused> {
+        let is_deliverer = self.deliverer(&report.sink) == Some(node);
+        let made = self.last_seq_for(&report.sink);
+        self.sinks.note(node, is_deliverer, made, report)
     }
 
     /// Records that the CDRs up to `up_to` are on a node's disk, and releases those that are on enough disks.
@@ -196,6 +213,7 @@ impl State {
             AccessOrder::NoteBy(author, deeds) => {
                 self.audit.note_by(author.as_ref(), deeds, &self.resources)
             }
+            AccessOrder::NoteFor(entries) => self.audit.note_for(entries),
             AccessOrder::AuditDurable(up_to) => {
                 let position = self.skipped(Sequence::Audit).lines_up_to(*up_to);
                 self.audit.raise_durable(node, position, &self.roster)

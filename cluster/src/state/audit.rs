@@ -147,6 +147,16 @@ impl AuditLog {
         }
     }
 
+    /// Appends entries whose requests have named their owners.
+    pub(super) fn note_for(&mut self, entries: &[(Deed, Attribution)]) {
+        for (deed, attribution) in entries {
+            self.push(NotedDeed {
+                deed: Arc::new(deed.clone()),
+                attribution: Some(attribution.clone()),
+            });
+        }
+    }
+
     /// A node has the entries up to a number in its files.
     pub(super) fn raise_durable(&mut self, node: NodeId, up_to: u64, roster: &Roster) {
         let up_to = up_to.min(self.made).max(self.durable_at(node));

@@ -48,6 +48,7 @@ mod spending;
 mod stage;
 mod step;
 mod succession;
+mod tenant_ids;
 mod tenant_shares;
 mod third_release;
 mod tokens;

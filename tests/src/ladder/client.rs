@@ -18,6 +18,8 @@ pub struct Client<'a> {
     key: Option<String>,
 }
 
+type PendingResponse = BoxFuture<'static, Option<Response>>;
+
 impl<'a> Client<'a> {
     pub(super) const fn new(ladder: &'a Ladder) -> Client<'a> {
         Client {
@@ -61,6 +63,24 @@ impl<'a> Client<'a> {
     /// Sends a request with a body of JSON or TOML.
     pub fn request(&self, method: &'static str, path: &str, body: &str) -> Response {
         self.exchange(|api| api.send(self.build(method, path, body)))
+    }
+
+    /// Sends a request, and returns a function that waits for its response.
+    pub fn begin(
+        &self,
+        method: &'static str,
+        path: &str,
+        body: &[u8],
+    ) -> impl FnOnce() -> Response + use<'a> {
+        let kind = if body.starts_with(b"{") {
+            "application/json"
+        } else {
+            "application/toml"
+        };
+        let response =
+            self.start(|api| api.send_bytes(&self.build(method, path, ""), kind, body.to_vec()));
+        let client = self.clone();
+        move || client.finish(response)
     }
 
     /// The body of a GET, which must get 200.
@@ -123,11 +143,17 @@ impl<'a> Client<'a> {
         }
     }
 
-    fn exchange(&self, send: impl FnOnce(Api) -> BoxFuture<'static, Option<Response>>) -> Response {
+    fn exchange(&self, send: impl FnOnce(Api) -> PendingResponse) -> Response {
+        self.finish(self.start(send))
+    }
+
+    fn start(&self, send: impl FnOnce(Api) -> PendingResponse) -> PendingResponse {
         let node = self.node.unwrap_or_else(|| self.ladder.holder());
-        let mut pending = self
-            .ladder
-            .with(|stage| send(stage.members.api(node).expect("the node is up")));
+        self.ladder
+            .with(|stage| send(stage.members.api(node).expect("the node is up")))
+    }
+
+    fn finish(&self, mut pending: PendingResponse) -> Response {
         let response = self.ladder.until(RESPONSE_MAX, |_| {
             match pending
                 .as_mut()

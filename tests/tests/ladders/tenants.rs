@@ -94,6 +94,7 @@ fn tenant_places(ladder: &Ladder, from: &str, caller_id: &str) {
             account: None,
         },
         targets: [from, "number:+31612340000"].map(spec),
+        tenant: None,
         is_restricted: true,
         caller_id: caller_id.to_owned(),
         key: format!("{:?}", ladder.elapsed()),

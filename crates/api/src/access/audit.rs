@@ -117,8 +117,9 @@ impl Client {
             let more = format!("{} more", count - AUDITED_MAX);
             deeds.push(deed("resources", &more, &self.tenant));
         }
+        let cluster = self.cluster_for(node, deeds.iter().flat_map(|deed| &deed.tenant));
         // The change is already applied, so the request succeeds even if the audit entry fails.
-        if await_commit(node.cluster().note(self.tenant.clone(), deeds))
+        if await_commit(cluster.note(self.tenant.clone(), deeds))
             .await
             .is_err()
         {
@@ -140,10 +141,7 @@ pub(crate) async fn list(
     let after = query.after;
     let limit = query.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
     let cluster = node.cluster().clone();
-    let owner = client
-        .tenant
-        .as_ref()
-        .map(|tenant| cluster.read(|state| state.resources().tenant_id(tenant)));
+    let owner = client.tenant_id();
     // One more shows whether another page follows.
     let read =
         move || cluster.audit_log(owner.as_ref(), after, limit + usize::from(after.is_some()));

@@ -72,13 +72,6 @@ impl Authenticator {
         from: Option<IpAddr>,
         node: &NodeHandle,
     ) -> Result<(Client, Option<Quota>), Problem> {
-        let client = |who: &str, credential| Client {
-            who: who.to_owned(),
-            from,
-            role: Role::Admin,
-            tenant: None,
-            credential,
-        };
         let headers = request.headers();
         let given = headers
             .get(header::AUTHORIZATION)
@@ -94,6 +87,20 @@ impl Authenticator {
             );
             return Ok((client, Some(quota)));
         }
+        let digest = given.map(digest);
+        let (known, has_tokens, tenant_ids) = node.cluster().read(|state| {
+            let known = digest.and_then(|digest| state.token_with_secret(&digest).cloned());
+            let tenant_ids = state.resources().former_tenants.clone();
+            (known, state.tokens().len() > 0, tenant_ids)
+        });
+        let client = |who: &str, credential| Client {
+            who: who.to_owned(),
+            from,
+            role: Role::Admin,
+            tenant: None,
+            credential,
+            tenant_ids,
+        };
         if let (Some(given), Some(token)) = (given, &self.token)
             && constant_time_eq(given, token.as_bytes())
         {
@@ -102,11 +109,6 @@ impl Authenticator {
                 Some(self.count_request(FILE_TOKEN_NAME)),
             ));
         }
-        let digest = given.map(digest);
-        let (known, has_tokens) = node.cluster().read(|state| {
-            let known = digest.and_then(|digest| state.token_with_secret(&digest).cloned());
-            (known, state.tokens().len() > 0)
-        });
         if let Some(token) = known {
             if let Some(end) = token.ends_at.filter(|end| *end <= node.wall()) {
                 return Err(Problem::unauthorized(format!(
@@ -220,6 +222,7 @@ pub(crate) async fn authenticate(
         Err(problem) => return problem.into_response(),
     };
     let allowed = client.authorize(needs);
+    let tenant = client.tenant_id();
     request.extensions_mut().insert(client);
     let admitted = match &quota {
         Some(quota) if quota.is_over => Err(Problem::rate_limited(quota.limit, quota.reset_s)),
@@ -229,6 +232,15 @@ pub(crate) async fn authenticate(
         Err(problem) => problem.into_response(),
         Ok(()) => next.run(request).await,
     };
+    // A request can wait for its body or for a permit. What it has read by name since may be a later tenant's.
+    if let Some(id) = tenant
+        && !node
+            .cluster()
+            .read(|state| state.resources().has_tenant(&id))
+    {
+        response =
+            Problem::unauthorized(format!("the tenant {id} has been deleted")).into_response();
+    }
     let Some(quota) = quota else { return response };
     let headers = response.headers_mut();
     headers.insert("x-ratelimit-limit", quota.limit.into());

@@ -6,11 +6,12 @@ pub(crate) mod rights;
 pub(crate) mod routes;
 pub(crate) mod tokens;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use cluster::Role;
+use cluster::{Cluster, Role};
 use node::NodeHandle;
-use trunk::{Name, Resource, Resources, Word};
+use trunk::{FormerTenants, Name, Resource, Resources, TenantId, Word};
 
 use crate::problem::Problem;
 
@@ -33,6 +34,8 @@ pub(crate) struct Client {
     /// The tenant that it is restricted to; absent: unrestricted.
     pub(crate) tenant: Option<Name>,
     pub(crate) credential: Credential,
+    /// The ids that tenants' names had when the credential was checked. They hold for the whole request.
+    pub(crate) tenant_ids: FormerTenants,
 }
 
 /// What a client has presented.
@@ -77,6 +80,24 @@ impl Client {
             ))),
             _ => Ok(()),
         }
+    }
+
+    /// The id of the tenant that it is restricted to.
+    pub(crate) fn tenant_id(&self) -> Option<TenantId> {
+        Some(self.tenant_ids.present_id(self.tenant.as_ref()?))
+    }
+
+    /// The handle through which it changes the objects of these tenants.
+    pub(crate) fn cluster_for<'a>(
+        &self,
+        node: &NodeHandle,
+        tenants: impl IntoIterator<Item = &'a Name>,
+    ) -> Cluster {
+        let names: BTreeSet<&Name> = tenants.into_iter().collect();
+        let ids = names
+            .into_iter()
+            .map(|name| self.tenant_ids.present_id(name));
+        node.cluster().for_tenants(ids)
     }
 
     /// Whether its token or session is still valid.

@@ -132,7 +132,8 @@ pub(crate) async fn create(
         body.delete_recordings,
     )
     .await?;
-    match await_commit(node.cluster().grant(token.clone())).await? {
+    let cluster = client.cluster_for(&node, &token.tenant);
+    match await_commit(cluster.grant(token.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(error @ Refused::UnknownTenant(_))) => {
             return Err(Problem::not_found(error.to_string()));
@@ -196,7 +197,8 @@ pub(crate) async fn revoke(
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
     let token = find(&node, &name)?;
-    match await_commit(node.cluster().withdraw(token.name.clone())).await? {
+    let cluster = client.cluster_for(&node, &token.tenant);
+    match await_commit(cluster.withdraw(token.name.clone())).await? {
         Some(Ok(())) => {}
         Some(Err(_)) => return Err(unknown(&name)),
         None => return Err(fenced()),

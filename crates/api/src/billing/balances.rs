@@ -139,7 +139,8 @@ pub(crate) async fn pay(
         ));
     }
     let what = format!("paid {} {currency} as {}", payment.amount, payment.id);
-    match await_commit(node.cluster().pay(name.clone(), currency, payment.clone())).await? {
+    let cluster = client.cluster_for(&node, [&name]);
+    match await_commit(cluster.pay(name.clone(), currency, payment.clone())).await? {
         Some(Ok(())) => {
             // Of a repeated payment the balance keeps the first, which has another time.
             let is_new = node.cluster().read(|state| {

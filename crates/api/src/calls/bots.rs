@@ -38,7 +38,7 @@ pub(crate) struct CompletedCall {
 
 /// The trunk whose stream key a request has presented.
 #[derive(Clone, Debug)]
-pub(crate) struct KeyOwner(Name);
+pub(crate) struct KeyOwner(Name, Option<trunk::TenantId>);
 
 /// GET /v1/trunks/{name}/stream-key.
 pub(crate) async fn stream_key(
@@ -75,16 +75,15 @@ pub(crate) async fn authenticate(
         return response;
     };
     let node = &auth_state.node;
-    match node
-        .cluster()
-        .read(|state| state.resources().trunks.get(name).cloned())
-    {
+    let resources = node.cluster().read(|state| state.resources().clone());
+    match resources.trunks.get(name).cloned() {
         Some(trunk)
             if constant_time_eq(password.as_bytes(), node.stream_key(&trunk).as_bytes()) =>
         {
-            request
-                .extensions_mut()
-                .insert(KeyOwner(trunk.name.clone()));
+            request.extensions_mut().insert(KeyOwner(
+                trunk.name.clone(),
+                resources.tenant_id_of_trunk(name),
+            ));
             next.run(request).await
         }
         _ => Problem::unauthorized(WRONG_KEY).into_response(),
@@ -110,10 +109,9 @@ pub(crate) async fn hang_up(
         .as_ref()
         .map(|client| VisibleCalls::of(&node, client));
     let is_allowed = |call: &LiveCall<'_>| match (&owner, &visible) {
-        // The key of a trunk's new tenant does not end the calls of the former one.
-        (Some(Extension(KeyOwner(trunk))), _) => {
-            is_call_of(*call, trunk)
-                && owners.of_trunk(call.id(), trunk) == owners.resources().tenant_id_of_trunk(trunk)
+        // If a trunk changes hands, the key of one tenant does not end the calls of the other.
+        (Some(Extension(KeyOwner(trunk, tenant))), _) => {
+            is_call_of(*call, trunk) && owners.of_trunk(call.id(), trunk) == *tenant
         }
         (None, Some(visible)) => visible.controls(*call),
         (None, None) => false,

@@ -103,6 +103,10 @@ pub(crate) async fn originate(
     };
     let placing = Placing {
         party,
+        tenant: trunk
+            .tenant
+            .as_ref()
+            .map(|name| client.tenant_ids.present_id(name)),
         targets,
         is_restricted,
         caller_id,
@@ -144,6 +148,16 @@ async fn await_admission(node: &NodeHandle, placing: &Placing) -> Result<Placeme
             key.and_then(|key| node.cluster().read(|state| state.placement(&key)))
         {
             return Ok(placement);
+        }
+        // An INVITE that has been sent may still be admitted, for the former tenant.
+        if key.is_none()
+            && node
+                .cluster()
+                .read(|state| placing.has_lost_trunk(state.resources()))
+        {
+            return Err(Problem::conflict(
+                "the trunk has just left its tenant, and no call was placed",
+            ));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

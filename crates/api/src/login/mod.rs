@@ -7,21 +7,20 @@ pub(crate) mod sessions;
 mod throttle;
 pub(crate) mod users;
 
-use cluster::{Refused, UserOrder};
-use node::NodeHandle;
+use cluster::{Cluster, Refused, UserOrder};
 
 use crate::commit::{await_commit, fenced};
 use crate::problem::Problem;
 
 /// Commits a change of users or sessions.
-async fn commit(node: &NodeHandle, order: UserOrder) -> Result<(), Problem> {
-    node.cluster().version_agreed().await;
-    if !node.cluster().read(|state| state.version().has_users()) {
+async fn commit(cluster: &Cluster, order: UserOrder) -> Result<(), Problem> {
+    cluster.version_agreed().await;
+    if !cluster.read(|state| state.version().has_users()) {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which has no users: upgrade all nodes first",
         ));
     }
-    await_commit(node.cluster().order_users(order))
+    await_commit(cluster.order_users(order))
         .await?
         .ok_or_else(fenced)?
         .map_err(|why| match why {

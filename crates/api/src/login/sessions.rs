@@ -127,11 +127,12 @@ pub(crate) fn client_of(
 ) -> Result<Client, Problem> {
     let digest = digest(secret.as_bytes());
     let now = node.wall();
-    let found = node.cluster().read(|state| {
-        state
+    let (found, tenant_ids) = node.cluster().read(|state| {
+        let found = state
             .users()
             .session(&digest)
-            .map(|(user, session)| (user.clone(), session))
+            .map(|(user, session)| (user.clone(), session));
+        (found, state.resources().former_tenants.clone())
     });
     let (user, session) = found
         .filter(|(_, session)| session.ends_at() > now)
@@ -139,7 +140,7 @@ pub(crate) fn client_of(
     // Without a majority, commands would pile up.
     if session.records_use_at(now) && node.cluster().may_send() {
         let node = node.clone();
-        tokio::spawn(async move { commit(&node, UserOrder::Use(digest, now)).await });
+        tokio::spawn(async move { commit(node.cluster(), UserOrder::Use(digest, now)).await });
     }
     Ok(Client {
         who: user.name,
@@ -147,6 +148,7 @@ pub(crate) fn client_of(
         role: user.role,
         tenant: user.tenant,
         credential: Credential::Session(digest),
+        tenant_ids,
     })
 }
 
@@ -176,7 +178,11 @@ pub(crate) async fn sign_in(
         made_at: now,
         used_at: now,
     };
-    commit(&node, UserOrder::SignIn(user.name, user.password, session)).await?;
+    commit(
+        node.cluster(),
+        UserOrder::SignIn(user.name, user.password, session),
+    )
+    .await?;
     let client = client_of(&node, &secret, Some(peer.ip()))?;
     tracing::info!(user = client.who, from = %peer.ip(), "a user has signed in");
     let cookie = [(
@@ -207,7 +213,7 @@ pub(crate) async fn sign_out(
             .cluster()
             .read(|state| state.users().session(&digest).is_some())
     {
-        commit(&node, UserOrder::SignOut(digest)).await?;
+        commit(node.cluster(), UserOrder::SignOut(digest)).await?;
     }
     let removed = [false, true].map(|is_secure| (header::SET_COOKIE, cookie::set("", is_secure)));
     Ok((AppendHeaders(removed), Json(serde_json::json!({}))).into_response())
@@ -237,7 +243,7 @@ pub(crate) async fn change_password(
         .ok_or_else(|| Problem::field("current", "current: wrong password"))?;
     let password = passwords::hash(&node, &client.who, change.password).await?;
     commit(
-        &node,
+        &client.cluster_for(&node, &client.tenant),
         UserOrder::SetPassword(client.who.clone(), password, Some(session)),
     )
     .await?;

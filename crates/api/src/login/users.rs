@@ -163,7 +163,8 @@ pub(crate) async fn create(
         tenant,
         made_at: node.wall(),
     };
-    commit(&node, UserOrder::Create(user.clone())).await?;
+    let cluster = client.cluster_for(&node, &user.tenant);
+    commit(&cluster, UserOrder::Create(user.clone())).await?;
     client
         .audit(&node, "created", "user", &user.name, user.tenant.as_ref())
         .await;
@@ -188,6 +189,7 @@ pub(crate) async fn change(
     let user = find(&node, &name)?;
     let principal = Principal::from(&user);
     let User { name, tenant, .. } = user;
+    let cluster = client.cluster_for(&node, &tenant);
     let rights = RightsChange::check(
         &node,
         &client,
@@ -202,7 +204,11 @@ pub(crate) async fn change(
     if let Some(password) = body.password.or(generated.clone()) {
         rights::check_password_change(&node, &client, &principal)?;
         let password = passwords::hash(&node, &name, password).await?;
-        commit(&node, UserOrder::SetPassword(name.clone(), password, None)).await?;
+        commit(
+            &cluster,
+            UserOrder::SetPassword(name.clone(), password, None),
+        )
+        .await?;
         client
             .audit(&node, "set the password", "user", &name, tenant.as_ref())
             .await;
@@ -211,7 +217,7 @@ pub(crate) async fn change(
         .commit(&node, &client, &principal, tenant.as_ref())
         .await?;
     if let Some(role) = role {
-        commit(&node, UserOrder::SetRole(name.clone(), role)).await?;
+        commit(&cluster, UserOrder::SetRole(name.clone(), role)).await?;
         client
             .audit(
                 &node,
@@ -232,7 +238,8 @@ pub(crate) async fn delete(
     Path(name): Path<String>,
 ) -> Result<Json<UserRow>, Problem> {
     let user = find(&node, &name)?;
-    commit(&node, UserOrder::Delete(user.name.clone())).await?;
+    let cluster = client.cluster_for(&node, &user.tenant);
+    commit(&cluster, UserOrder::Delete(user.name.clone())).await?;
     client
         .audit(&node, "deleted", "user", &user.name, user.tenant.as_ref())
         .await;

@@ -209,7 +209,13 @@ pub(crate) async fn put_all(
             let depends =
                 condition.is_any() || client.tenant.is_some() || keeps_stored || changes_hands;
             let seen = depends.then_some(resources.version);
-            match await_large_commit(node, node.cluster().put_at(seen, stored))
+            let cluster = client.cluster_for(
+                node,
+                stored
+                    .iter()
+                    .filter_map(|new| access::owner(new, &resources)),
+            );
+            match await_large_commit(node, cluster.put_at(seen, stored))
                 .await?
                 .ok_or_else(fenced)?
             {

@@ -292,7 +292,8 @@ async fn change(
         }
     }
     if !dry_run {
-        let result = commit_in_parts(node, &id, &add, &remove).await;
+        let cluster = client.cluster_for(node, &id.tenant);
+        let result = commit_in_parts(&cluster, &id, &add, &remove).await;
         audit_change(node, client, &id, &add, &remove, result.is_ok()).await;
         result?;
     }
@@ -330,7 +331,7 @@ fn difference(list: &Blocklist, mode: Mode, entries: Vec<Pattern>) -> (Vec<Patte
 /// Commits a change part by part, so that commands of calls go in between. Additions come first: a number that both the
 /// old and the new list match is blocked throughout.
 async fn commit_in_parts(
-    node: &NodeHandle,
+    cluster: &cluster::Cluster,
     list: &ListId,
     add: &[Pattern],
     remove: &[Pattern],
@@ -342,7 +343,7 @@ async fn commit_in_parts(
             } else {
                 (Vec::new(), part.to_vec())
             };
-            let order = await_commit(node.cluster().change_blocklist(ListChange {
+            let order = await_commit(cluster.change_blocklist(ListChange {
                 list: list.clone(),
                 add,
                 remove,

@@ -114,17 +114,17 @@ pub(crate) async fn delete(
             .as_ref()
             .and_then(|old| access::owner(old, &resources))
             .cloned();
-        let order = async {
-            if condition.is_any() {
-                node.cluster()
-                    .delete_at(resources.version, kind, name.clone())
-                    .await
-            } else {
-                node.cluster().delete(kind, name.clone()).await.map(Ok)
-            }
-        };
+        let cluster = client.cluster_for(&node, &tenant);
+        let seen = condition.is_any().then_some(resources.version);
+        let order = cluster.delete_at(seen, kind, name.clone());
+        let is_gone = |state: &cluster::State| state.resources().get(kind, &name).is_none();
         let outcome = match await_commit(order).await?.ok_or_else(fenced)? {
             Err(Refused::Stale) => continue,
+            // A repeated request gets 404, also at a node that lags behind.
+            Err(Refused::TenantDeleted(_)) if cluster.read(is_gone) => Err(DeleteError::Unknown {
+                kind,
+                name: name.clone(),
+            }),
             Err(other) => return Err(Problem::conflict(other.to_string())),
             Ok(outcome) => outcome,
         };

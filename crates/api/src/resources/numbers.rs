@@ -70,7 +70,13 @@ pub(crate) async fn delete(
         let numbers = permit.run(move |_| select(&wanted, &by, &all)).await??;
         if !query.dry_run && !numbers.is_empty() {
             let names = numbers.iter().map(|number| number.e164.clone()).collect();
-            match await_commit(node.cluster().delete_numbers_at(resources.version, names))
+            let cluster = client.cluster_for(
+                &node,
+                numbers
+                    .iter()
+                    .filter_map(|number| resources.trunk_of(number)?.tenant.as_ref()),
+            );
+            match await_commit(cluster.delete_numbers_at(resources.version, names))
                 .await?
                 .ok_or_else(fenced)?
             {

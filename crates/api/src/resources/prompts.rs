@@ -135,7 +135,8 @@ pub(crate) async fn upload(
         ));
     }
     let now = node.wall();
-    match await_large_commit(&node, node.cluster().put_prompt(key.clone(), now, &mu_law)).await? {
+    let cluster = client.cluster_for(&node, &key.tenant);
+    match await_large_commit(&node, cluster.put_prompt(key.clone(), now, &mu_law)).await? {
         Some(Ok(())) => {}
         Some(Err(error @ Refused::UnknownTenant(_))) => {
             return Err(Problem::not_found(error.to_string()));
@@ -158,7 +159,8 @@ pub(crate) async fn delete(
 ) -> Result<Json<PromptRow>, Problem> {
     let key = query.key(&client, name)?;
     let prompt = find(&node, &key)?;
-    if !await_commit(node.cluster().delete_prompt(key.clone()))
+    let cluster = client.cluster_for(&node, &key.tenant);
+    if !await_commit(cluster.delete_prompt(key.clone()))
         .await?
         .ok_or_else(fenced)?
     {

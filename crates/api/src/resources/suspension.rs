@@ -85,12 +85,10 @@ async fn set(
             _ => {}
         }
         let tenant = access::owner(&resource, &resources).cloned();
-        match await_commit(
-            node.cluster()
-                .put_at(Some(resources.version), vec![resource]),
-        )
-        .await?
-        .ok_or_else(fenced)?
+        let cluster = client.cluster_for(&node, &tenant);
+        match await_commit(cluster.put_at(Some(resources.version), vec![resource]))
+            .await?
+            .ok_or_else(fenced)?
         {
             Ok(outcome) => {
                 outcome.map_err(|error| Problem::conflict(error.to_string()))?;

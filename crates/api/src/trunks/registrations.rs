@@ -199,7 +199,10 @@ pub(crate) async fn delete(
     let (resources, is_supported) = node
         .cluster()
         .read(|state| (state.resources().clone(), state.version().records_moves()));
-    let Some((found, (trunk, account))) = found.zip(resources.owner_of(&name)) else {
+    let owner = resources
+        .owner_of(&name)
+        .filter(|(trunk, _)| client.can_see(trunk.tenant.as_ref()));
+    let Some((found, (trunk, account))) = found.zip(owner) else {
         return Err(Problem::not_found(format!(
             "no account {name} of a trunk is registered{}; `banyan get registrations` lists those that are",
             query.suffix()
@@ -214,7 +217,8 @@ pub(crate) async fn delete(
         .binding
         .as_ref()
         .and_then(|id| u32::from_str_radix(id, 16).ok());
-    await_commit(node.cluster().unbind(trunk.name.clone(), account, device))
+    let cluster = client.cluster_for(&node, &trunk.tenant);
+    await_commit(cluster.unbind(trunk.name.clone(), account, device))
         .await?
         .ok_or_else(fenced)?;
     client

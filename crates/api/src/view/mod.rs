@@ -32,10 +32,7 @@ impl TenantView {
     }
 
     fn at(owners: &Owners, client: &Client) -> Option<TenantView> {
-        Some(TenantView::new(
-            owners.resources().tenant_id(client.tenant.as_ref()?),
-            owners.clone(),
-        ))
+        Some(TenantView::new(client.tenant_id()?, owners.clone()))
     }
 
     pub(crate) const fn new(id: TenantId, owners: Owners) -> TenantView {
@@ -132,7 +129,7 @@ pub(crate) fn requested_tenant(
     asked: Option<&str>,
 ) -> Result<Option<TenantId>, Problem> {
     let resources = node.cluster().read(|state| state.resources().clone());
-    let own = client.tenant.as_ref().map(|name| resources.tenant_id(name));
+    let own = client.tenant_id();
     let Some(asked) = asked else { return Ok(own) };
     match (own, resources.find_tenant(asked)) {
         (Some(own), asked) if asked.as_ref() != Some(&own) => Err(Problem::forbidden(format!(

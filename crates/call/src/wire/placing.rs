@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use record::{Fingerprint, InviteKey};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
-use trunk::{Party, TargetSpec};
+use trunk::{Party, Resources, TargetSpec, TenantId};
 
 use crate::wire::context::{Context, Secret};
 use crate::wire::party_assertion::PartyAssertion;
@@ -22,6 +22,8 @@ const HOST: &str = "placed.invalid";
 pub struct Placing {
     /// The trunk that pays for it.
     pub party: Party,
+    /// The tenant that had the trunk when the request arrived.
+    pub tenant: Option<TenantId>,
     /// The target that is called first, and the one that it is connected to.
     pub targets: [TargetSpec; 2],
     /// Whether a tenant has chosen them.
@@ -35,8 +37,16 @@ pub struct Placing {
 }
 
 impl Placing {
+    /// Whether its trunk has left its tenant.
+    pub fn has_lost_trunk(&self, resources: &Resources) -> bool {
+        self.tenant.is_some() && resources.tenant_id_of_trunk(self.party.name()) != self.tenant
+    }
+
     /// Its INVITE, at a home.
     pub fn invite(&self, context: &Context) -> Option<Bytes> {
+        if self.has_lost_trunk(&context.resources) {
+            return None;
+        }
         let digest =
             context
                 .secret

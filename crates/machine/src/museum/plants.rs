@@ -310,6 +310,10 @@ pub static PLANTS: &[Plant] = &[
         .within(CONVERSATIONS),
     plant("tenant-id-reused", "a new tenant has the id of the deleted one of its name", "I-80")
         .within(CONVERSATIONS),
+    plant("late-command-by-name", "a late command changes the next tenant of a name", "I-80")
+        .by_test("late_requests_change_nothing_of_the_next_tenant_of_the_name"),
+    plant("late-audit-entry-by-name", "a late audit entry goes to the next tenant of a name", "I-80")
+        .by_test("late_requests_change_nothing_of_the_next_tenant_of_the_name"),
     plant("other-leg-traced", "a trace shows a tenant the leg of another", "I-80").within(CONVERSATIONS),
     plant("statement-number-skipped", "a number is skipped between two months", "I-81").within(CONVERSATIONS),
     plant("warning-names-callee", "a Warning names the full trunk of another tenant", "I-80")

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use call::{CachedResponse, Flow, reject, route};
-use cluster::{Binding, Command, Outcome, Register, Registered};
+use cluster::{Binding, Outcome, Register, Registered, TenantCommand};
 use machine::ClusterTime;
 use sip::{Name, OwnedMessage};
 use transport::SourceStatus;
@@ -207,14 +207,21 @@ impl AccountRegistrations {
         let flow = incoming.flow;
         let home = incoming.home.clone();
         let permit = self.permits.hold(tenant, 1);
+        let owner = resources.tenant_id_of_trunk(&register.trunk);
+        let cluster = self.site.cluster.cluster().for_tenants(owner);
         let recorded = async move {
-            let command = Command::Register(Box::new(register));
-            let outcome = registrations.site.cluster.commit(command).await;
+            let outcome = cluster
+                .ask(TenantCommand::Register(Box::new(register)))
+                .await;
             lock(&registrations.waiting).remove(&key);
             drop(permit);
-            if let Some(Outcome::Registered(registered)) = outcome {
-                registrations.respond(&message, flow, &home, key, &registered);
-            }
+            let registered = match outcome {
+                Some(Outcome::Registered(registered)) => registered,
+                // The password was that of the trunk's former tenant.
+                Some(Outcome::Refused(_)) => Registered::Unknown,
+                _ => return,
+            };
+            registrations.respond(&message, flow, &home, key, &registered);
         };
         self.site.spawn("register", recorded);
     }

@@ -90,7 +90,7 @@ impl FormerTenants {
     }
 
     /// The id of the tenant of this name, or of the next one.
-    pub(crate) fn present_id(&self, name: &Name) -> TenantId {
+    pub fn present_id(&self, name: &Name) -> TenantId {
         TenantId::new(name, self.numbers(name).present)
     }
 

@@ -58,8 +58,6 @@ pub(super) struct Customer {
     pub token: Option<String>,
     /// Whether the deletion of the tenant before it was confirmed.
     pub follows_deletion: bool,
-    /// Whether an attempt to apply its resources got no response, and so may take effect at any later time.
-    pub may_be_applied_late: bool,
     pub is_replaced: bool,
     address: SocketAddr,
     pbx: Agent,
@@ -96,7 +94,6 @@ impl Customer {
             slot,
             token: None,
             follows_deletion: false,
-            may_be_applied_late: false,
             is_replaced: false,
             address,
             pbx,

@@ -172,8 +172,7 @@ impl Neighbours {
         let mut between = self.customers[earlier + 1..=later]
             .iter()
             .filter(|customer| customer.slot == slot);
-        !self.customers[earlier].may_be_applied_late
-            && between.any(|customer| customer.follows_deletion)
+        between.any(|customer| customer.follows_deletion)
     }
 
     /// Ends the calls whose BYE was lost, and then lets the customers read everything once more.

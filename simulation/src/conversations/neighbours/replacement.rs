@@ -66,7 +66,6 @@ impl Replacement {
         let Some(response) = call.poll(tick.now, tick.members) else {
             return false;
         };
-        new.may_be_applied_late |= step == Step::Apply && call.attempts() > 1;
         self.call = None;
         self.sent += 1;
         match (step, response.status) {

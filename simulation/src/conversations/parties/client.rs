@@ -14,7 +14,6 @@ pub(crate) struct ApiCall {
     request: Request,
     attempt: Option<BoxFuture<'static, Option<Response>>>,
     node_index: usize,
-    attempts: usize,
     next: Instant,
 }
 
@@ -25,14 +24,8 @@ impl ApiCall {
             request,
             attempt: None,
             node_index,
-            attempts: 0,
             next: Instant::ZERO,
         }
-    }
-
-    /// The number of times that the request has been sent.
-    pub const fn attempts(&self) -> usize {
-        self.attempts
     }
 
     pub fn poll(&mut self, now: Instant, members: &Members) -> Option<Response> {
@@ -46,7 +39,6 @@ impl ApiCall {
             });
             let api = members.api(nodes[self.node_index.checked_rem(nodes.len())?])?;
             self.attempt = Some(api.send(self.request.clone()));
-            self.attempts += 1;
         }
         let response = self.attempt.as_mut()?.now_or_never()?;
         self.attempt = None;

@@ -1,6 +1,7 @@
 //! Calls between two customers, and a customer that reuses the name of a deleted one.
 
 mod calls;
+mod lagging_node;
 mod name_reuse;
 mod pauses;
 mod statements;

@@ -21,7 +21,7 @@ fn pay(ladder: &Ladder, id: &str) {
     );
 }
 
-fn delete_shop(ladder: &Ladder) {
+pub(super) fn delete_shop(ladder: &Ladder) {
     for path in [
         &format!("numbers/{SHOP}"),
         "trunks/shop-pbx",

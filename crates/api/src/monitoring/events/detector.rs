@@ -373,5 +373,6 @@ fn unrestricted_client() -> Client {
         role: Role::Read,
         tenant: None,
         credential: crate::access::Credential::Local,
+        tenant_ids: trunk::FormerTenants::default(),
     }
 }
