@@ -189,6 +189,7 @@ impl Version {
             records_events: self.records_events(),
             passes_channels: self.passes_channels(),
             records_foreign_streams: self.records_foreign_streams(),
+            carries_tenant_ids: self.carries_tenant_ids(),
             matching: self.matching(),
         }
     }

@@ -534,6 +534,13 @@ fn fetch<'a>(
 /// The form of a command in which a shard keeps its call, if all nodes know that form.
 fn for_shard(main: &MainGroup, command: CallCommand) -> CallCommand {
     match command {
+        CallCommand::Admit(admit)
+            if admit.facts.owners.is_some()
+                && main.replica.read(State::version).carries_tenant_ids() =>
+        {
+            let is_free = main.replica.read(|state| is_free(state, &admit));
+            CallCommand::InShard(ShardCallCommand::AdmitWithOwners { admit, is_free })
+        }
         CallCommand::Admit(admit) if main.replica.read(|state| is_free(state, &admit)) => {
             CallCommand::InShard(ShardCallCommand::AdmitFree(admit))
         }

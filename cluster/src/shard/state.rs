@@ -9,8 +9,8 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId, Incarnation,
-    Limited, NodeId, Phase, ShardCallCommand,
+    Admit, AdmittedOwners, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId,
+    Incarnation, Limited, NodeId, Phase, ShardCallCommand,
 };
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
@@ -148,7 +148,14 @@ impl ShardState {
                 home,
                 epoch,
                 command: CallCommand::Admit(admit),
-            } => self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, false),
+            } => self.admit(
+                ShardId(batch.shard),
+                *call,
+                (*home, *epoch),
+                admit,
+                false,
+                None,
+            ),
             Command::Call {
                 call,
                 home,
@@ -157,8 +164,24 @@ impl ShardState {
             } => {
                 self.reports_status = true;
                 match command {
-                    ShardCallCommand::AdmitFree(admit) => {
-                        self.admit(ShardId(batch.shard), *call, (*home, *epoch), admit, true)
+                    ShardCallCommand::AdmitFree(admit) => self.admit(
+                        ShardId(batch.shard),
+                        *call,
+                        (*home, *epoch),
+                        admit,
+                        true,
+                        None,
+                    ),
+                    ShardCallCommand::AdmitWithOwners { admit, is_free } => {
+                        let owners = admit.facts.owners.clone();
+                        self.admit(
+                            ShardId(batch.shard),
+                            *call,
+                            (*home, *epoch),
+                            admit,
+                            *is_free,
+                            owners,
+                        )
                     }
                     ShardCallCommand::Request(change) => {
                         self.request(batch.node, *call, change, ended)
@@ -192,6 +215,7 @@ impl ShardState {
         home: (HomeId, Epoch),
         admit: &Arc<Admit>,
         is_free: bool,
+        owners: Option<Box<AdmittedOwners>>,
     ) -> Outcome {
         let nonce = admit.proof.as_ref().map(Nonce::of);
         let Some(admitted) = Admitted::new(shard, id, home, admit) else {
@@ -232,10 +256,14 @@ impl ShardState {
             0,
             self.time,
         )));
-        self.post.write(if is_free {
-            ShardEvent::AdmittedFree(admitted)
-        } else {
-            ShardEvent::Admitted(admitted)
+        self.post.write(match owners {
+            Some(owners) => ShardEvent::AdmittedWithOwners {
+                admitted,
+                is_free,
+                owners,
+            },
+            None if is_free => ShardEvent::AdmittedFree(admitted),
+            None => ShardEvent::Admitted(admitted),
         });
         Outcome::Call(record::Outcome::Target(0))
     }
@@ -529,7 +557,13 @@ fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
     let Some(target) = admit.plan.targets.get(usize::from(attempt.from_target)) else {
         return false;
     };
+    // Only the main group keeps the owners of further trunks.
+    let adds_trunks = attempt
+        .owners
+        .iter()
+        .any(|owner| Some(&owner.trunk) != target.party.trunk());
     matches!(record.phase, Phase::Ringing { .. })
+        && !adds_trunks
         && record
             .attempts
             .last()

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use machine::museum::planted;
 use record::{
     Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried,
+    TrunkOwner,
 };
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Resources, TenantId};
 
 use super::{LiveCall, LiveCalls};
+use crate::model::shard::CallSummary;
 
 /// The owners of live calls and of their legs at one moment. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -309,6 +312,57 @@ impl FormerOwners {
             .iter()
             .chain(cdr.callee.as_ref().map(|callee| &callee.trunk));
         self.note(cdr.id, admitted, cdr.tenant.as_ref(), trunks, resources);
+    }
+
+    /// The same for a call that a shard has admitted.
+    pub(super) fn note_summary(
+        &mut self,
+        summary: &CallSummary,
+        admitted: &AdmittedOwners,
+        resources: &Resources,
+    ) {
+        if planted("late-shard-call-by-name") {
+            return;
+        }
+        let trunks = summary
+            .caller
+            .trunk()
+            .into_iter()
+            .chain(summary.callee.trunk());
+        self.note(
+            summary.id,
+            admitted,
+            summary.tenant.as_ref(),
+            trunks,
+            resources,
+        );
+    }
+
+    /// The same for the trunks that an attempt adds. The owners that the call has already stay.
+    pub(super) fn note_attempt(
+        &mut self,
+        call: CallId,
+        planned: &[TrunkOwner],
+        resources: &Resources,
+    ) {
+        if planted("late-attempt-by-name") {
+            return;
+        }
+        for TrunkOwner { trunk, tenant } in planned {
+            if *tenant == resources.tenant_id_of_trunk(trunk) {
+                continue;
+            }
+            let former = self.0.entry(call).or_default();
+            if former.trunks.iter().all(|(name, _)| name != trunk) {
+                former.trunks.push((trunk.clone(), tenant.clone()));
+            }
+            if let Some(id) = tenant
+                && !resources.has_tenant(id)
+                && former.tenants.iter().all(|known| known.name() != id.name())
+            {
+                former.tenants.push(id.clone());
+            }
+        }
     }
 
     fn note<'a>(

@@ -72,7 +72,7 @@ frozen! { Details = record::Details {
 frozen! { Attempt = record::Attempt {
     number: u16, from_target: u16, ended: AttemptEnd, session_expires: Option<u32>, challenge: Option<Box<Challenged>>,
     onward: Vec<Target>
-} + order }
+} + order, owners }
 
 frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8

@@ -762,6 +762,7 @@ fn commands_of_calls() {
         session_expires: Some(90),
         challenge: None,
         onward: Vec::new(),
+        owners: Vec::new(),
         order: None,
     };
     small_call(Change::Attempt(attempt), &[0, 1, 2, 100, 16, 1, 90, 0, 0]);

@@ -801,3 +801,31 @@ fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
         );
     });
 }
+
+#[test]
+fn a_late_call_in_a_shard_is_not_given_to_the_next_owner_of_the_trunk() {
+    virtually(|| async {
+        let owned_by = |owner: &str| {
+            vec![
+                crate::tenant_shares::tenant(owner),
+                trunk("t", |trunk| trunk.tenant = Some(name(owner))),
+            ]
+        };
+        let nodes = sharded(6, owned_by("shop")).await;
+        let owners = read(&nodes, |state| {
+            record::AdmittedOwners::new(Some(&name("shop")), [&name("t")], state.resources())
+        });
+        nodes.node(1).put(owned_by("buyer")).await.unwrap().unwrap();
+        calls(&nodes, &[1], 0..10).await;
+        call(&nodes, 1, 10, |admit| {
+            admit.plan.tenant = Some(name("shop"));
+            admit.facts.owners = Some(Box::new(owners));
+        })
+        .await;
+        pause(500).await;
+        let id = CallId::new(nodes.node(1).booted().incarnation, 10);
+        assert!(read(&nodes, |state| state.summary(id).is_some()));
+        let owner = read(&nodes, State::owners).of_trunk(id, &name("t"));
+        assert_eq!(owner.unwrap().to_string(), "shop@1");
+    });
+}

@@ -37,6 +37,7 @@ fn attempt(number: u16, from_target: u16) -> CallCommand {
         session_expires: None,
         challenge: None,
         onward: Vec::new(),
+        owners: Vec::new(),
         order: None,
     }))
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Target, Transport};
 
-use crate::Admit;
+use crate::{Admit, TrunkOwner};
 
 /// One egress INVITE is about to be sent.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -36,6 +36,9 @@ pub struct Attempt {
     /// The order of the API that it carries out. Since version 16.
     #[serde(index = 7, skip_serializing_if = "Option::is_none")]
     pub order: Option<u64>,
+    /// The owners of the trunks of `onward`, as the call's node knew them. Since version 17.
+    #[serde(index = 8, skip_serializing_if = "Vec::is_empty")]
+    pub owners: Vec<TrunkOwner>,
 }
 
 impl Attempt {
@@ -48,6 +51,7 @@ impl Attempt {
             session_expires: None,
             challenge: None,
             onward: Vec::new(),
+            owners: Vec::new(),
             order: None,
         }
     }

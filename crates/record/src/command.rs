@@ -97,13 +97,23 @@ pub enum ShardCallCommand {
     Request(Change),
     /// Apply a change as the main group has decided it: with the granted target of an attempt, or as refused by a limit.
     Decided(Change, Result<u16, Box<Limited>>),
+    /// Admit a call, and report its owners to the main group. Since version 17.
+    AdmitWithOwners {
+        /// The call.
+        admit: Arc<Admit>,
+        /// Whether it is admitted as by `AdmitFree`.
+        is_free: bool,
+    },
 }
 
 impl CallCommand {
     /// The command as its call has proposed it.
     pub fn into_plain(self) -> CallCommand {
         match self {
-            CallCommand::InShard(ShardCallCommand::AdmitFree(admit)) => CallCommand::Admit(admit),
+            CallCommand::InShard(
+                ShardCallCommand::AdmitFree(admit)
+                | ShardCallCommand::AdmitWithOwners { admit, .. },
+            ) => CallCommand::Admit(admit),
             CallCommand::InShard(
                 ShardCallCommand::Request(change) | ShardCallCommand::Decided(change, _),
             ) => CallCommand::Change(change),

@@ -52,7 +52,7 @@ pub use crate::ivr::IvrState;
 pub use crate::leg::{LegState, Ports, Side};
 pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
-pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners};
+pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners, TrunkOwner};
 pub use crate::queue::{
     QueueId, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
 };

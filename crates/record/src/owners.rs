@@ -1,7 +1,9 @@
 //! The owners of the parts of a call, as its admission and its CDR record them.
 
+use std::collections::BTreeSet;
+
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Name, Plan, Resources, TenantId};
+use trunk::{Name, Plan, Resources, Target, TenantId};
 
 use crate::AttemptEnd;
 
@@ -76,13 +78,7 @@ impl AdmittedOwners {
 
     /// The trunks that a plan calls, or that forward its call.
     pub fn trunks_of(plan: &Plan) -> impl Iterator<Item = &Name> {
-        plan.targets.iter().flat_map(|target| {
-            target
-                .party
-                .trunk()
-                .into_iter()
-                .chain(target.forwarded.as_ref().map(|forwarded| &forwarded.trunk))
-        })
+        plan.targets.iter().flat_map(trunks_of)
     }
 
     /// Whether all trunks of the call belong to its tenant.
@@ -110,4 +106,32 @@ impl AdmittedOwners {
             self.later_tenants.push(id);
         }
     }
+}
+
+/// A trunk with the tenant that it had when a leg was planned.
+#[derive(Clone, Debug, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
+pub struct TrunkOwner {
+    /// The trunk.
+    #[serde(index = 1)]
+    pub trunk: Name,
+    /// Its tenant; `None` for the provider.
+    #[serde(index = 2, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<TenantId>,
+}
+
+impl TrunkOwner {
+    /// Looks up the owners of the trunks that these targets call, or that forward to them.
+    pub fn of_targets(targets: &[Target], resources: &Resources) -> Vec<TrunkOwner> {
+        let trunks: BTreeSet<&Name> = targets.iter().flat_map(trunks_of).collect();
+        let owners = trunks.into_iter().map(|trunk| TrunkOwner {
+            trunk: trunk.clone(),
+            tenant: resources.tenant_id_of_trunk(trunk),
+        });
+        owners.collect()
+    }
+}
+
+fn trunks_of(target: &Target) -> impl Iterator<Item = &Name> {
+    let forwarder = target.forwarded.as_ref().map(|forwarded| &forwarded.trunk);
+    target.party.trunk().into_iter().chain(forwarder)
 }

@@ -33,7 +33,9 @@ fn check_grant(main: &State, id: ShardId, replica: &ShardState, scope: &Scope) -
     let orders = shard.orders(u64::MAX);
     let unread = replica.events(orders.read);
     let is_spent = |event: &&ShardEvent| match event {
-        ShardEvent::Admitted(admitted) | ShardEvent::AdmittedFree(admitted) => {
+        ShardEvent::Admitted(admitted)
+        | ShardEvent::AdmittedFree(admitted)
+        | ShardEvent::AdmittedWithOwners { admitted, .. } => {
             admitted.summary.caller.scope() == *scope
         }
         _ => false,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
-use record::{CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
+use record::{AdmittedOwners, CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Scope, Slot};
 
@@ -87,12 +87,21 @@ pub enum ShardEvent {
     Returned(Scope),
     /// It has returned a nonce.
     ReturnedNonce(Nonce),
-    /// It has admitted a free call, with a token of its gateway in place of its trunk's. Since version 16, as are those that follow.
+    /// It has admitted a free call, with a token of its gateway in place of its trunk's. Since version 16, as are the next two.
     AdmittedFree(Admitted),
     /// A call has these slots and this status now.
     Changed(CallId, Vec<Slot>, Box<CallStatus>),
     /// A call waits for a decision.
     Requested(Box<Request>),
+    /// It has admitted a call in a cluster with tenants. Since version 17.
+    AdmittedWithOwners {
+        /// The call.
+        admitted: Admitted,
+        /// Whether it is admitted as in `AdmittedFree`.
+        is_free: bool,
+        /// The owners that its node knew.
+        owners: Box<AdmittedOwners>,
+    },
 }
 
 /// A nonce: when it was issued, and its salt.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::museum::planted;
-use record::{CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
+use record::{AdmittedOwners, CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
 use trunk::{Money, Rated, Scope};
 
 use super::quotas::{Need, Quotas};
@@ -120,8 +120,15 @@ impl Ledger<'_> {
         let mut has_orphans = false;
         for event in shard.post.open(batch) {
             match event {
-                ShardEvent::Admitted(admitted) => self.admit(id, admitted, false, &mut spent),
-                ShardEvent::AdmittedFree(admitted) => self.admit(id, admitted, true, &mut spent),
+                ShardEvent::Admitted(admitted) => self.admit(id, admitted, false, None, &mut spent),
+                ShardEvent::AdmittedFree(admitted) => {
+                    self.admit(id, admitted, true, None, &mut spent)
+                }
+                ShardEvent::AdmittedWithOwners {
+                    admitted,
+                    is_free,
+                    owners,
+                } => self.admit(id, admitted, *is_free, Some(owners), &mut spent),
                 ShardEvent::Changed(call, slots, status) => {
                     if let Some(call) = ShardCall::find(self.state, self.deltas, *call) {
                         call.follow(slots, status);
@@ -180,6 +187,7 @@ impl Ledger<'_> {
         id: ShardId,
         admitted: &Admitted,
         is_free: bool,
+        owners: Option<&AdmittedOwners>,
         spent: &mut BTreeMap<Scope, u32>,
     ) {
         let mut summary = admitted.summary.clone();
@@ -207,7 +215,15 @@ impl Ledger<'_> {
             // Its INVITE reached two groups at once. Copies lead to the call that was known first.
             Arc::make_mut(&mut summary).key.dialog = u128::from(call.0);
         }
-        if let Some(trunk) = summary.billed_on() {
+        if let Some(owners) = owners {
+            state
+                .former_owners
+                .note_summary(&summary, owners, &state.resources);
+        }
+        // The trunk's new tenant does not pay for a call of the former.
+        if let Some(trunk) = summary.billed_on()
+            && !state.former_owners.has_left(call, trunk)
+        {
             let (to, canonical) = summary.called();
             let rated = Rated {
                 canonical,

@@ -286,6 +286,9 @@ impl CallStep<'_> {
         if matches!(record.phase, Phase::Answered { .. }) && record.ivr.is_none() {
             return record::Outcome::Stale;
         }
+        self.state
+            .former_owners
+            .note_attempt(self.call, &attempt.owners, &self.state.resources);
         let admit = attempt.admit(&record.admit);
         let free = self.first_free(
             &admit,

@@ -602,6 +602,7 @@ impl Runner<'_> {
         });
         let from_target = u16::try_from(self.app.admit.plan.targets.len()).unwrap_or(u16::MAX);
         Attempt {
+            owners: self.cx.owners_of(&onward),
             onward,
             ..Attempt::plain(self.cx.attempts(), from_target, ended)
         }

@@ -314,6 +314,10 @@ pub static PLANTS: &[Plant] = &[
         .by_test("late_requests_change_nothing_of_the_next_tenant_of_the_name"),
     plant("late-audit-entry-by-name", "a late audit entry goes to the next tenant of a name", "I-80")
         .by_test("late_requests_change_nothing_of_the_next_tenant_of_the_name"),
+    plant("late-attempt-by-name", "a late attempt is shown to the next owner of its trunk", "I-80")
+        .by_test("a_late_attempt_of_a_flow_does_not_reach_the_trunks_next_tenant"),
+    plant("late-shard-call-by-name", "a shard's late call is shown to the next owner of its trunk", "I-80")
+        .by_test("a_late_call_in_a_shard_is_not_given_to_the_next_owner_of_the_trunk"),
     plant("other-leg-traced", "a trace shows a tenant the leg of another", "I-80").within(CONVERSATIONS),
     plant("statement-number-skipped", "a number is skipped between two months", "I-81").within(CONVERSATIONS),
     plant("warning-names-callee", "a Warning names the full trunk of another tenant", "I-80")

@@ -295,6 +295,7 @@ mod tests {
             session_expires: None,
             challenge: None,
             onward: Vec::new(),
+            owners: Vec::new(),
             order: None,
         };
         CallCommand::Change(Change::Attempt(next))

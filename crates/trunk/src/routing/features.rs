@@ -27,6 +27,8 @@ pub struct Features {
     pub passes_channels: bool,
     /// A call's record can have the streams of earlier calls that arrive at its ports.
     pub records_foreign_streams: bool,
+    /// An attempt has the owners of the trunks that it adds.
+    pub carries_tenant_ids: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -45,6 +47,7 @@ impl Features {
         records_events: true,
         passes_channels: true,
         records_foreign_streams: true,
+        carries_tenant_ids: true,
         matching: Matching::ByForm,
     };
 }

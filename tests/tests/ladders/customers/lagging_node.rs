@@ -120,3 +120,27 @@ fn a_late_register_gets_no_calls_of_the_trunks_next_tenant() {
     register.receives(403);
     carrier.calls(BANK).receives(480);
 }
+
+#[test]
+fn a_late_attempt_of_a_flow_does_not_reach_the_trunks_next_tenant() {
+    let ladder = traced_cluster(LATEST);
+    ladder.add("[[tenant]]\nname = 'buyer'\n[[flow]]\nname = 'menu'\nsteps = [{ gather = { timeout = '60s', '1' = 'trunk:bank-pbx:100' } }]");
+    ladder.set("trunk shop-pbx", "delivery.targets = ['flow:menu']");
+    let buyer = ladder.api().for_tenant("buyer");
+    let [_, bank_pbx, carrier] = peers(&ladder);
+    let node = ladder.idle_node();
+    let caller = carrier
+        .to((node_sip(node), 5060))
+        .calls(SHOP)
+        .receives(200)
+        .sends("ACK");
+    ladder.wait(Duration::from_secs(1));
+    let id = ladder.api().only_call();
+    assert_eq!(lag(&ladder), node);
+    caller.sends_event(1);
+    ladder.set("trunk bank-pbx", "tenant = 'buyer'");
+    ladder.heal();
+    ladder.wait(Duration::from_secs(3));
+    assert_hidden(&buyer, "bank", &id, &[&id, MOBILE]);
+    bank_pbx.is_not_called();
+}

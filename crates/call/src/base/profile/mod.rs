@@ -8,7 +8,7 @@ use std::sync::Arc;
 use dialog::DialogState;
 use machine::WallTime;
 use machine::museum::planted;
-use record::{AddedLeg, Admit, CallId, CallRecord, Flow, Side};
+use record::{AddedLeg, Admit, CallId, CallRecord, Flow, Side, TrunkOwner};
 use sip::Message;
 use transaction::Times;
 use trunk::settings::Settings;
@@ -175,7 +175,7 @@ impl CallProfile {
     /// Plans further legs by these resources. The present legs keep the settings that they have.
     pub fn update_resources(&mut self, resources: Arc<Resources>) {
         // A change of a block list keeps the version.
-        if Arc::ptr_eq(&resources, &self.context.resources) {
+        if Arc::ptr_eq(&resources, &self.context.resources) && !self.has_handed_over_trunks() {
             return;
         }
         for side in Side::BOTH {
@@ -191,6 +191,21 @@ impl CallProfile {
             ..Context::clone(&self.context)
         });
         self.hide_handed_over_trunks();
+    }
+
+    /// Whether one of its trunks has passed to another tenant. A late admission or attempt shows that only once it is applied,
+    /// which changes no resources.
+    pub fn has_handed_over_trunks(&self) -> bool {
+        !self.resources().former_tenants.is_empty()
+            && !self.context.calls.handed_over_trunks(self.id).is_empty()
+    }
+
+    /// The owners of the trunks of targets that have just been planned, if the cluster can store them.
+    pub fn owners_of(&self, targets: &[Target]) -> Vec<TrunkOwner> {
+        if !self.context.features().carries_tenant_ids {
+            return Vec::new();
+        }
+        TrunkOwner::of_targets(targets, self.resources())
     }
 
     /// A trunk that has passed to another tenant counts as deleted, so that the call plans no leg for its new owner.

@@ -86,7 +86,10 @@ impl Dialer {
                 && let Some(response) = &view
             {
                 match self.redirected(cx, target, response) {
-                    Some(Ok(targets)) => next.onward = targets,
+                    Some(Ok(targets)) => {
+                        next.owners = cx.owners_of(&targets);
+                        next.onward = targets;
+                    }
                     Some(Err(why)) => unfollowed = Some(why),
                     None => {}
                 }

@@ -107,10 +107,12 @@ impl Dialer {
             return Some(DialerEvent::Failed(404));
         }
         self.fail(cx, None);
+        let owners = cx.owners_of(&onward);
         self.propose(
             cx,
             Attempt {
                 onward,
+                owners,
                 ..Attempt::plain(
                     attempt + 1,
                     current + 1,

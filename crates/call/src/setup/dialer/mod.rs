@@ -339,8 +339,9 @@ impl Dialer {
         let number = cx.attempts();
         self.open(cx, number, target, false);
         let chosen = self.target().expect("a granted target is in the plan");
-        if number > 0 && cx.settings(Side::Egress).is_none() {
-            // Its trunk or gateway has been deleted since the plan was made.
+        let may_be_outdated = number > 0 || (!self.admit.emergency && cx.has_handed_over_trunks());
+        if may_be_outdated && cx.settings(Side::Egress).is_none() {
+            // Its trunk or gateway has been deleted, or has changed hands, since the plan was made.
             if self.hunt.is_some() && usize::from(target) + 1 == self.admit.plan.targets.len() {
                 cx.note(CdrEvent::FlowWithoutTarget);
             }
