@@ -431,6 +431,11 @@ impl Cluster {
         (leader == Leader::Me).then_some(term)
     }
 
+    /// The newest term that this node knows of.
+    pub fn term(&self) -> u64 {
+        self.shared.raft.group.leader().1
+    }
+
     /// The status of the membership.
     pub fn status(&self) -> Status {
         let (leader, term) = self.shared.raft.group.leader();

@@ -341,6 +341,8 @@ pub static PLANTS: &[Plant] = &[
     plant("votes-in-one-zone", "votes are given without a look at zones", "healing"),
     plant("older-snapshot-kept", "a snapshot whose build ends late replaces a newer one", "I-45")
         .by_test("an_older_snapshot_does_not_replace_a_newer_one"),
+    plant("late-entries-show-the-time", "a starting node takes the time of entries from before an outage for the present", "I-71")
+        .by_test("an_outage_is_billed_although_a_node_starts_with_the_entries_from_before_it"),
     plant("log-overstated", "a candidate says that its log is longer than any", "I-45"),
     plant("batch-at-own-time", "each node applies a batch at its own civil time", "I-46"),
     plant("newcomer-says-nothing", "a node that waits with an empty disk does not say what for", "I-47"),

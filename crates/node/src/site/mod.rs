@@ -126,6 +126,8 @@ impl Site {
     fn with_time<T>(&self, act: impl FnOnce(&mut Timekeeper, Readings<'_>) -> T) -> T {
         let now = self.now();
         let own = self.world.clock.wall();
+        let has_lease = self.cluster.may_send();
+        let term = self.cluster.cluster().term();
         let elapsed = self.cluster.time();
         self.cluster.read(|state| {
             let calendar = state.calendar();
@@ -138,6 +140,8 @@ impl Site {
                     elapsed,
                     calendar,
                     is_settled,
+                    term,
+                    has_lease,
                 },
             )
         })

@@ -15,8 +15,29 @@ pub(crate) struct Readings<'a> {
     pub(crate) own: WallTime,
     pub(crate) elapsed: ClusterTime,
     pub(crate) calendar: &'a Calendar,
-    /// Whether the present leader has reported the calendar.
+    /// Whether the leader whose entries are being applied has reported the calendar.
     pub(crate) is_settled: bool,
+    /// The newest term that the node knows of.
+    pub(crate) term: u64,
+    pub(crate) has_lease: bool,
+}
+
+impl Readings<'_> {
+    /// Whether the calendar is that of the newest term. The entries of an earlier one may be applied only after an outage.
+    fn is_of_newest_term(&self) -> bool {
+        if planted("late-entries-show-the-time") {
+            return self.is_settled;
+        }
+        self.is_settled && self.calendar.is_settled(self.term)
+    }
+
+    /// Whether elapsed time is the present one. Without a lease, the node may not have learnt of a later term yet.
+    fn is_current(&self) -> bool {
+        if planted("late-entries-show-the-time") {
+            return self.is_settled;
+        }
+        self.is_of_newest_term() && self.has_lease
+    }
 }
 
 /// What the wall clocks of the cluster show.
@@ -104,7 +125,13 @@ impl Timekeeper {
             ..
         } = readings;
         self.follow(now, survey.majority);
-        if is_settled {
+        if readings.is_of_newest_term() && self.majority.is_none() && !self.is_alone {
+            // The node has just started, and the reports of the others have not arrived yet.
+            self.majority = Some((calendar.date(elapsed), now));
+            self.is_agreed = calendar.is_agreed();
+        }
+        // Other nodes take this count for a measurement of an outage, so it must not begin at an old time.
+        if is_settled && (self.counted.is_some() || readings.is_current()) {
             // A batch that is applied late shows an old time. So the last reading counts on, as slowly as a clock may.
             let last = self
                 .counted
@@ -113,11 +140,6 @@ impl Timekeeper {
                 calendar.with_outages(elapsed).max(last.unwrap_or_default()),
                 now,
             ));
-            if self.majority.is_none() && !self.is_alone {
-                // The node has just started, and the reports of the others have not arrived yet.
-                self.majority = Some((calendar.date(elapsed), now));
-                self.is_agreed = calendar.is_agreed();
-            }
         } else if self.counted.is_none() {
             self.counted = survey.counted.map(|time| (time, now));
         }
@@ -136,12 +158,15 @@ impl Timekeeper {
             elapsed,
             calendar,
             is_settled,
+            ..
         } = readings;
         if self.counted.is_none() {
             // Only wall clocks can tell how long this node was down, unless another has kept running.
             let has_waited = now.since(*self.waits_since.get_or_insert(now)) >= REPORTS_WITHIN;
             let may_learn_more = calendar.is_kept() && !survey.is_complete && !has_waited;
-            if survey.majority == Majority::Unknown || may_learn_more {
+            // The date may still be that of an entry which was applied late.
+            let is_stepping = self.differs_since.is_some();
+            if survey.majority == Majority::Unknown || may_learn_more || is_stepping {
                 return None;
             }
         }
@@ -210,9 +235,9 @@ impl Timekeeper {
             own,
             elapsed,
             calendar,
-            is_settled,
+            ..
         } = readings;
-        if is_settled {
+        if readings.is_of_newest_term() {
             return Duration::ZERO;
         }
         match self.counted(now) {
@@ -230,7 +255,7 @@ impl Timekeeper {
     /// Whether the times of calls lack an outage that only the leader's report can tell.
     pub(crate) fn awaits_outage(&self, readings: Readings<'_>) -> bool {
         readings.calendar.is_kept()
-            && !readings.is_settled
+            && !readings.is_current()
             && self.counted.is_none()
             && !self.is_alone
     }
@@ -299,6 +324,8 @@ const DRIFT_MS_MAX: u64 = 1_000;
 
 #[cfg(test)]
 mod tests {
+    use cluster::Command;
+
     use super::*;
 
     fn at(ms: u64) -> Instant {
@@ -309,6 +336,75 @@ mod tests {
         Majority::At {
             median: WallTime(ms),
             is_agreed: true,
+        }
+    }
+
+    /// The calendar of term 1, in which elapsed time and all clocks show 100 s.
+    fn first_calendar() -> Calendar {
+        let report = CalendarReport {
+            term: 1,
+            offset_ms: 0,
+            lost_ms: 0,
+            is_agreed: true,
+            is_billed: true,
+        };
+        let batch = |seq: u64, commands| cluster::Stamped {
+            time: ClusterTime(100_000),
+            batch: cluster::Batch {
+                node: call::NodeId(1),
+                incarnation: call::Incarnation(u32::from(seq > 0)),
+                seq,
+                shard: 0,
+                encoding: cluster::Encoding::Numbered,
+                commands,
+            },
+        };
+        let boot = vec![Command::Boot(cluster::Boot::default())];
+        let report = vec![
+            Command::RaiseVersion(cluster::APPLY_VERSION),
+            Command::Calendar(Box::new(report)),
+        ];
+        let mut state = cluster::State::default();
+        state.enter_term(1);
+        state.apply(&batch(0, boot), &mut Vec::new());
+        state.apply(&batch(1, report), &mut Vec::new());
+        assert!(state.is_calendar_settled());
+        state.calendar().clone()
+    }
+
+    #[test]
+    fn an_outage_is_billed_although_a_node_starts_with_the_entries_from_before_it() {
+        let calendar = first_calendar();
+        // The node has learnt of the next leader already, or was paused and has not.
+        for (term, has_lease) in [(2, true), (1, false)] {
+            // It starts after an outage of 9 s.
+            let readings = |ms: u64, is_settled, term| Readings {
+                now: at(ms),
+                own: WallTime(109_000 + ms.cast_signed()),
+                elapsed: ClusterTime(100_000 + ms),
+                calendar: &calendar,
+                is_settled,
+                term,
+                has_lease,
+            };
+            let survey = |majority| Survey {
+                majority,
+                counted: None,
+                is_complete: majority != Majority::Unknown,
+            };
+            let mut timekeeper = Timekeeper::default();
+            timekeeper.update(readings(0, true, term), survey(Majority::Unknown), None);
+            assert_eq!(timekeeper.counted(at(0)), None);
+            assert!(timekeeper.awaits_outage(readings(0, true, term)));
+
+            let report = [250, 2_250].into_iter().find_map(|ms| {
+                let readings = readings(ms, false, 2);
+                timekeeper.update(readings, survey(agreed(readings.own.0)), Some(2))
+            });
+            assert_eq!(
+                report.map(|report| (report.lost_ms, report.is_billed)),
+                Some((9_000, true))
+            );
         }
     }
 
