@@ -280,6 +280,29 @@ impl Kind {
         (Net::at(20 + self.number()), 5080).into()
     }
 
+    /// The arguments of the callers and of the callees.
+    fn load(self, hosts: &Hosts, home: u8, calls: u64) -> (LoadArgs, LoadArgs) {
+        let caller = SocketAddr::from((
+            hosts.net.address("carrier"),
+            5080 + u16::from(self.number()),
+        ));
+        let both = LoadArgs {
+            rate: 100.0,
+            to: format!("+3120123456{}", self.number()),
+            media: true,
+            mix: self.mix(),
+            run: Some(RUN.fetch_add(1, Ordering::Relaxed)),
+            ..LoadArgs::new(Hosts::home(home), caller)
+        };
+        let callees = LoadArgs {
+            listen: self.callee(),
+            calls: 0,
+            awaits: calls,
+            ..both.clone()
+        };
+        (LoadArgs { calls, ..both }, callees)
+    }
+
     fn mix(self) -> Mix {
         let rings = Mix {
             answer: UNTIL_RELEASED,
@@ -306,26 +329,7 @@ struct Calls {
 
 impl Calls {
     fn place(hosts: &Hosts, home: u8, kind: Kind, count: usize) -> Calls {
-        let caller = SocketAddr::from((
-            hosts.net.address("carrier"),
-            5080 + u16::from(kind.number()),
-        ));
-        let calls = count as u64;
-        let both = LoadArgs {
-            rate: 100.0,
-            to: format!("+3120123456{}", kind.number()),
-            media: true,
-            mix: kind.mix(),
-            run: Some(RUN.fetch_add(1, Ordering::Relaxed)),
-            ..LoadArgs::new(Hosts::home(home), caller)
-        };
-        let callees = LoadArgs {
-            listen: kind.callee(),
-            calls: 0,
-            awaits: calls,
-            ..both.clone()
-        };
-        let callers = LoadArgs { calls, ..both };
+        let (callers, callees) = kind.load(hosts, home, count as u64);
         Calls {
             kind,
             count,
@@ -521,6 +525,42 @@ mod timed {
         println!(
             "kill to the survivor's first packet: {first_ms:.0?} ms; longest audio gaps: {gaps_ms:.0?} ms"
         );
+    }
+
+    /// Each packet names its call. Only `cargo xtask prove` runs it.
+    #[test]
+    fn t20_ten_kills_among_new_calls_give_no_party_a_foreign_packet() {
+        const HOME: u8 = 1;
+        let mut hosts = stage(lane::DETECT);
+        let held = Calls::place(&hosts, HOME, Kind::Talk, 200);
+        held.await_audio(25);
+        for _ in 0..10 {
+            let victim = hosts.holder(1, HOME).expect("a holder");
+            let (callers, callees) = Kind::Brief.load(&hosts, HOME, 250);
+            let callees = HeldCalls::start_on(&hosts.net, "pbx", callees);
+            let mut callers = LoadArgs {
+                rate: 50.0,
+                ..callers
+            };
+            callers.mix.hold = Duration::from_secs(1);
+            let callers = hosts.net.spawn("carrier", move || {
+                peer::load::run(&callers).expect("the peer's ports are free")
+            });
+            held.await_audio(75);
+            hosts.kill(victim);
+            let callers = callers.join().expect("the peer does not panic");
+            let callees = callees.hang_up();
+            println!("node {victim} killed: {callers:?}");
+            assert!(callers.rtp.received > 0 && callees.rtp.received > 0);
+            assert_eq!((callers.rtp.foreign, callees.rtp.foreign), (0, 0));
+            hosts.run(victim);
+            hosts.wait_ready(victim);
+            hosts.wait_even();
+        }
+        let (kind, callers, callees) = held.finish();
+        println!("held calls: {:?}, {:?}", callers.rtp, callees.rtp);
+        assert_eq!((callers.rtp.foreign, callees.rtp.foreign), (0, 0));
+        assert_ended(&[(kind, callers, callees)]);
     }
 
     #[test]
