@@ -178,7 +178,7 @@ pub enum RelayEvent {
         /// The peer's source address, which is also the destination from now on.
         remote: RelayRemote,
     },
-    /// A stream of an earlier call arrives at this side's port, and is dropped. Reported once for each such stream.
+    /// A stream of an earlier call arrives at this side's port, and is dropped. It may be reported again.
     Foreign {
         /// Which stream.
         id: RelayId,

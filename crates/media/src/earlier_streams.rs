@@ -215,11 +215,14 @@ impl EarlierStreams {
 impl Stream {
     /// Only the first packet since our SDP can show a pause. Later pauses are suppressed silence.
     fn state_after(&self, arrival: Arrival) -> State {
-        let has_paused = arrival.at.since(self.last.at) >= PAUSE_MIN;
-        let step = arrival.sequence.wrapping_sub(self.last.sequence);
+        let unseen = arrival.at.since(self.last.at);
+        let has_paused = unseen >= PAUSE_MIN;
+        let step = u64::from(arrival.sequence.wrapping_sub(self.last.sequence));
+        // It may have kept sending while the port was closed.
+        let step_max = SEQUENCE_STEP_MAX + PACKETS_PER_S_MAX * unseen.as_secs();
         match self.state {
             State::Ended | State::Stray if has_paused => State::Resumed {
-                has_new_sequence: step > SEQUENCE_STEP_MAX,
+                has_new_sequence: step > step_max,
             },
             // The port was used again at once, so a device's next call has had no time for a pause.
             State::Ended => State::Resumed {
@@ -284,5 +287,6 @@ const RECEIVING_WITHIN: Duration = Duration::from_millis(1_500);
 /// Longer than jitter, and shorter than the time between two calls of one telephone.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 /// The largest step within one sequence (`MAX_DROPOUT` of RFC 3550 A.1).
-const SEQUENCE_STEP_MAX: u16 = 3_000;
+const SEQUENCE_STEP_MAX: u64 = 3_000;
+const PACKETS_PER_S_MAX: u64 = 100;
 const REMEMBERED_FOR: Duration = Duration::from_secs(300);

@@ -207,33 +207,39 @@ impl PortPool {
         Some(self.pair(index))
     }
 
-    /// The pairs within `ports` that are allocated next: `count` of them, or all unused ones.
+    /// The pairs within `ports` that are allocated next: `count` of them or all unused ones, and those between them that
+    /// are skipped because they receive.
     pub fn upcoming(
         &mut self,
         now: Instant,
         ports: &RangeInclusive<u16>,
         count: usize,
+        is_receiving: impl Fn(PortPair) -> bool,
     ) -> Vec<PortPair> {
         self.end_quarantines(now);
-        let free_in = |queue: Option<&VecDeque<u16>>| -> Vec<PortPair> {
-            let free = queue
-                .into_iter()
-                .flatten()
-                .filter(|index| self.is_free(**index));
-            free.map(|index| self.pair(*index))
+        let mut pairs = Vec::new();
+        let mut add = |indices: &mut dyn Iterator<Item = u16>| {
+            let mut quiet = 0;
+            for pair in indices
+                .map(|index| self.pair(index))
                 .filter(|pair| pair.is_within(ports))
-                .take(count)
-                .collect()
+            {
+                if quiet == count {
+                    break;
+                }
+                quiet += usize::from(!is_receiving(pair));
+                pairs.push(pair);
+            }
+            quiet
         };
-        let mut pairs = free_in(Some(&self.queue));
-        let is_short = pairs.len() < count;
+        let is_free = |index: &u16| self.is_free(*index);
+        let is_short = add(&mut self.queue.iter().copied().filter(is_free)) < count;
         // Spare pairs go first only until the awaited calls have come, so the others are included as well.
         if is_short || self.awaits_calls {
-            pairs.extend(free_in(self.spare.as_ref()));
+            add(&mut self.spare.iter().flatten().copied().filter(is_free));
         }
         if is_short {
-            let quarantined = self.quarantined.iter().map(|(_, index)| self.pair(*index));
-            pairs.extend(quarantined.filter(|pair| pair.is_within(ports)).take(count));
+            add(&mut self.quarantined.iter().map(|(_, index)| *index));
         }
         pairs
     }
@@ -440,8 +446,12 @@ mod tests {
         let mut pool = pool(all.clone());
         let quarantined = pool.draw(at(0)).expect("free");
         pool.release(at(0), quarantined);
-        let upcoming = pool.upcoming(at(0), &all, 3);
+        let upcoming = pool.upcoming(at(0), &all, 3, |_| false);
         assert_eq!(upcoming[2], quarantined);
+        assert_eq!(
+            pool.upcoming(at(0), &all, 1, |pair| pair == upcoming[0]),
+            upcoming[..2]
+        );
         let order: Vec<_> =
             std::iter::from_fn(|| pool.allocate(at(0), &all, |pair| pair == upcoming[0])).collect();
         assert_eq!(order, [upcoming[1], quarantined, upcoming[0]]);

@@ -28,11 +28,11 @@ struct Parties<'a> {
 
 impl<'a> Parties<'a> {
     fn connect(pbx: Peer<'a>, carrier: Peer<'a>) -> Self {
-        Self::answer(pbx.calls(NUMBER), carrier)
+        Self::answer(pbx.calls(NUMBER), carrier.is_called())
     }
 
-    fn answer(caller: Leg<'a>, carrier: Peer<'a>) -> Self {
-        let callee = carrier.answers(caller);
+    fn answer(caller: Leg<'a>, callee: Leg<'a>) -> Self {
+        callee.answers(caller);
         let ports = [caller.last(), callee.first()].map(|sdp| sdp.media_address().expect("SDP"));
         Parties {
             caller,
@@ -95,6 +95,24 @@ fn an_earlier_stream_stays_out_of_the_next_call_also_after_a_takeover() {
 }
 
 #[test]
+fn an_earlier_stream_stays_out_of_a_call_that_rings_through_a_takeover() {
+    let ladder = cluster(1, 2);
+    let [pbx, carrier] = peers(&ladder);
+    let first = Parties::connect(pbx, carrier);
+    first.caller.hangs_up_on(first.callee);
+    first.keep_sending(3_000);
+
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.is_called().responds(180);
+    caller.receives(180);
+    first.keep_sending(400);
+    ladder.take_over();
+    let second = Parties::answer(caller, callee);
+    assert_eq!(second.ports, first.ports);
+    second.are_apart_from(first);
+}
+
+#[test]
 fn a_successor_watches_free_ports_before_its_first_call() {
     let mut reuses = 0;
     // A successor draws the order of its ports, and only one of the two gives a party its earlier port.
@@ -110,7 +128,7 @@ fn a_successor_watches_free_ports_before_its_first_call() {
         }
         let caller = pbx.calls(NUMBER);
         first.keep_sending(1_000);
-        let second = Parties::answer(caller, carrier);
+        let second = Parties::answer(caller, carrier.is_called());
         second.are_apart_from(first);
         reuses += usize::from(second.ports == first.ports);
     }

@@ -282,6 +282,8 @@ pub enum Event {
     },
     /// Media flowed one way only for longer than the trunk's `silence`.
     OneWayAudio(Side),
+    /// The relay drops a stream of an earlier call, from this source.
+    ForeignStream(SocketAddr),
     /// Both peers know that the call is in another home now.
     Rehomed,
     /// A peer could not or may not be sent the address of the new home.

@@ -22,7 +22,7 @@ mod versions;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use record::{Admit, CallRecord, Flow, LegState, Mark, Phase, Ports, Side};
+use record::{Admit, CallRecord, Flow, ForeignStream, LegState, Mark, Phase, Ports, Side};
 use sdp::{Codecs, Rewrite, Session};
 use sip::OwnedMessage;
 use smallvec::SmallVec;
@@ -85,6 +85,8 @@ pub(crate) struct Media {
     held: Option<Box<(OwnedMessage, Flow)>>,
     /// Upper bounds of the SRTP packet indices.
     marks: Vec<Mark>,
+    /// The streams of earlier calls that the relay has reported.
+    foreign: Vec<ForeignStream>,
     /// Whether the call was restored from a record.
     resumed: bool,
     /// The peers' learned source addresses; absent if neither is behind NAT.
@@ -186,6 +188,7 @@ impl Media {
         let mut media = Media {
             relay,
             marks,
+            foreign: record.foreign.clone(),
             refusals,
             describes_audio: record.ivr.is_some(),
             samples: record

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayEntry, RelayKind, RelayRemote, RelaySide, SideConfig, SrtpMark, Tap};
+use machine::museum::planted;
 use record::{CdrEvent, Change, Flow, ForeignStream, Mark, Ports, Rehome, Side};
 use sdp::{Direction, Session};
 use sip::{Message, OwnedMessage};
@@ -10,7 +11,7 @@ use smallvec::SmallVec;
 use trunk::settings::Nat;
 
 use crate::base::call_context::{CallContext, Waiting};
-use crate::base::io::RelayChange;
+use crate::base::io::{Event, RelayChange};
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::media::digits::{conversion, received_event_payloads, to_convert};
@@ -374,11 +375,16 @@ impl Media {
     }
 
     /// Records a stream of an earlier call, so that a successor drops it too.
-    pub fn propose_foreign(cx: &mut CallContext, stream: ForeignStream) {
-        if machine::museum::planted("foreign-stream-forgotten") {
+    pub fn propose_foreign(&mut self, cx: &mut CallContext, stream: ForeignStream) {
+        if !cx.is_active() || self.foreign.contains(&stream) || self.foreign.len() >= FOREIGN_MAX {
             return;
         }
-        if cx.is_active() && cx.context().features().records_foreign_streams {
+        self.foreign.push(stream);
+        cx.report(Event::ForeignStream(stream.from));
+        if planted("foreign-stream-forgotten") {
+            return;
+        }
+        if cx.context().features().records_foreign_streams {
             cx.lazy(Change::Foreign(stream));
         }
     }
@@ -481,3 +487,6 @@ fn side_config(
         keys: None,
     }
 }
+
+/// The most foreign streams that a call records. Anybody can send to its ports, and each costs a commit.
+const FOREIGN_MAX: usize = 8;

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use env::{RelayKind, RelayRemote, SideConfig, SideFigures, SrtpMark};
+use env::{RelayKind, RelayRemote, RtpSource, SideConfig, SideFigures, SrtpMark};
 use machine::Instant;
 
 use super::EndpointId;
@@ -28,6 +28,8 @@ pub(crate) struct UdpEndpoint {
     receives: bool,
     /// Whether the peer can know the port.
     is_advertised: bool,
+    /// Until then, the earliest time for the next report of a stream.
+    report_at: Instant,
     earlier: EarlierStreams,
     /// The last datagram that was accepted at the RTP port.
     last: Option<Arrival>,
@@ -55,6 +57,7 @@ impl UdpEndpoint {
             local: config.local,
             receives: config.receives,
             is_advertised: true,
+            report_at: now,
             earlier: EarlierStreams::default(),
             last: None,
             latch: Latch::new(config),
@@ -127,6 +130,18 @@ impl UdpEndpoint {
     ) -> bool {
         if !self.is_advertised {
             self.earlier.observe(now, component, from, bytes);
+            // The report is repeated, because a call can record nothing before it is admitted.
+            if now >= self.report_at
+                && component == Component::Rtp
+                && let Some(header) = read_rtp(bytes)
+            {
+                self.report_at = now + REPORT_INTERVAL;
+                let source = RtpSource {
+                    address: from,
+                    ssrc: header.ssrc,
+                };
+                events.push(self.id, Event::Foreign(source));
+            }
             return true;
         }
         if self.earlier.is_empty() {
@@ -384,6 +399,9 @@ const fn drop_reason(refused: Refused) -> DropReason {
 
 /// A peer that sends nothing for this long is no longer steady.
 const STEADY_WITHIN: Duration = Duration::from_millis(150);
+
+/// The interval between the reports of streams at a port that is not advertised.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The static payload type of comfort noise (RFC 3551 §6).
 const COMFORT_NOISE: u8 = 13;

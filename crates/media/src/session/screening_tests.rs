@@ -107,6 +107,13 @@ fn an_earlier_stream_is_neither_latched_nor_forwarded() {
     }
 }
 
+/// 100 s at 50 packets a second.
+#[test]
+fn a_stream_that_went_on_while_its_port_was_closed_is_recognised() {
+    let mut second = call(101_000, NEW_SDP, after_first_call(None));
+    assert!(!forwards(&mut second, 101_000, OLD, &rtp(1, 5_500)));
+}
+
 #[test]
 fn a_telephone_may_use_one_source_port_for_call_after_call() {
     for (stray_at_ms, ms, signalled, packet) in [

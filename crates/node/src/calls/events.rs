@@ -62,6 +62,9 @@ pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
             lock(&metrics.services).listener_stalls += 1;
             tracing::warn!(call = %id, "a listen-only stream is stalled; check its receiver");
         }
+        Event::ForeignStream(from) => {
+            tracing::warn!(call = %id, %from, "dropping the RTP of an earlier call on this port; its sender may have missed a BYE");
+        }
         Event::OneWayAudio(side) => {
             add(&metrics.one_way_audio);
             tracing::warn!(call = %id, ?side, "one-way audio: no RTP from one side; check its NAT and firewall");

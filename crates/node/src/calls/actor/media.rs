@@ -327,15 +327,12 @@ impl MediaActor {
             RelayEvent::Latched { id, side, remote } => {
                 Input::Latched(side_of(side), Session::index_of(id), remote.rtp)
             }
-            RelayEvent::Foreign { id, side, source } => {
-                tracing::warn!(call = %session.call, from = %source.address, "dropping the RTP of an earlier call on this port; its sender may have missed a BYE");
-                Input::Foreign(ForeignStream {
-                    side: side_of(side),
-                    stream: Session::index_of(id),
-                    from: source.address,
-                    ssrc: source.ssrc,
-                })
-            }
+            RelayEvent::Foreign { id, side, source } => Input::Foreign(ForeignStream {
+                side: side_of(side),
+                stream: Session::index_of(id),
+                from: source.address,
+                ssrc: source.ssrc,
+            }),
             RelayEvent::Silent { side, .. } => Input::Silent(side_of(side)),
             RelayEvent::Mark { id, side, mark } => {
                 Input::Mark(Mark::of(side_of(side), Session::index_of(id), mark))

@@ -20,7 +20,10 @@ pub(crate) struct PortWatch {
     ranges: BTreeSet<PortRange>,
     /// The pairs that new calls have taken since the last refresh.
     taken: usize,
-    is_outdated: bool,
+    /// The number of watched pairs.
+    watched: usize,
+    /// The refreshes that are still due after the last change.
+    refreshes_left: u8,
 }
 
 impl PortWatch {
@@ -30,20 +33,21 @@ impl PortWatch {
             ips,
             ranges: BTreeSet::new(),
             taken: 0,
-            is_outdated: true,
+            watched: 0,
+            refreshes_left: SETTLING_REFRESHES,
         }
     }
 
     /// Watches the next ports within this range too.
     pub(crate) fn add_range(&mut self, range: PortRange) {
-        if self.ranges.len() < RANGES_MAX {
-            self.is_outdated |= self.ranges.insert(range);
+        if self.ranges.len() < RANGES_MAX && self.ranges.insert(range) {
+            self.outdate();
         }
     }
 
     /// Notes that the pool's next ports may be others now.
     pub(crate) const fn outdate(&mut self) {
-        self.is_outdated = true;
+        self.refreshes_left = SETTLING_REFRESHES;
     }
 
     /// Whether a stream still arrives at a free pair.
@@ -60,25 +64,36 @@ impl PortWatch {
         if port_use == PortUse::New {
             self.taken += pairs.len();
         }
-        self.is_outdated = true;
+        self.outdate();
     }
 
     /// Watches the pairs that are next in the pool. It is due every 40 ms.
     pub(crate) fn refresh(&mut self, now: Instant, pool: &mut PortPool) {
-        if !self.is_outdated {
+        if self.refreshes_left == 0 {
             return;
         }
         let lead = LEAD_REFRESHES * std::mem::take(&mut self.taken);
-        let mut pairs = pool.upcoming(now, &(0..=u16::MAX), lead.clamp(PAIRS_MIN, PAIRS_MAX));
+        let is_receiving = |pair| self.is_receiving(pair);
+        let mut pairs = pool.upcoming(
+            now,
+            &(0..=u16::MAX),
+            lead.clamp(PAIRS_MIN, PAIRS_MAX),
+            is_receiving,
+        );
         for range in &self.ranges {
             let count = lead.clamp(RANGE_PAIRS_MIN, PAIRS_MIN);
-            pairs.extend(pool.upcoming(now, &(range.first..=range.last), count));
+            pairs.extend(pool.upcoming(now, &(range.first..=range.last), count, is_receiving));
         }
         let ports: Vec<u16> = pairs.into_iter().map(PortPair::rtp).collect();
-        self.is_outdated = false;
+        let mut is_settled = std::mem::replace(&mut self.watched, ports.len()) == ports.len();
         for ip in &self.ips {
             // The session of a call that has just ended may still have its sockets.
-            self.is_outdated |= !self.relay.watch(*ip, &ports);
+            is_settled &= self.relay.watch(*ip, &ports);
+        }
+        if is_settled {
+            self.refreshes_left -= 1;
+        } else {
+            self.outdate();
         }
     }
 
@@ -100,6 +115,8 @@ impl PortWatch {
 pub(crate) const FIRST_WATCH: Duration = Duration::from_millis(80);
 /// The watched pairs are enough for this many refreshes at the present call rate.
 const LEAD_REFRESHES: usize = 4;
+/// A newly watched pair may turn out to receive within this many refreshes. The watch then reaches further.
+const SETTLING_REFRESHES: u8 = 4;
 const PAIRS_MIN: usize = 128;
 const PAIRS_MAX: usize = 1_024;
 const RANGE_PAIRS_MIN: usize = 8;
