@@ -26,6 +26,7 @@ mod exceptions;
 mod final_responses;
 mod fixed_homes;
 mod flows;
+mod full_ports;
 mod grace_period;
 mod hops;
 mod interfaces;
@@ -323,6 +324,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     all.extend::<[Box<dyn Invariant>; _]>([
         Box::new(CountedOnce::new(plan)),
         Box::new(NoFalseRefusal::new(effects.clone())),
+        Box::new(full_ports::FullPortRange::new(plan, effects.clone())),
         Box::new(ExceptKept::new(
             plan,
             world,
