@@ -50,10 +50,6 @@ spec:
         kubernetes.io/hostname: {{ .machine | quote }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      {{- if $hooks }}
-      # A hook leaves a process behind, which the pod's first process must reap.
-      shareProcessNamespace: true
-      {{- end }}
       terminationGracePeriodSeconds: {{ int $.Values.drainSeconds }}
       {{- with $.Values.imagePullSecrets }}
       imagePullSecrets:

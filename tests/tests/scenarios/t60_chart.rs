@@ -228,7 +228,8 @@ fn t60_a_pod_with_a_hook_has_its_settings_a_writable_home_and_an_image_with_a_sh
             text(&home, "/value"),
         );
         assert!(find(&pod["volumes"], "name", text(&mount, "/name"))["emptyDir"].is_object());
-        assert_eq!(pod["shareProcessNamespace"], true);
+        // Only as the first process does `banyan server` wait for its guard.
+        assert!(pod["shareProcessNamespace"].is_null());
     }
 }
 
