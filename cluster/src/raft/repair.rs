@@ -26,7 +26,7 @@ use crate::codec;
 use crate::log::{Log, perform, read_file};
 use crate::model::shard::ShardId;
 use crate::seams::Seams;
-use crate::state::State;
+use crate::state::{State, skip_lost_numbers};
 
 /// A query to a running node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -261,10 +261,16 @@ impl Repair {
             format!("\nNode {node} is reachable and has a longer log, up to entry {reach}: run this command \
              on its machine instead.")
         });
+        let numbers = if self.state.version().skips_seq() {
+            "New records skip the values of seq that the others may have used."
+        } else {
+            "New records may get values of seq that the others have used: give the sinks new receivers."
+        };
         Ok(format!(
             "Node {node} would continue as the only member of its cluster. These voters do not respond: {gone}.\n\
              What it has: the log up to entry {last} ({known} known to be committed), {calls} live calls, {trunks} trunks.\n\
              What may be lost: every change, call and call detail record that the others committed after entry {last}.\n\
+             {numbers}\n\
              Nodes {gone} must never start again with the disks that they had.{further}",
             node = self.node,
             known = self.committed,
@@ -277,7 +283,7 @@ impl Repair {
     ///
     /// # Errors
     /// A majority is there, or the disk can't be written.
-    pub async fn continue_alone(self) -> Result<(), RepairError> {
+    pub async fn continue_alone(mut self) -> Result<(), RepairError> {
         self.describe_loss()?;
         let own = self
             .label
@@ -289,7 +295,14 @@ impl Repair {
             std::collections::BTreeMap::from([(self.node.0, own.unwrap_or(Place { at: None }))]);
         let voters = vec![BTreeSet::from([self.node.0])];
         let alone = Membership::new(voters, nodes).expect("one voter, which is a node");
-        let last = self.label.last;
+        let mut last = self.label.last;
+        if self.state.version().skips_seq()
+            && let Some(last) = &mut last
+        {
+            skip_lost_numbers(&mut self.state, self.seams.clock.wall());
+            // No entry has that change. A snapshot past the log's end makes Raft purge the log, so that new members get the snapshot.
+            last.index += 1;
+        }
         let label = Label {
             last,
             membership: StoredMembershipOf::<TypeConfig>::new(last, alone),

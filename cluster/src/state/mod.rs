@@ -75,6 +75,7 @@ pub use crate::model::home::{Home, HomeKind};
 pub use crate::model::prompt::PromptKey;
 pub use crate::model::stage::{Activation, StageOrder};
 pub use crate::model::version::{APPLY_VERSION, Version};
+pub(crate) use numbering::skip_lost_numbers;
 
 pub(crate) use backup::Kept;
 pub use backup::Restore;

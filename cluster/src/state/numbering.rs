@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use machine::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::billing::JournalWriter;
@@ -168,6 +169,20 @@ impl Continuation<'_> {
         *skipped = skipped.within(up_to.saturating_add(1), u64::MAX);
         skipped.merge(skipped_in_files);
         JournalWriter::of(self.state).follow_adoption(up_to);
+    }
+}
+
+/// Skips the numbers that the lost nodes of a cluster may have used after this state.
+pub(crate) fn skip_lost_numbers(state: &mut State, now: WallTime) {
+    let gap = SeqGap {
+        made_at: state.calendar.date(state.time),
+        now,
+        is_planned: false,
+        at_least: 0,
+    };
+    for sequence in Sequence::ALL {
+        let last = last_used(state, sequence);
+        Continuation { state }.skip(sequence, gap.last_used(Some(last), last));
     }
 }
 

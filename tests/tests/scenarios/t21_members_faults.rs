@@ -226,6 +226,7 @@ fn t21_a_node_that_is_paused_for_half_a_minute_loses_no_call() {
 #[test]
 fn t21_the_last_node_continues_alone_after_confirmation() {
     let mut cluster = trio();
+    cluster.node(1).await_version(::cluster::APPLY_VERSION);
     cluster.node_mut(1).kill();
     let alone = |cluster: &Trio, more: &[&str]| {
         cluster.order(1, &[&["alone", "--config", "node.toml"], more].concat())
@@ -261,6 +262,12 @@ fn t21_the_last_node_continues_alone_after_confirmation() {
     });
     let figures = Load::start(cluster.node(5).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
+    // The gap is at least 1,000 for each second of an hour.
+    let first_seq = wait::for_some(|| {
+        let records = cluster.node(5).get("cdrs", &[]);
+        records.first()?["seq"].as_u64()
+    });
+    assert!(first_seq > Some(3_000_000), "{first_seq:?}");
 }
 
 #[test]
