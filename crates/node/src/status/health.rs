@@ -96,9 +96,13 @@ impl HealthReports {
         let own = self.site.cluster.node();
         let now = self.site.cluster.time();
         let mut others = BTreeMap::new();
+        let mut drained = BTreeSet::new();
         self.site.cluster.read(|state| {
             // A node that has just started has not reported its faults yet, and one of release 0.4 never does.
             for (id, node) in state.nodes() {
+                if node.drained.is_some() {
+                    drained.insert(id);
+                }
                 if id != own
                     && node.alive
                     && now.since(node.since) >= REPORT_TTL
@@ -121,6 +125,10 @@ impl HealthReports {
                         .collect(),
                     reported_at: *at,
                 };
+                // A drained node takes no home, so its routes are no reason to give one up.
+                if drained.contains(node) {
+                    other.networks.routes.clear();
+                }
             }
         }
         *lock(&self.site.health.other_nodes) = others.into_values().collect();
