@@ -38,7 +38,11 @@ pub(crate) struct CompletedCall {
 
 /// The trunk whose stream key a request has presented.
 #[derive(Clone, Debug)]
-pub(crate) struct KeyOwner(Name, Option<trunk::TenantId>);
+pub(crate) struct KeyOwner {
+    trunk: Name,
+    /// Its tenant when the key was checked.
+    tenant: Option<trunk::TenantId>,
+}
 
 /// GET /v1/trunks/{name}/stream-key.
 pub(crate) async fn stream_key(
@@ -80,10 +84,10 @@ pub(crate) async fn authenticate(
         Some(trunk)
             if constant_time_eq(password.as_bytes(), node.stream_key(&trunk).as_bytes()) =>
         {
-            request.extensions_mut().insert(KeyOwner(
-                trunk.name.clone(),
-                resources.tenant_id_of_trunk(name),
-            ));
+            request.extensions_mut().insert(KeyOwner {
+                trunk: trunk.name.clone(),
+                tenant: resources.tenant_id_of_trunk(name),
+            });
             next.run(request).await
         }
         _ => Problem::unauthorized(WRONG_KEY).into_response(),
@@ -110,7 +114,7 @@ pub(crate) async fn hang_up(
         .map(|client| VisibleCalls::of(&node, client));
     let is_allowed = |call: &LiveCall<'_>| match (&owner, &visible) {
         // If a trunk changes hands, the key of one tenant does not end the calls of the other.
-        (Some(Extension(KeyOwner(trunk, tenant))), _) => {
+        (Some(Extension(KeyOwner { trunk, tenant })), _) => {
             is_call_of(*call, trunk) && owners.of_trunk(call.id(), trunk) == *tenant
         }
         (None, Some(visible)) => visible.controls(*call),
