@@ -418,10 +418,15 @@ impl MemoryStream {
         let number = message.as_ref().and_then(|message| message.number);
         if let Some(number) = number {
             self.wire.effects.lose(number);
-            if self.process.node() == 0
-                && message.is_some_and(|message| message.start == Start::Request("BYE"))
-            {
-                self.wire.effects.lose_bye(number);
+            if self.process.node() == 0 {
+                let effects = &self.wire.effects;
+                match message.map(|message| message.start) {
+                    Some(Start::Request("BYE")) => effects.lose_bye(number),
+                    Some(Start::Request("INFO")) => {
+                        effects.lose_info(self.wire.clock.now(), number)
+                    }
+                    _ => {}
+                }
             }
         }
         if matches!(connection.state, State::Orphaned(_)) {

@@ -30,6 +30,8 @@ struct State {
     timed_out: BTreeSet<u32>,
     /// Calls of which a peer's BYE was lost with its connection.
     lost_byes: BTreeSet<u32>,
+    /// When a peer of each call has last sent an INFO into a dead connection.
+    lost_infos: BTreeMap<u32, Instant>,
     /// The times at which a peer could not open a connection, with its address.
     refusals: Vec<(Instant, IpAddr)>,
     /// Calls with a transaction that was open when its connection ended.
@@ -161,6 +163,16 @@ impl Effects {
     /// Records that a party's transaction has timed out in a long outage.
     pub fn time_out(&self, number: u32) {
         self.lock().timed_out.insert(number);
+    }
+
+    /// Records that a peer has sent an INFO into a dead connection.
+    pub fn lose_info(&self, now: Instant, number: u32) {
+        self.lock().lost_infos.insert(number, now);
+    }
+
+    /// When a peer of a call has last done that.
+    pub fn info_lost_at(&self, number: u32) -> Option<Instant> {
+        self.lock().lost_infos.get(&number).copied()
     }
 
     /// Records that a peer's BYE was lost with its connection.

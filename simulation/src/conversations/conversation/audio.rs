@@ -88,6 +88,7 @@ pub(in crate::conversations) fn exchange_audio(
     conversation.digits.check(
         conversation.steady.map(|(_, since)| since),
         || cx.effects.harm_to(number),
+        cx.effects.info_lost_at(number),
         &mut conversation.verdict,
     );
 }
