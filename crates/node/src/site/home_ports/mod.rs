@@ -149,7 +149,7 @@ impl HomePorts {
         for pair in pairs {
             pool.release(now, *pair);
         }
-        lock(&self.watch).outdate();
+        lock(&self.watch).note_release();
     }
 
     /// The numbers of free and of all pairs.

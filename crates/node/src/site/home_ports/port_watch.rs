@@ -20,6 +20,8 @@ pub(crate) struct PortWatch {
     ranges: BTreeSet<PortRange>,
     /// The pairs that new calls have taken since the last refresh.
     taken: usize,
+    /// Whether calls have taken or released pairs since then.
+    has_changed: bool,
     /// The number of watched pairs.
     watched: usize,
     /// The refreshes that are still due after the last change.
@@ -33,6 +35,7 @@ impl PortWatch {
             ips,
             ranges: BTreeSet::new(),
             taken: 0,
+            has_changed: false,
             watched: 0,
             refreshes_left: SETTLING_REFRESHES,
         }
@@ -50,6 +53,11 @@ impl PortWatch {
         self.refreshes_left = SETTLING_REFRESHES;
     }
 
+    /// Notes that a call has released pairs.
+    pub(crate) const fn note_release(&mut self) {
+        self.has_changed = true;
+    }
+
     /// Whether a stream still arrives at a free pair.
     pub(crate) fn is_receiving(&self, pair: PortPair) -> bool {
         self.addresses(pair)
@@ -61,14 +69,25 @@ impl PortWatch {
         for local in pairs.iter().flat_map(|pair| self.addresses(*pair)) {
             self.relay.assign(local, port_use);
         }
-        if port_use == PortUse::New {
-            self.taken += pairs.len();
+        self.has_changed = true;
+        match port_use {
+            PortUse::New => self.taken += pairs.len(),
+            PortUse::Continued => self.outdate(),
         }
-        self.outdate();
+    }
+
+    /// Whether the watched pairs still serve the next calls. A refresh for every call would add a quarter to its cost.
+    fn has_lead(&self, now: Instant, pool: &mut PortPool) -> bool {
+        // Up to an eighth of the pairs are spare ones, which go last.
+        let is_roomy = pool.free(now) >= pool.size() / 8 + 2 * PAIRS_MIN;
+        is_roomy && self.ranges.is_empty() && self.taken < PAIRS_MIN / 4
     }
 
     /// Watches the pairs that are next in the pool. It is due every 40 ms.
     pub(crate) fn refresh(&mut self, now: Instant, pool: &mut PortPool) {
+        if std::mem::take(&mut self.has_changed) && !self.has_lead(now, pool) {
+            self.outdate();
+        }
         if self.refreshes_left == 0 {
             return;
         }
