@@ -583,6 +583,11 @@ pub(crate) struct MemoryListener {
 impl Drop for MemoryListener {
     fn drop(&mut self) {
         self.wire.unlisten(self.at, self.number);
+        // The kernel ends the connections that were never accepted.
+        let mut cx = Context::from_waker(std::task::Waker::noop());
+        while let Poll::Ready(connection) = self.poll_accept(&mut cx) {
+            drop(connection);
+        }
     }
 }
 
