@@ -241,6 +241,11 @@ impl CommitBeforeSend {
             return Some(Exception::NodeStarting);
         }
         match promise {
+            // Under `keep-floating`, a node without a majority answers a BYE at its own address too.
+            Promise::Bye if self.keeps_floating && node_at(sent.from.ip()).is_some() => {
+                let has_lease = sent.node(sent.process.node())?.cluster().may_send();
+                (!has_lease).then_some(Exception::KeptAddress)
+            }
             // A caller that waited this long for a commit is refused.
             Promise::Refusal => (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE)
                 .then_some(Exception::Unavailable),
