@@ -154,8 +154,8 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-71",
         texts: &[
             "a wrong duration is billed",
-            "300, 14.2|640, 31.|460, 22.2|420, 20.3",
-            "for 27.3|for 33.|for 25.8|for 23.9",
+            "300, 14.1|640, 31.|460, 22.2|420, 20.3",
+            "for 27.2|for 33.|for 25.8|for 23.9",
         ],
         circumstances: &["wrong-clock", "cluster-changed"],
         faults: &[Kind::ClockJump],
