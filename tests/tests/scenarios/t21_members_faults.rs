@@ -244,8 +244,21 @@ fn t21_the_last_node_continues_alone_after_confirmation() {
         code == 1 && words.contains("What may be lost") && words.contains("add --yes"),
         "{code} {words}"
     );
+    // Root runs the command for a server that has its own user.
+    const NOBODY: u32 = 65_534;
+    let data_dir = cluster.node(1).data_dir();
+    std::os::unix::fs::chown(&data_dir, Some(NOBODY), None).unwrap();
     let (code, words) = alone(&cluster, &["--yes"]);
     assert_eq!(code, 0, "{words}");
+    let snapshot = std::fs::read_dir(&data_dir)
+        .unwrap()
+        .flatten()
+        .find(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))
+        .unwrap();
+    assert_eq!(
+        std::os::unix::fs::MetadataExt::uid(&snapshot.metadata().unwrap()),
+        NOBODY
+    );
     cluster.node_mut(1).start();
     let (code, words) = cluster.order(1, &["status"]);
     assert_eq!(code, 0, "{words}");

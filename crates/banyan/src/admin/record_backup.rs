@@ -238,13 +238,16 @@ fn check_same_cluster(
 }
 
 /// Gives the files that root has written to the owner of the data directory, who runs the server.
-fn give_to_owner(data_dir: &Path) -> io::Result<()> {
+pub(super) fn give_to_owner(data_dir: &Path) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
     let owner = fs::metadata(data_dir)?;
     for name in names(data_dir)? {
-        if name == "lock" || name.starts_with("cdrs-") || name.starts_with("usage-") {
+        let is_ours = ["lock", "differs", "cdrs-", "usage-", "log-", "snapshot-"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix));
+        if is_ours {
             lchown(data_dir.join(name), Some(owner.uid()), Some(owner.gid()))?;
         }
     }

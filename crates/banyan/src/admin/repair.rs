@@ -7,6 +7,7 @@ use cluster::{Config, Repair, RepairError, Seams};
 use node::SystemClock;
 use serde_json::json;
 
+use crate::admin::record_backup::give_to_owner;
 use crate::failure::{Failure, Result};
 use crate::keys::cluster_keys;
 use crate::output::print_text;
@@ -56,7 +57,7 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
         .enable_all()
         .build()
         .map_err(|error| Failure::General(format!("cannot start: {error}")))?;
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         let world = world(&file, Arc::new(SystemClock::start()), None)?;
         let links = links(&file, key)?.ok_or_else(|| {
             Failure::Usage(
@@ -79,7 +80,15 @@ fn with_disk(file: &Path, work: impl AsyncFnOnce(Repair) -> Result) -> Result {
                 .map_err(refused)?,
         )
         .await
-    })
+    });
+    let data_dir = &file.node.data_dir;
+    let owned = give_to_owner(data_dir).map_err(|error| {
+        Failure::General(format!(
+            "{}: {error}; give its files to the server's user",
+            data_dir.display()
+        ))
+    });
+    result.and(owned)
 }
 
 fn refused(error: RepairError) -> Failure {
