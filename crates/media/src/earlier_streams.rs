@@ -7,7 +7,7 @@
 //! port for call after call. So a stream that has paused counts as new if the peer's SDP names the same device, or if its
 //! sequence numbers begin again.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use env::{RelayRemote, RtpSource};
@@ -25,6 +25,8 @@ struct Stream {
     /// The RTP address in the SDP of its own call, if this node carried that.
     signalled: Option<SocketAddr>,
     state: State,
+    /// The packets that it has sent while no call had advertised the port.
+    stray_packets: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +75,7 @@ impl EarlierStreams {
             last: Arrival::read(now, component, from, bytes),
             signalled: None,
             state: State::Stray,
+            stray_packets: 1,
         });
     }
 
@@ -109,6 +112,7 @@ impl EarlierStreams {
             },
             signalled: None,
             state: State::Foreign,
+            stray_packets: STRAY_PACKETS_MIN,
         });
     }
 
@@ -130,9 +134,25 @@ impl EarlierStreams {
                 last,
                 signalled: peer.signalled.map(|signalled| signalled.rtp),
                 state: State::Ended,
+                stray_packets: 0,
             });
         }
         self
+    }
+
+    /// The streams from a host that have outlasted their calls, and have paused since our SDP.
+    pub(crate) fn paused_at(&self, host: IpAddr) -> impl Iterator<Item = RtpSource> {
+        let paused = self.0.iter().filter(move |stream| {
+            stream.state == State::Stray
+                && stream.stray_packets >= STRAY_PACKETS_MIN
+                && stream.last.from.ip() == host
+        });
+        paused.filter_map(|stream| {
+            Some(RtpSource {
+                address: stream.last.from,
+                ssrc: stream.last.ssrc?,
+            })
+        })
     }
 
     /// Checks a datagram at the advertised RTP port.
@@ -200,6 +220,7 @@ impl EarlierStreams {
         if let Some(known) = self.find(stream.last) {
             *known = Stream {
                 signalled: stream.signalled.or(known.signalled),
+                stray_packets: stream.stray_packets.saturating_add(known.stray_packets),
                 ..stream
             };
         } else if self.0.len() < STREAMS_MAX {
@@ -284,6 +305,8 @@ fn rtcp_sender(bytes: &[u8]) -> Option<u32> {
 const STREAMS_MAX: usize = 8;
 /// Shorter than a port's quarantine, so that the packets which cross a BYE do not count when that ends.
 const RECEIVING_WITHIN: Duration = Duration::from_millis(1_500);
+/// More than the packets that cross a BYE.
+const STRAY_PACKETS_MIN: u8 = 10;
 /// Longer than jitter, and shorter than the time between two calls of one telephone.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 /// The largest step within one sequence (`MAX_DROPOUT` of RFC 3550 A.1).

@@ -113,6 +113,20 @@ fn an_earlier_stream_stays_out_of_a_call_that_rings_through_a_takeover() {
 }
 
 #[test]
+fn an_earlier_stream_that_resumes_only_after_a_takeover_is_dropped() {
+    let ladder = cluster(1, 2);
+    let [pbx, carrier] = peers(&ladder);
+    let first = Parties::connect(pbx, carrier);
+    first.caller.hangs_up_on(first.callee);
+    first.keep_sending(3_000);
+
+    let second = Parties::connect(pbx, carrier);
+    second.caller.talks_with(second.callee);
+    ladder.take_over();
+    second.are_apart_from(first);
+}
+
+#[test]
 fn a_successor_watches_free_ports_before_its_first_call() {
     let mut reuses = 0;
     // A successor draws the order of its ports, and only one of the two gives a party its earlier port.

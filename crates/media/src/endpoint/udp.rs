@@ -206,6 +206,12 @@ impl UdpEndpoint {
             self.statistics.received_rtp(now, header, clock_rate);
         }
         self.statistics.received(now, bytes.len());
+        if self.last.is_none() {
+            // They may resume after a takeover, so a successor must know of them too.
+            for source in self.earlier.paused_at(from.ip()) {
+                events.push(self.id, Event::Foreign(source));
+            }
+        }
         self.last = Some(Arrival {
             at: now,
             from,
