@@ -16,8 +16,8 @@ pub struct Prober {
     /// Consecutive successes while down, or consecutive failures while up.
     streak: u32,
     is_pending: bool,
-    /// Whether each success is followed by the next OPTIONS at once, until the target is up or fails.
-    is_accelerated: bool,
+    /// Present while probes skip the interval. That ends when the target is up, or fails after this time.
+    accelerated_until: Option<Instant>,
     due: Instant,
     outputs: VecDeque<Output>,
 }
@@ -55,7 +55,7 @@ impl Prober {
             is_down,
             streak: 0,
             is_pending: false,
-            is_accelerated: false,
+            accelerated_until: None,
             due,
             outputs: VecDeque::new(),
         }
@@ -64,14 +64,27 @@ impl Prober {
     /// A target that is down has shown that it is back, as by a REGISTER. It is probed without the interval.
     pub fn accelerate(&mut self, now: Instant) {
         if self.is_down {
-            self.is_accelerated = true;
+            self.accelerated_until = Some(now + STARTUP_MAX);
             self.due = now;
+        }
+    }
+
+    /// Brings the next OPTIONS of an accelerated prober forward, after the result of the last.
+    fn reschedule(&mut self, now: Instant, result: Input) {
+        let Some(until) = self.accelerated_until else {
+            return;
+        };
+        match result {
+            _ if !self.is_down => self.accelerated_until = None,
+            Input::Answered(status) if is_alive(status) => self.due = now,
+            // A PBX may register before it has finished starting.
+            _ if now < until => self.due = self.due.min(now + STARTUP_RETRY),
+            _ => self.accelerated_until = None,
         }
     }
 
     fn record_result(&mut self, status: u16) {
         let is_alive = is_alive(status);
-        self.is_accelerated &= is_alive;
         // The result confirms the current state.
         if is_alive != self.is_down {
             self.streak = 0;
@@ -113,9 +126,7 @@ impl Machine for Prober {
             | (false, Input::Answered(_) | Input::Silent | Input::NotSent) => {}
         }
         self.is_pending = false;
-        if std::mem::take(&mut self.is_accelerated) && matches!(input, Input::Answered(_)) {
-            self.accelerate(now);
-        }
+        self.reschedule(now, input);
     }
 
     fn handle_timeout(&mut self, now: Instant) {
@@ -125,6 +136,7 @@ impl Machine for Prober {
         // The last OPTIONS has had no response for a whole interval.
         if std::mem::replace(&mut self.is_pending, true) {
             self.record_result(408);
+            self.accelerated_until.take_if(|until| *until <= now);
         }
         // Keep the schedule, unless a whole interval was missed: after a stall, probe only once.
         let next = self.due + self.probe.interval;
@@ -144,6 +156,11 @@ impl Machine for Prober {
         Some(self.due)
     }
 }
+
+/// How long after its REGISTER a PBX may still be starting.
+pub const STARTUP_MAX: Duration = Duration::from_secs(20);
+/// The pause after a failed probe in that time.
+const STARTUP_RETRY: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
@@ -204,6 +221,30 @@ mod tests {
         assert_eq!(prober.poll_timeout(), Some(Instant::ZERO));
         assert_eq!(round(&mut prober, OK), [Output::Up]);
         assert_eq!(prober.poll_timeout(), Some(Instant::ZERO + INTERVAL));
+    }
+
+    /// The second of each probe of an accelerated prober that gets these results.
+    fn accelerated_schedule(results: &[Input]) -> Vec<u64> {
+        let mut prober = start(probe(1, 2), true);
+        prober.accelerate(Instant::ZERO);
+        let mut seconds = Vec::new();
+        for result in results {
+            let due = prober.poll_timeout().unwrap();
+            seconds.push(due.since(Instant::ZERO).as_secs());
+            round(&mut prober, *result);
+        }
+        seconds
+    }
+
+    #[test]
+    fn a_starting_target_is_probed_every_2_s_for_20_s_or_until_it_is_up() {
+        for failure in [Input::Answered(503), Input::Silent, Input::NotSent] {
+            assert_eq!(
+                accelerated_schedule(&[failure, failure, OK, OK, failure, OK]),
+                [0, 2, 4, 4, 14, 24]
+            );
+            assert_eq!(accelerated_schedule(&[failure; 13])[9..], [18, 20, 30, 40]);
+        }
     }
 
     #[test]
