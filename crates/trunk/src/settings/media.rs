@@ -172,6 +172,21 @@ settings! {
         /// The time to wait from 100 to a target's first 18x before the next one is tried. None, or `"off"`: as long as it
         /// may ring.
         7 progress: Option<Duration> = None, OrOff, since 14;
+        /// Which legs without a session timer get OPTIONS after each half of `session_expires`; a 481 ends the call.
+        /// `silent`: those that should send audio to our relay and do not. `always`: also held, direct and sending ones.
+        8 dialog_check: DialogCheck = DialogCheck::Silent, OneOf, since 17;
+    }
+}
+
+words! {
+    /// When a peer without a session timer is asked whether it still has a call.
+    DialogCheck {
+        /// Never.
+        Off = "off",
+        /// While its audio is missing at the relay.
+        Silent = "silent",
+        /// Whatever its media does.
+        Always = "always",
     }
 }
 
