@@ -103,6 +103,8 @@ pub(crate) enum CallTimer {
     MaxDuration,
     /// The next check for `media.timeout`.
     MediaTimeout,
+    /// The next step of `timers.dialog_check` for a side's leg.
+    DialogCheck(Side),
     /// The relay never reported its figures.
     Unmeasured,
     /// The commit that the caller waits for is overdue.

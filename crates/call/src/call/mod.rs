@@ -240,11 +240,7 @@ impl Call {
             }
             Input::Hangup(reason) => self.hang_up(Hangup::ours(reason)),
             Input::Latched(side, stream, address) => media.latched(cx, side, stream, address),
-            Input::Counted { ingress, egress } => {
-                if let Some(hangup) = dialogs.counted(cx, media, Sides { ingress, egress }) {
-                    self.hang_up(hangup);
-                }
-            }
+            Input::Counted { ingress, egress } => self.counted(Sides { ingress, egress }),
             Input::LastPacket(at) => {
                 if let Some(hangup) = media.last_packet(cx, at) {
                     self.hang_up(hangup);
@@ -343,14 +339,13 @@ impl Call {
                 CallTimer::Cancelled => self.end_as_cancelled(),
                 CallTimer::MaxDuration => self.hang_up(Hangup::ours("delivery.max_duration")),
                 CallTimer::MediaTimeout => {
-                    let is_suspended = self.dialogs.is_checking_liveness()
-                        || self.dialogs.is_rehoming()
-                        || self.cx.context().status.awaits_address().is_some()
-                        || self
-                            .transfers
-                            .as_ref()
-                            .is_some_and(|transfers| transfers.is_busy());
+                    let is_suspended = self.is_media_moving();
                     self.media.check_timeout(&mut self.cx, is_suspended);
+                }
+                CallTimer::DialogCheck(side) => {
+                    let is_suspended = self.is_media_moving();
+                    self.dialogs
+                        .dialog_check_due(&mut self.cx, side, is_suspended);
                 }
                 CallTimer::Unmeasured => self.measured(None, None),
                 CallTimer::Uncommitted => self.commit_overdue(),
@@ -371,6 +366,33 @@ impl Call {
         }
         self.abandoned.handle_timeout(&mut self.cx);
         self.settle();
+    }
+
+    /// Whether a takeover or a transfer is in progress, so that missing media proves nothing.
+    fn is_media_moving(&self) -> bool {
+        self.dialogs.is_checking_liveness()
+            || self.dialogs.is_rehoming()
+            || self.cx.context().status.awaits_address().is_some()
+            || self
+                .transfers
+                .as_ref()
+                .is_some_and(|transfers| transfers.is_busy())
+    }
+
+    /// Takes the times of the peers' last packets.
+    fn counted(&mut self, last_packet: Sides<Option<Instant>>) {
+        if let Some(hangup) = self.dialogs.counted(&mut self.cx, &self.media, last_packet) {
+            self.hang_up(hangup);
+        }
+        for side in Side::BOTH {
+            let at = *last_packet.of(side);
+            if let Some(hangup) = self
+                .dialogs
+                .check_dialog(&mut self.cx, &self.media, side, at)
+            {
+                self.hang_up(hangup);
+            }
+        }
     }
 
     /// The next thing to do.

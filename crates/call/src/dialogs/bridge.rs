@@ -50,6 +50,7 @@ impl Dialogs {
                 .receive_request(&view, description(&view).is_some(), draw);
         if received.is_ok() {
             self.follow_request(cx, media, side, flow);
+            self.postpone_dialog_check(cx, side);
             if let Some(liveness) = &mut self.liveness {
                 liveness.received(cx, side);
             }

@@ -59,6 +59,7 @@ impl Dialogs {
         let has_sdp = description(&view).is_some();
         let side = sent.side;
         let kind = exchange.kind.clone();
+        let number = exchange.number;
         if let Some(liveness) = &mut self.liveness {
             liveness.answered(cx, side, status);
         }
@@ -95,6 +96,9 @@ impl Dialogs {
         if is_resent || (is_challenge && self.fallback_fails(cx, None, index, None)) {
             return None;
         }
+        if answered == Some(Answered::Success) {
+            self.postpone_dialog_check(cx, side);
+        }
         match answered {
             Some(Answered::Repeated) => {
                 if let Some(ack) = ack {
@@ -113,6 +117,7 @@ impl Dialogs {
                     None => self.send_session(cx, side, kind.method(), &body),
                 }
             }
+            Some(Answered::Gone) if self.dialog_check_failed(cx, side, number, status) => {}
             // A 481 to our PRACK only means that no 18x awaits one (RFC 3262 §3).
             Some(Answered::Gone) if kind != Kind::Bye && (is_session || kind != Kind::Prack) => {
                 self.relay_response(cx, index, &view);

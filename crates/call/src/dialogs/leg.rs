@@ -15,6 +15,7 @@ use crate::base::call_context::CallContext;
 use crate::base::io::Output;
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
+use crate::dialogs::dialog_check::LegCheck;
 use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::message::Request;
 use crate::media::Described;
@@ -80,6 +81,7 @@ pub(crate) struct Leg {
     pub(super) fallback: Fallback,
     /// Whether the peer has refused our last offer of another session or address.
     pub(super) has_refused_offer: bool,
+    pub(super) check: LegCheck,
     next_hop_name: NextHopName,
 }
 
@@ -99,6 +101,7 @@ impl Leg {
             binding: None,
             fallback: Fallback::Untried,
             has_refused_offer: false,
+            check: LegCheck::default(),
             next_hop_name,
         }
     }

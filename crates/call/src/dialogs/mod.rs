@@ -6,6 +6,7 @@ pub(crate) mod bridge;
 pub(crate) mod bridge_responses;
 pub(crate) mod connected;
 pub(crate) mod deferred;
+mod dialog_check;
 mod dismiss;
 mod early;
 pub(crate) mod early_dialogs;
@@ -320,11 +321,12 @@ impl Dialogs {
         self.exchanges.repeat_bye(cx, flow);
     }
 
-    /// Configures the relay with the SDP negotiated at both ends of the bridge.
+    /// Configures the relay with the SDP negotiated at both ends of the bridge, and starts the checks of new legs.
     pub fn relay_answered(&self, cx: &mut CallContext, media: &mut Media) {
         if let Some(caller) = self.legs.get(Side::Ingress) {
             media.relay_answered(cx, caller.flow, self.legs.get(Side::Egress).map(Leg::flow));
         }
+        self.start_dialog_checks(cx);
     }
 
     /// The state of a side's leg, to be committed.

@@ -5,7 +5,7 @@ use dialog::Reject;
 use record::Side;
 use sip::{Name, Writer};
 
-use crate::base::call_context::CallContext;
+use crate::base::call_context::{CallContext, CallTimer};
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply, Step};
 use crate::media::Media;
@@ -125,6 +125,8 @@ impl Dialogs {
         self.exchanges.detach(side);
         self.drop_queued(side);
         self.stop_renegotiating(side);
+        // The next leg has an interval of its own.
+        cx.timers().clear(CallTimer::DialogCheck(side));
         self.passed_refers.clear();
     }
 

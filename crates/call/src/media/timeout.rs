@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use machine::Instant;
 use record::Side;
-use sdp::{Direction, Session};
+use sdp::{Direction, MediaKind, Session};
 
 use crate::base::call_context::{CallContext, CallTimer};
 use crate::base::hangup::Hangup;
@@ -96,20 +96,40 @@ impl Media {
         })
     }
 
+    /// Whether a side's peer has relayed audio that nobody holds. `is_bridged`: the call has two peers.
+    pub fn expects_audio(&self, side: Side, is_bridged: bool) -> bool {
+        self.holds_ports()
+            && self.has_open_audio(side)
+            && (!is_bridged || self.has_open_audio(side.other()))
+    }
+
+    fn has_open_audio(&self, side: Side) -> bool {
+        let body = self.theirs(side);
+        let Ok(session) = Session::parse(&body) else {
+            return false;
+        };
+        session
+            .media()
+            .iter()
+            .any(|media| media.kind() == MediaKind::Audio && is_open(media))
+    }
+
     /// Whether no stream is `sendrecv` at both peers.
     fn is_on_hold(&self) -> bool {
         let bodies = Side::BOTH.map(|side| self.theirs(side));
         let [Ok(caller), Ok(callee)] = bodies.each_ref().map(|body| Session::parse(body)) else {
             return true;
         };
-        let is_open =
-            |media: &sdp::Media<'_>| media.is_active() && media.direction() == Direction::SendRecv;
         !caller
             .media()
             .iter()
             .zip(callee.media())
             .any(|(caller, callee)| is_open(caller) && is_open(callee))
     }
+}
+
+fn is_open(media: &sdp::Media<'_>) -> bool {
+    media.is_active() && media.direction() == Direction::SendRecv
 }
 
 /// The number of checks per timeout.

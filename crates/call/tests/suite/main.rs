@@ -10,6 +10,7 @@ mod t20_policy;
 mod t20_providers;
 mod t30_challenge;
 mod t30_descriptions;
+mod t30_dialog_check;
 mod t30_digits;
 mod t30_flow;
 mod t30_headers;
