@@ -50,7 +50,7 @@ events! {
     RedirectUntrusted "redirect-untrusted" "A redirect was not followed, because its Contact is not in `redirect.trusted`, or is in `redirect.deny`."
     RedirectUnauthorized "redirect-unauthorized" "A redirect was not followed, because the trunk may not forward the call there."
     RedirectLoop "redirect-loop" "A redirect was not followed, because its Contact had been called."
-    RedirectHeaderDropped "redirect-header-dropped:NAME" "A header field inside a redirect's Contact was [not passed on](../connect/redirect-server.md#header-fields)."
+    RedirectHeaderDropped "redirect-header-dropped:NAME" "A header field of a redirect or of its Contact was [not passed on](../connect/redirect-server.md#header-fields)."
     RedirectSkipped "redirect-skipped" "A Contact of a redirect was not called, because its host is [known not to respond](../connect/redirect-server.md#a-dead-pbx)."
     LookupFailed "lookup-failed" "A look-up service gave no valid answer."
     LookupTargetRefused "lookup-target-refused" "A look-up service named a target that the trunk may not call."

@@ -120,3 +120,77 @@ fn a_silent_contact_is_called_again_once_it_responds_to_options() {
     ladder.wait(Duration::from_secs(6));
     recovered.answers(call());
 }
+
+#[test]
+fn listed_fields_of_a_302_pass_along_a_chain_and_a_lost_identity_is_recorded() {
+    for (listed, passes) in [("'identity', 'X-Route'", true), ("'X-Route'", false)] {
+        let ladder = redirecting(&format!("max_hops = 2, copy_headers = [{listed}]"));
+        let [pbx, signer, router, carrier] =
+            ["192.0.2.1", "198.51.100.1", "203.0.113.1", "203.0.113.2"].map(|at| ladder.udp(at));
+        let caller = pbx.calls(NUMBER);
+        signer
+            .is_called()
+            .response(302)
+            .with("Contact: <sip:1@203.0.113.1>")
+            .with("y: a.b.c;ppt=shaken")
+            .with("Identity: d.e.f;ppt=div")
+            .with("X-Route: old")
+            .send();
+        router
+            .is_called()
+            .response(302)
+            .with("Contact: <sip:1@203.0.113.2>")
+            .with("X-Route: new")
+            .with("X-Unlisted: 1")
+            .send();
+        let callee = carrier.is_called();
+        let invite = callee.first();
+        assert_eq!(invite.headers("X-Route"), ["new"]);
+        invite.lacks("X-Unlisted");
+        caller.hangs_up_on(callee.answers(caller));
+        if passes {
+            assert_eq!(
+                invite.headers("Identity"),
+                ["a.b.c;ppt=shaken", "d.e.f;ppt=div"]
+            );
+            assert!(last_events(&ladder).is_empty());
+        } else {
+            invite.lacks("ppt=");
+            assert_eq!(last_events(&ladder), ["redirect-header-dropped:Identity"]);
+        }
+    }
+}
+
+/// RFC 3261 §8.3, RFC 3966 §5.1.
+#[test]
+fn a_tel_contact_is_forwarded_as_a_number_without_the_fields_of_its_302() {
+    let ladder = cluster(1);
+    ladder.set(
+        "trunk pbx",
+        "delivery.targets = ['sip:192.0.2.1:5060']\nredirect.follow = true",
+    );
+    ladder.add(&format!("[[number]]\ne164 = '{NUMBER}'\ntrunk = 'pbx'"));
+    let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    redirected([carrier, pbx], "<tel:+31612345678>").receives(480);
+    assert_eq!(last_events(&ladder), ["redirect-untrusted"]);
+
+    ladder.set(
+        "trunk pbx",
+        "redirect.untrusted = 'reauthorize'\nredirect.copy_headers = ['X-Route']",
+    );
+    for contact in [
+        "<tel:+31-6-1234.5678>",
+        "tel:+31612345678",
+        "<tel:612345678;phone-context=+31>",
+    ] {
+        let caller = carrier.calls(NUMBER);
+        pbx.is_called()
+            .response(302)
+            .with(&format!("Contact: {contact}"))
+            .with("X-Route: free")
+            .send();
+        let callee = carrier.is_called().with("INVITE sip:+31612345678@");
+        callee.first().lacks("X-Route");
+        caller.hangs_up_on(callee.answers(caller));
+    }
+}

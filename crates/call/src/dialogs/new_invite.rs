@@ -393,6 +393,7 @@ impl<'a> NewInvite<'a> {
             .iter()
             .chain(looked_up)
             .filter(|(name, _)| allows_header(self.callee, name))
+            .filter(|(name, _)| !(signature.has_date() && is_same_header(name, "Date")))
         {
             writer.named(name.as_bytes(), &[value.as_bytes()]);
         }

@@ -37,6 +37,11 @@ impl Signature {
         self.lines.as_bytes()
     }
 
+    /// Whether the lines have a Date, of which a request has only one (RFC 3261 §7.3.1).
+    pub const fn has_date(&self) -> bool {
+        matches!(self.replaced, Replaced::Signature)
+    }
+
     /// Whether a header field of the caller's is left out.
     pub fn replaces(&self, header: &Header<'_>) -> bool {
         match self.replaced {

@@ -20,6 +20,7 @@ pub(crate) mod party_assertion;
 pub(crate) mod placing;
 pub(crate) mod ports;
 pub(crate) mod redirect;
+pub(crate) mod redirect_fields;
 pub(crate) mod region;
 pub mod reject;
 pub mod route;

@@ -5,6 +5,8 @@ use std::str;
 use sip::{Contact, Message, NameAddr, Uri, decode};
 use trunk::{Host, Offered, Transport, Word as _, is_hidden};
 
+use crate::wire::user::written;
+
 /// The Contacts that can be called at all. `is_proxied`: requests to them go through an outbound proxy.
 pub(crate) fn offered(response: &Message<'_>, is_proxied: bool) -> Vec<Offered> {
     let contacts = response
@@ -18,7 +20,25 @@ pub(crate) fn offered(response: &Message<'_>, is_proxied: bool) -> Vec<Offered> 
 }
 
 fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
-    let uri = contact.parse_uri().ok().filter(|uri| uri.is_sip())?;
+    let uri = contact.parse_uri().ok()?;
+    // A Contact need not be a SIP URI (RFC 3261 §8.3).
+    if uri.scheme == sip::Scheme::Tel {
+        let number = written(&uri);
+        return Some(Offered {
+            uri: format!("tel:{number}"),
+            user: number.into_owned(),
+            host: None,
+            uri_host: None,
+            port: None,
+            transport: Transport::Udp,
+            q: preference(contact),
+            headers: Vec::new(),
+            dropped: Vec::new(),
+        });
+    }
+    if !uri.is_sip() {
+        return None;
+    }
 
     // `maddr` overrides the host as the destination (RFC 3261 §19.1.1, RFC 3263 §4).
     let maddr = uri.param(b"maddr").map(decode);
@@ -61,8 +81,8 @@ fn read(contact: &NameAddr<'_>, is_proxied: bool) -> Option<Offered> {
     Some(Offered {
         uri: text,
         user: user.to_owned(),
-        host: Host::parse(destination)?,
-        uri_host: Host::parse(host)?,
+        host: Some(Host::parse(destination)?),
+        uri_host: Some(Host::parse(host)?),
         port: uri.port,
         transport,
         q: preference(contact),
@@ -85,7 +105,6 @@ pub(crate) struct Embedded {
 pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
     let text = |escaped: &str| String::from_utf8(decode(escaped.as_bytes()).into_owned()).ok();
     let mut embedded = Embedded::default();
-    let mut bytes = 0;
     for field in String::from_utf8_lossy(uri.headers.unwrap_or_default()).split('&') {
         let Some((name, value)) = field.split_once('=') else {
             continue;
@@ -101,19 +120,25 @@ pub(crate) fn embedded(uri: &Uri<'_>) -> Embedded {
         };
         // `body` stands for the message's body, which is the caller's.
         let is_allowed = !is_hidden(&name) && !name.eq_ignore_ascii_case("body");
-        let fits = |value: &str| {
-            embedded.fields.len() < EMBEDDED_MAX
-                && bytes + name.len() + value.len() <= EMBEDDED_BYTES_MAX
-        };
         match text(value) {
-            Some(value) if is_allowed && fits(&value) && !value.contains(char::is_control) => {
-                bytes += name.len() + value.len();
+            Some(value) if is_allowed && may_add(&embedded.fields, &name, &value) => {
                 embedded.fields.push((name, value));
             }
             _ => embedded.dropped.push(name),
         }
     }
     embedded
+}
+
+/// Whether a field can join those that a target gets: its value is one line, and all stay within their limits.
+pub(crate) fn may_add(fields: &[(String, String)], name: &str, value: &str) -> bool {
+    let bytes: usize = fields
+        .iter()
+        .map(|(name, value)| name.len() + value.len())
+        .sum();
+    fields.len() < EMBEDDED_MAX
+        && bytes + name.len() + value.len() <= EMBEDDED_BYTES_MAX
+        && !value.contains(char::is_control)
 }
 
 /// `q=`, in thousandths; what can't be read counts as absent (RFC 3261 §20.10).
@@ -190,7 +215,8 @@ mod tests {
         assert_eq!(
             found
                 .last()
-                .map(|target| target.host.to_string())
+                .and_then(|target| target.host.as_ref())
+                .map(Host::to_string)
                 .as_deref(),
             Some("pbx.example.com")
         );
@@ -266,7 +292,7 @@ mod tests {
                 format!("sip:1@carrier.example:5070;MADDR={maddr}")
             );
             assert_eq!(
-                (Some(found[0].host.clone()), found[0].port),
+                (found[0].host.clone(), found[0].port),
                 (Host::parse(host), Some(5070))
             );
         }
@@ -276,7 +302,7 @@ mod tests {
     fn ps14_what_cannot_be_called_is_no_contact() {
         for line in [
             "Contact: *\r\n",
-            "Contact: <tel:+31201234567>\r\n",
+            "Contact: <mailto:desk@example.com>\r\n",
             "Contact: <sip:1@192.0.2.9;maddr=>\r\n",
             "Contact: <sip:1@192.0.2.9;transport=sctp>\r\n",
             "Contact: <sip:1@999.1.1.1>\r\n",

@@ -17,12 +17,12 @@ use crate::value::party::{Party, Slot, Transport};
 pub struct Offered {
     /// The Request-URI that it asks for: without header fields (RFC 3261 §19.1.1).
     pub uri: String,
-    /// Its user, still escaped; empty where it has none.
+    /// Its user or telephone number, still escaped; empty where it has none.
     pub user: String,
-    /// The destination: its `maddr`, else its host.
-    pub host: Host,
+    /// The destination: its `maddr`, else its host. A tel URI has none.
+    pub host: Option<Host>,
     /// The host in `uri`, to which the destination may send the request on.
-    pub uri_host: Host,
+    pub uri_host: Option<Host>,
     /// The port, where it names one.
     pub port: Option<u16>,
     /// The transport.
@@ -166,28 +166,27 @@ impl Redirect {
         };
         let mut allowed = Vec::new();
         for contact in offered {
-            if allowed.len() >= TARGETS_MAX
-                || self.denies(&contact.host)
-                || self.denies(&contact.uri_host)
-            {
+            let mut hosts = contact.host.iter().chain(&contact.uri_host);
+            if allowed.len() >= TARGETS_MAX || hosts.any(|host| self.denies(host)) {
                 continue;
             }
-            match (self.rule(&contact.host), forwarder) {
-                (Some(rule), _) => {
-                    allowed.push(self.target_for(from, contact, rule.to_string(), hops))
+            let rule = contact.host.as_ref().and_then(|host| self.rule(host));
+            match (contact.host.clone(), rule, forwarder) {
+                (Some(host), Some(rule), _) => {
+                    allowed.push(self.target_for(from, contact, host, rule.to_string(), hops))
                 }
-                (None, Some(_)) if planted("stranger-forwarded-to") => {
-                    allowed.push(self.target_for(from, contact, String::new(), hops));
+                (Some(host), None, Some(_)) if planted("stranger-forwarded-to") => {
+                    allowed.push(self.target_for(from, contact, host, String::new(), hops));
                 }
                 // Ignore a private address in a redirect from a public server.
-                (None, Some(_)) if is_private(&contact.host) && !is_private(&from.host) => {}
-                (None, Some(trunk)) => {
+                (Some(host), None, Some(_)) if is_private(&host) && !is_private(&from.host) => {}
+                (_, _, Some(trunk)) => {
                     if let Some(plan) = forwards(trunk, &contact.user) {
                         error = Unfollowed::Loop;
                         allowed.extend(forwarded(from, trunk, plan, hops));
                     }
                 }
-                (None, None) => {}
+                (_, _, None) => {}
             }
         }
         if allowed.is_empty() {
@@ -246,7 +245,14 @@ impl Redirect {
         self.reauthorize_as.as_ref().or(from.trunk())
     }
 
-    fn target_for(&self, from: &Target, contact: Offered, rule: String, hops: u8) -> Target {
+    fn target_for(
+        &self,
+        from: &Target,
+        contact: Offered,
+        host: Host,
+        rule: String,
+        hops: u8,
+    ) -> Target {
         let mut slots = from.slots.clone();
         if planted("redirect-sheds-its-slots") {
             slots.clear();
@@ -266,7 +272,7 @@ impl Redirect {
         };
         Target {
             party: from.party.clone(),
-            host: contact.host,
+            host,
             port: contact.port,
             transport: contact.transport,
             slots,
@@ -398,8 +404,8 @@ mod tests {
         Offered {
             uri: format!("sip:12035554433@{host}"),
             user: "12035554433".into(),
-            host: Host::parse(host).unwrap(),
-            uri_host: Host::parse(host).unwrap(),
+            host: Host::parse(host),
+            uri_host: Host::parse(host),
             port: None,
             transport: Transport::Udp,
             q,

@@ -1,6 +1,6 @@
 //! Redirect settings (RFC 3261 §8.1.3.4).
 
-use crate::declare::settings;
+use crate::declare::{TextKind, settings};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -32,6 +32,8 @@ settings! {
         7 embedded_headers: EmbeddedHeaders = EmbeddedHeaders::Drop, OneOf;
         /// Whether a redirect is followed once ringing has been relayed to the caller.
         8 after_progress: AfterProgress = AfterProgress::Stop, OneOf;
+        /// Header fields of the 3xx itself that are copied into the INVITE to a trusted Contact, such as `Identity`.
+        9 copy_headers: Vec<String> = Vec::new(), Text(TextKind::PolicyHeader), since 17;
     }
 }
 

@@ -6,7 +6,7 @@ use std::str;
 use machine::museum::planted;
 use record::{Attempt, AttemptEnd, CdrEvent, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
-use trunk::{Hop, Offered, Party, Target, Unfollowed};
+use trunk::{Hop, Party, Target, Unfollowed};
 
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
@@ -19,6 +19,7 @@ use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
 use crate::wire::number_parameters::pass_called;
 use crate::wire::redirect::offered;
+use crate::wire::redirect_fields::{copy_from_response, dropped_from_contacts};
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
 
@@ -360,8 +361,10 @@ impl Dialer {
             }
         }
         let unfollowed = match followed {
-            Ok(targets) => {
-                note_dropped_headers(cx, &offered, &targets);
+            Ok(mut targets) => {
+                let mut dropped = copy_from_response(settings, target, response, &mut targets);
+                dropped.extend(dropped_from_contacts(settings, &offered, &targets));
+                note_dropped_headers(cx, dropped);
                 return Some(Ok(targets));
             }
             Err(unfollowed) => unfollowed,
@@ -377,32 +380,16 @@ impl Dialer {
     }
 }
 
-/// Records the header fields of followed Contacts that their targets will not get.
-fn note_dropped_headers(cx: &mut CallContext, offered: &[Offered], targets: &[Target]) {
-    let is_forwarded = targets
-        .iter()
-        .filter_map(|target| target.redirected.as_ref())
-        .any(|by| by.reauthorized);
-    let mut names = BTreeSet::new();
-    for contact in offered {
-        let own = targets.iter().find(|target| target.uri == contact.uri);
-        if own.is_none() && !is_forwarded {
-            continue;
+/// Records the header fields of a redirect that its targets will not get.
+fn note_dropped_headers(cx: &mut CallContext, names: BTreeSet<String>) {
+    for (index, name) in names.into_iter().enumerate() {
+        if index < DROPPED_MAX || name == "Identity" {
+            cx.note_with(CdrEvent::RedirectHeaderDropped, trunk::clipped(&name));
         }
-        names.extend(&contact.dropped);
-        if own
-            .and_then(|target| target.redirected.as_ref())
-            .is_none_or(|by| by.headers.is_empty())
-        {
-            names.extend(contact.headers.iter().map(|(name, _)| name));
-        }
-    }
-    for name in names.into_iter().take(DROPPED_MAX) {
-        cx.note_with(CdrEvent::RedirectHeaderDropped, trunk::clipped(name));
     }
 }
 
-/// The most dropped header fields of one redirect that a CDR names.
+/// The most dropped header fields of one redirect that a CDR names, beside Identity.
 const DROPPED_MAX: usize = 8;
 
 /// The event for a redirect that is not followed, unless the settings ask for that.

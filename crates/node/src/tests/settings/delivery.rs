@@ -100,7 +100,7 @@ fn unmatched() -> Table {
 }
 
 const MOVED: &str = "302 Moved Temporarily";
-const CONTACT: &str = "Contact: <sip:1@198.51.100.9?Subject=sales>\r\n";
+const CONTACT: &str = "Contact: <sip:1@198.51.100.9?Subject=sales>\r\nSubject: support\r\n";
 const FOLLOWED: &str = "redirect.follow = true\n";
 const SENT_ON: &str = "INVITE to 198.51.100.9";
 const NOT_SENT_ON: &str = SECOND;
@@ -143,6 +143,11 @@ fn redirect() -> Table {
             "max_hops",
             [("1", SENT_ON), ("0", NOT_SENT_ON)],
             |subject| last(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))),
+        )
+        .shared(
+            "copy_headers",
+            [("[]", "mine"), ("['Subject']", "support")],
+            |subject| asked(&mut moved(subject, &format!("{FOLLOWED}{TRUSTED}"))).get("Subject"),
         )
         .shared(
             "embedded_headers",
