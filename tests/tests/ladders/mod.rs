@@ -24,6 +24,7 @@ mod menu;
 mod minute_limit;
 mod mixed_versions;
 mod networks;
+mod pbx_credentials;
 mod port_reuse;
 mod portability;
 mod prepaid;

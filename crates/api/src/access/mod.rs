@@ -278,6 +278,10 @@ pub(crate) fn owner<'a>(resource: &'a Resource, all: &'a Resources) -> Option<&'
 pub(crate) const TENANT_EDITABLE_KEYS: &[&str] = &[
     "account",
     "account.password",
+    "credentials",
+    "credentials.username",
+    "credentials.password",
+    "credentials.password_stored",
     "forward",
     "delivery",
     "delivery.targets",

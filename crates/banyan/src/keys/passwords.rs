@@ -1,4 +1,4 @@
-//! What the replicated state holds encrypted: the passwords of gateways and sinks, and the keys of ACME.
+//! What the replicated state holds encrypted: the passwords of gateways, trunks and sinks, and the keys of ACME.
 
 use config::NodeFile;
 use node::{KeyReport, NodeHandle, PasswordCheck, Problem};
@@ -96,7 +96,7 @@ fn warning(unreadable: &[String], has_cluster: bool) -> Option<Problem> {
         "secret.key in node.data_dir"
     };
     let text = format!(
-        "the secrets of {names} can't be decrypted; restore the earlier secret as {remedy}, or apply each gateway and \
+        "the secrets of {names} can't be decrypted; restore the earlier secret as {remedy}, or apply each gateway, trunk and \
          sink again with its password"
     );
     Some(super::problem(true, text))

@@ -1,6 +1,6 @@
-//! Credentials for our requests to a carrier that has challenged us, for the rest of the call (RFC 3261 §22.1, §22.3;
+//! Credentials for our requests to a peer that has challenged us, for the rest of the call (RFC 3261 §22.1, §22.3;
 //! RFC 7616 §3.4, §3.6). The INVITE's challenge is committed, so a new owner keeps using it. Later challenges are not:
-//! after a takeover the carrier issues another.
+//! after a takeover the peer issues another.
 
 use machine::museum::planted;
 use record::{CallRecord, Challenged, Phase, Side};
@@ -17,7 +17,7 @@ use crate::wire::header_filter::header_lines;
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
 
-/// The digest state of one outgoing call at a carrier.
+/// The digest state of one call at a peer.
 #[derive(Debug)]
 pub(crate) struct DigestState {
     /// Its Call-ID.
@@ -42,23 +42,19 @@ impl CallProfile {
         callee: Option<&Party>,
         response: &Message<'_>,
     ) -> LocalResponse {
-        match callee {
-            Some(Party::Gateway { name })
-                if let Some(challenged_request) = unsupported(response) =>
-            {
-                LocalResponse::new(
-                    403,
-                    format!(
-                        "account: gateway {name} asks for {challenged_request}, which this node does not support"
-                    ),
-                )
-            }
-            Some(Party::Gateway { name }) => reject::challenged(
-                &format!("gateway {name}"),
-                self.account(&AccountAt::first(name)).is_some(),
+        let Some(party) = callee else {
+            return reject::challenged("the target", false);
+        };
+        let who = match party {
+            Party::Gateway { name } => format!("gateway {name}"),
+            Party::Trunk { name, .. } => format!("trunk {name}"),
+        };
+        match unsupported(response) {
+            Some(demand) => LocalResponse::new(
+                403,
+                format!("account: {who} asks for {demand}, which this node does not support"),
             ),
-            Some(Party::Trunk { name, .. }) => reject::challenged(&format!("trunk {name}"), false),
-            None => reject::challenged("the target", false),
+            None => reject::challenged(&who, self.account(&AccountAt::first(party)).is_some()),
         }
     }
 
@@ -72,7 +68,10 @@ impl CallProfile {
     }
 
     pub fn account(&self, at: &AccountAt) -> Option<&Account> {
-        let accounts = &self.gateway(&at.gateway)?.accounts;
+        let accounts = match &at.party {
+            Party::Gateway { name } => &self.gateway(name)?.accounts,
+            Party::Trunk { name, .. } => return self.trunk(name)?.credentials.as_deref(),
+        };
         let registered = at.registered.as_ref();
         let matching = accounts
             .iter()
@@ -82,7 +81,7 @@ impl CallProfile {
 
     /// Answers the target's challenge, where it made one. The same attempt gives the same bytes, at a successor too.
     pub fn push_answer(&self, writer: &mut Writer<'_>, leg: &Outgoing<'_>) {
-        let (Some(challenge), Some(at)) = (leg.challenge, AccountAt::of(leg.target)) else {
+        let Some(challenge) = leg.challenge else {
             return;
         };
         let used = Used {
@@ -91,14 +90,14 @@ impl CallProfile {
         };
         self.push_credentials(
             writer,
-            &at,
+            &AccountAt::of(leg.target),
             challenge,
             (b"INVITE", leg.target.uri.as_bytes()),
             used,
         );
     }
 
-    /// Writes what a gateway asks for, for one request.
+    /// Writes what a peer asks for, for one request.
     pub fn push_credentials(
         &self,
         writer: &mut Writer<'_>,
@@ -110,11 +109,11 @@ impl CallProfile {
         let Some(account) = self.account(at) else {
             return;
         };
-        let Some(password) =
-            account
-                .password
-                .open(&at.gateway, &account.username, &self.context().seal)
-        else {
+        let Some(password) = account.password.open(
+            &at.password_owner(),
+            &account.username,
+            &self.context().seal,
+        ) else {
             return;
         };
 
@@ -194,7 +193,7 @@ impl CallProfile {
         challenge: Option<&Challenged>,
         invite: &Message<'_>,
     ) {
-        let (Some(challenge), Some(account)) = (challenge, AccountAt::of(target)) else {
+        let Some(challenge) = challenge else {
             return;
         };
         let (Ok(call_id), Ok((cseq, _))) = (invite.call_id(), invite.cseq()) else {
@@ -203,7 +202,7 @@ impl CallProfile {
         let credentials = header_lines(invite, |header| is_authorization(header.id));
         let digests = DigestState {
             call_id: call_id.into(),
-            account,
+            account: AccountAt::of(target),
             challenge: challenge.clone(),
             since: cseq,
             invite: Some((cseq, credentials.into())),
@@ -280,10 +279,7 @@ impl CallProfile {
         let Some(tried) = record.attempts.last() else {
             return;
         };
-        let Party::Gateway { name } = &tried.party else {
-            return;
-        };
-        let account = AccountAt::first(name);
+        let account = AccountAt::first(&tried.party);
         let state = &confirm.egress.dialog;
         let mut credentials = Vec::with_capacity(320);
         let used = Used {

@@ -6,7 +6,6 @@ use machine::museum::planted;
 use record::{Change, Flow, Ports, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::ClientInput;
-use trunk::Party;
 
 use crate::base::call_context::{CallState, Waiting};
 use crate::base::hangup::Hangup;
@@ -233,9 +232,11 @@ impl Call {
             });
         }
         let account = |profile: &CallProfile, side, is_of_leg: bool, call_id: &[u8]| {
-            let of_leg = || match profile.party_of(side)? {
-                Party::Gateway { name } if is_of_leg => Some(AccountAt::first(name)),
-                _ => None,
+            let of_leg = || {
+                profile
+                    .party_of(side)
+                    .filter(|_| is_of_leg)
+                    .map(AccountAt::first)
             };
             let dialled = dialer
                 .as_ref()

@@ -9,7 +9,6 @@ use machine::museum::planted;
 use record::{CallRecord, Flow, Phase};
 use sip::{Message, Method, Name, OwnedMessage, Writer};
 use transaction::Output as Tx;
-use trunk::Party;
 
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
@@ -179,7 +178,7 @@ impl Abandoned {
         let (_, attempt) = (0..)
             .zip(&self.past)
             .find(|(number, _)| profile.egress_call_id(*number) == *call_id)?;
-        attempt.account.clone()
+        Some(attempt.account.clone())
     }
 }
 
@@ -188,7 +187,7 @@ impl Abandoned {
 struct PastAttempt {
     uri: String,
     routes: Vec<String>,
-    account: Option<AccountAt>,
+    account: AccountAt,
 }
 
 impl PastAttempt {
@@ -205,11 +204,7 @@ impl PastAttempt {
                 let routes = target
                     .map(|target| routes(settings(resources, &target.party), target).into_owned())
                     .unwrap_or_default();
-                let account = match (&tried.party, target) {
-                    (_, Some(target)) => AccountAt::of(target),
-                    (Party::Gateway { name }, None) => Some(AccountAt::first(name)),
-                    (Party::Trunk { .. }, None) => None,
-                };
+                let account = target.map_or_else(|| AccountAt::first(&tried.party), AccountAt::of);
                 PastAttempt {
                     uri: tried.uri.clone(),
                     routes,

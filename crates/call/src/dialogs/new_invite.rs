@@ -186,7 +186,7 @@ impl<'a> NewInvite<'a> {
     /// The user name of the account that this call uses.
     fn account(&self) -> Option<&str> {
         let account = match &self.leg.target.party {
-            Party::Gateway { .. } => self.profile.account(&AccountAt::of(self.leg.target)?),
+            Party::Gateway { .. } => self.profile.account(&AccountAt::of(self.leg.target)),
             Party::Trunk { name, account } => {
                 let accounts = &self.profile.resources().trunks.get(name)?.accounts;
                 accounts.get(usize::from(account.unwrap_or(1).saturating_sub(1)))

@@ -1,6 +1,5 @@
-//! Digest challenges from a gateway to an outgoing INVITE (RFC 3261 §22.2, §22.3, RFC 8760 §2.4). Credentials go only
-//! to the target that challenged, with that gateway's own account (I-35). `credentials` handles in-dialog requests. A
-//! challenge from any other party counts as a refusal.
+//! Digest challenges from a gateway or PBX to an outgoing INVITE (RFC 3261 §22.2, §22.3, RFC 8760 §2.4). Credentials go
+//! only to the target that challenged, and are those of its own party (I-35). `credentials` handles in-dialog requests.
 
 use auth::{Offered, Scheme};
 use record::Challenged;
@@ -11,34 +10,39 @@ use trunk::{Party, Target};
 /// not share nonces may report a stale nonce several times in a row.
 pub(crate) const ANSWERS_MAX: u8 = 5;
 
-/// The account used for calls to a gateway's target: the one registered there, else the gateway's first.
+/// Our account at a party: a trunk's `credentials`, or the gateway's account that is registered there, else its first.
 #[derive(Clone, Debug)]
 pub(crate) struct AccountAt {
-    pub gateway: trunk::Name,
+    pub party: Party,
     pub registered: Option<String>,
 }
 
 impl AccountAt {
-    /// The gateway's own account, regardless of registrations.
-    pub(crate) fn first(gateway: &trunk::Name) -> Self {
+    /// The party's own account, regardless of registrations.
+    pub(crate) fn first(party: &Party) -> Self {
         Self {
-            gateway: gateway.clone(),
+            party: party.clone(),
             registered: None,
         }
     }
 
-    pub(crate) fn of(target: &Target) -> Option<Self> {
-        let Party::Gateway { name } = &target.party else {
-            return None;
-        };
+    pub(crate) fn of(target: &Target) -> Self {
         let registered = target
             .registered
             .as_ref()
             .map(|registered| registered.user.clone());
-        Some(Self {
-            gateway: name.clone(),
+        Self {
+            party: target.party.clone(),
             registered,
-        })
+        }
+    }
+
+    /// The owner for which its password is encrypted.
+    pub(crate) fn password_owner(&self) -> String {
+        match &self.party {
+            Party::Gateway { name } => name.to_string(),
+            Party::Trunk { name, .. } => trunk::Trunk::password_owner(name),
+        }
     }
 }
 

@@ -282,7 +282,10 @@ impl Visit for Reader<'_, '_, '_, '_> {
         new: fn() -> T,
         visit: impl FnOnce(&mut T, &mut Self),
     ) {
-        if let Some(entry) = self.entry(key) {
+        // JSON has `null` for a table that is left out.
+        if let Some(entry) = self.entry(key)
+            && !matches!(entry.node.value, Value::Null)
+        {
             let mut read = new();
             self.within(key, &entry.node, |v| visit(&mut read, v));
             *value = Some(read);

@@ -124,15 +124,24 @@ pub fn diff(old: Option<&Resource>, new: &Resource) -> Vec<Difference> {
 
 /// The keys whose password has changed. `password_stored = true` is no change.
 fn new_passwords(old: &Resource, new: &Resource) -> Vec<&'static str> {
-    let old = passwords(old);
-    let new = passwords(new);
-    let pairs = old
+    let pairs = passwords(old)
         .into_iter()
-        .zip(new)
+        .zip(passwords(new))
+        .chain(password_at_pbx(old).zip(password_at_pbx(new)))
         .filter(|((was, old), (is, new))| was == is && **new != trunk::Secret::Keep && old != new);
     let mut keys: Vec<&'static str> = pairs.map(|((key, _), _)| key).collect();
     keys.dedup();
     keys
+}
+
+fn password_at_pbx(resource: &Resource) -> Option<(&'static str, &trunk::Secret)> {
+    let Resource::Trunk(trunk) = resource else {
+        return None;
+    };
+    Some((
+        "credentials.password",
+        &trunk.credentials.as_ref()?.password,
+    ))
 }
 
 fn passwords(resource: &Resource) -> Vec<(&'static str, &trunk::Secret)> {

@@ -35,6 +35,15 @@ pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
             walk::<Keys, _, _>(&mut **trunk, v);
             settings(&mut trunk.settings, v);
             accounts(&mut trunk.accounts, false, v);
+            v.maybe_table(
+                "credentials",
+                &mut trunk.credentials,
+                || Box::new(empty_account()),
+                |account, v| {
+                    v.required("username", &mut account.username);
+                    v.password(&mut account.password);
+                },
+            );
             crate::schema::outbound::of_trunk(trunk, v);
             crate::schema::consistency::contact_name(&trunk.settings.tls, v);
         }
@@ -77,13 +86,16 @@ fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
     }
 }
 
-fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) {
-    let new = || Account {
+const fn empty_account() -> Account {
+    Account {
         username: String::new(),
         password: Secret::Keep,
         auth_username: None,
-    };
-    v.tables("account", accounts, new, |account, v| {
+    }
+}
+
+fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) {
+    v.tables("account", accounts, empty_account, |account, v| {
         v.required("username", &mut account.username);
         v.password(&mut account.password);
         if of_gateway {

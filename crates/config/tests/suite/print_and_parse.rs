@@ -134,7 +134,7 @@ fn bases(kind: Kind) -> Vec<Value> {
             {"name": "x"},
             {"name": "x", "profile": "kwebbl", "tariff": "t", "account": account, "outbound": outbound, "headers": headers},
             {"name": "x", "profile": "teams", "tls": tls},
-            {"name": "x", "profile": "exotel"},
+            {"name": "x", "profile": "exotel", "credentials": account[0]},
         ]),
         Kind::Number => json!([{"e164": "+31201234500", "trunk": "t"}, {"e164": "+31201234500"}]),
         Kind::Tariff => json!([

@@ -1,7 +1,7 @@
-//! The encrypted passwords of gateways and sinks, checked against this node's secrets.
+//! The encrypted passwords of gateways, trunks and sinks, checked against this node's secrets.
 
 use auth::Seal;
-use trunk::{Gateway, Resource, Resources, Secret, Sink};
+use trunk::{Account, Gateway, Resource, Resources, Secret, Sink, Trunk};
 
 use crate::site::Site;
 
@@ -20,6 +20,9 @@ impl PasswordCheck {
         for gateway in resources.gateways.values() {
             check.add_gateway(gateway, seal);
         }
+        for trunk in resources.trunks.values() {
+            check.add_trunk(trunk, seal);
+        }
         for sink in resources.sinks.values() {
             check.add_sink(sink, seal);
         }
@@ -30,18 +33,7 @@ impl PasswordCheck {
         let mut accounts = gateway.accounts.clone();
         let mut is_readable = true;
         for account in &mut accounts {
-            match account
-                .password
-                .open(&gateway.name, &account.username, seal)
-            {
-                // The same key gives the same bytes, so only a password under the other key changes.
-                Some(clear) if seal.has_secondary() => {
-                    account.password =
-                        Secret::Sealed(seal.close(&gateway.name, &account.username, &clear));
-                }
-                Some(_) => {}
-                None => is_readable = false,
-            }
+            is_readable &= reencrypt(account, &gateway.name, seal);
         }
         if !is_readable {
             self.unreadable.push(format!("gateway {}", gateway.name));
@@ -50,6 +42,20 @@ impl PasswordCheck {
             let mut gateway = gateway.clone();
             gateway.accounts = accounts;
             self.reencrypted.push(Resource::Gateway(Box::new(gateway)));
+        }
+    }
+
+    fn add_trunk(&mut self, trunk: &Trunk, seal: &Seal) {
+        let Some(mut account) = trunk.credentials.clone() else {
+            return;
+        };
+        if !reencrypt(&mut account, &Trunk::password_owner(&trunk.name), seal) {
+            self.unreadable.push(format!("trunk {}", trunk.name));
+        }
+        if trunk.credentials.as_ref() != Some(&account) {
+            let mut trunk = trunk.clone();
+            trunk.credentials = Some(account);
+            self.reencrypted.push(Resource::Trunk(Box::new(trunk)));
         }
     }
 
@@ -66,6 +72,18 @@ impl PasswordCheck {
     }
 }
 
+/// Puts an account's password under the primary secret. Returns whether it can be decrypted.
+fn reencrypt(account: &mut Account, owner: &str, seal: &Seal) -> bool {
+    let Some(clear) = account.password.open(owner, &account.username, seal) else {
+        return false;
+    };
+    // The same key gives the same bytes, so only a password under the other key changes.
+    if seal.has_secondary() {
+        account.password = Secret::Sealed(seal.close(owner, &account.username, &clear));
+    }
+    true
+}
+
 /// The seal of a node's passwords.
 pub(crate) fn seal(site: &Site) -> Seal {
     let Some(cluster) = &site.config.cluster else {
@@ -75,5 +93,38 @@ pub(crate) fn seal(site: &Site) -> Seal {
     match &cluster.secondary_password_key {
         Some(secondary) => seal.with_secondary(secondary.bytes()),
         None => seal,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_credentials_of_a_trunk_are_kept_by_an_export_and_move_to_a_new_secret() {
+        let with = |password| {
+            let mut trunk = Trunk::new(trunk::Name::new("pbx").unwrap());
+            trunk.credentials = Some(Box::new(Account {
+                username: "us".to_owned(),
+                password,
+                auth_username: None,
+            }));
+            Resource::Trunk(Box::new(trunk))
+        };
+        let under = |key: &[u8]| {
+            with(Secret::given("canary")).with_passwords_protected("", &Seal::new(key))
+        };
+        let mut resources = Resources::default();
+        assert!(resources.put(with(Secret::Keep)).is_err());
+        resources.put(under(b"old")).unwrap();
+        resources.put(with(Secret::Keep)).unwrap();
+
+        let new = Seal::new(b"new");
+        assert_eq!(
+            PasswordCheck::of(&resources, &new).unreadable,
+            ["trunk pbx"]
+        );
+        let check = PasswordCheck::of(&resources, &new.with_secondary(b"old"));
+        assert_eq!(check.reencrypted, [under(b"new")]);
     }
 }

@@ -228,6 +228,7 @@ impl<'a> Handover<'a> {
         let Trunk {
             tenant,
             accounts,
+            credentials,
             settings,
             ..
         } = new;
@@ -281,6 +282,14 @@ impl<'a> Handover<'a> {
             }
             !is_carried_over
         });
+        if let (Some(known), Some(account)) = (&old.credentials, &*credentials) {
+            if account.password == Secret::Keep {
+                self.removed.push("`credentials`".to_owned());
+                *credentials = None;
+            } else if account.password == known.password {
+                self.kept.push("`credentials`".to_owned());
+            }
+        }
         let networks = &settings.access.networks;
         if networks
             .iter()

@@ -286,6 +286,13 @@ impl Resources {
         let name = resource.name().to_owned();
         let (accounts, stored): (&mut Vec<Account>, &[Account]) = match &mut resource {
             Resource::Trunk(trunk) => {
+                if let Some(account) = &mut trunk.credentials {
+                    let stored = self
+                        .trunks
+                        .get(&trunk.name)
+                        .and_then(|old| old.credentials.as_deref());
+                    keep_stored_password(kind, &name, account, stored)?;
+                }
                 let stored = self
                     .trunks
                     .get(&trunk.name)
@@ -320,21 +327,32 @@ impl Resources {
             _ => return Ok(resource),
         };
         for account in accounts {
-            if account.password != Secret::Keep {
-                continue;
-            }
-            match stored.iter().find(|old| old.username == account.username) {
-                Some(old) => account.password = old.password.clone(),
-                None => {
-                    let username = account.username.clone();
-                    return Err(ApplyError::NoStoredPassword {
-                        kind,
-                        name,
-                        username,
-                    });
-                }
-            }
+            keep_stored_password(kind, &name, account, stored)?;
         }
         Ok(resource)
     }
+}
+
+/// Gives an account with `password_stored = true` the password of the stored account with its user name.
+fn keep_stored_password<'a>(
+    kind: Kind,
+    name: &str,
+    account: &mut Account,
+    stored: impl IntoIterator<Item = &'a Account>,
+) -> Result<(), ApplyError> {
+    if account.password != Secret::Keep {
+        return Ok(());
+    }
+    let Some(old) = stored
+        .into_iter()
+        .find(|old| old.username == account.username)
+    else {
+        return Err(ApplyError::NoStoredPassword {
+            kind,
+            name: name.to_owned(),
+            username: account.username.clone(),
+        });
+    };
+    account.password = old.password.clone();
+    Ok(())
 }

@@ -144,13 +144,18 @@ impl Resource {
         }
     }
 
-    /// Protects its passwords for storage: a trunk's are hashed with `realm`, a gateway's and a sink's are encrypted.
+    /// Protects its passwords for storage: those of a trunk's accounts are hashed with `realm`, the others are encrypted.
     pub fn with_passwords_protected(mut self, realm: &str, seal: &auth::Seal) -> Resource {
         match &mut self {
             Resource::Trunk(trunk) => {
                 for account in &mut trunk.accounts {
                     let given = std::mem::replace(&mut account.password, Secret::Keep);
                     account.password = given.hashed(&account.username, realm);
+                }
+                let owner = Trunk::password_owner(&trunk.name);
+                if let Some(account) = &mut trunk.credentials {
+                    let given = std::mem::replace(&mut account.password, Secret::Keep);
+                    account.password = given.sealed(&owner, &account.username, seal);
                 }
             }
             Resource::Gateway(gateway) => {
@@ -516,6 +521,8 @@ settings! {
         70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15;
         /// The provider's flows and schedules that its tenant has taken out of its targets, and may put back.
         71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16;
+        /// Our account at its PBX, if that challenges our requests.
+        72 credentials: Option<Box<Account>> = None, Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -524,6 +531,11 @@ settings! {
 }
 
 impl Trunk {
+    /// The owner for which a trunk's `credentials` are encrypted. It differs from that of a gateway with the same name.
+    pub fn password_owner(name: &Name) -> String {
+        format!("trunk {name}")
+    }
+
     /// A trunk with every value at the `generic` profile's default.
     pub fn new(name: Name) -> Trunk {
         Trunk {

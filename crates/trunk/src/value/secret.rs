@@ -42,7 +42,7 @@ impl Secret {
         }
     }
 
-    /// A carrier's password, for the one place that answers its challenges.
+    /// Our password at a peer, for the one place that answers its challenges.
     pub fn open(&self, owner: &str, username: &str, seal: &Seal) -> Option<Zeroizing<String>> {
         match self {
             Secret::Sealed(bytes) => seal.open(owner, username, bytes),
@@ -59,7 +59,7 @@ impl Secret {
         }
     }
 
-    /// Encrypts a carrier's password.
+    /// Encrypts our password at a peer.
     pub(crate) fn sealed(self, owner: &str, username: &str, seal: &Seal) -> Secret {
         match self {
             Secret::Given(text) => Secret::Sealed(seal.close(owner, username, &text)),

@@ -14,7 +14,7 @@ use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::dialer::screening::is_trusted_redirect;
 use crate::setup::dialer::{AttemptState, Dialer, hunt};
-use crate::wire::challenge::{ANSWERS_MAX, is_stale, lines, topmost};
+use crate::wire::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
 use crate::wire::number_parameters::pass_called;
@@ -177,10 +177,7 @@ impl Dialer {
     /// The challenge that the next INVITE to this target answers, if one may be answered.
     fn challenged(&self, profile: &CallProfile, response: &Message<'_>) -> Option<Challenged> {
         let (lines, by_proxy) = lines(response.status()?)?;
-        let Party::Gateway { name } = &self.target()?.party else {
-            return None;
-        };
-        profile.resources().gateways.get(name)?.accounts.first()?;
+        profile.account(&AccountAt::of(self.target()?))?;
         let had = self.challenge.as_deref();
         let challenge = topmost(response, lines, by_proxy, had.map(|had| had.realm.as_str()))?;
         // A second challenge means a wrong password, unless the nonce was stale (RFC 7616 §3.3).

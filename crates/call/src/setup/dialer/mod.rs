@@ -270,7 +270,11 @@ impl Dialer {
         let (target, _) = self
             .series
             .filter(|(_, first)| profile.egress_call_id(*first) == *call_id)?;
-        AccountAt::of(self.admit.plan.targets.get(usize::from(target))?)
+        self.admit
+            .plan
+            .targets
+            .get(usize::from(target))
+            .map(AccountAt::of)
     }
 
     /// The response configured for a limit that was reached.
@@ -433,7 +437,7 @@ impl Dialer {
         is_last: bool,
     ) -> Option<AbandonedInvite> {
         dialogs.clear_early();
-        let account = self.target().and_then(AccountAt::of);
+        let account = self.target().map(AccountAt::of);
         let CurrentAttempt {
             invite: Some(mut invite),
             state,

@@ -249,7 +249,8 @@ fn warns_of_no_effect(kind: Kind, key: &Key, value: &str) -> bool {
 
 /// Whether a key is in a table that trunks and gateways share. [`config::resource_keys`] lists those under the trunk.
 fn is_shared(key: &Key) -> bool {
-    key.table.contains("[trunk.") && key.table != "[[trunk.account]]"
+    key.table.contains("[trunk.")
+        && !["[[trunk.account]]", "[trunk.credentials]"].contains(&key.table.as_str())
 }
 
 /// A shared key under one kind.

@@ -17,6 +17,7 @@ pub(super) fn tables() -> Vec<Table> {
         carrier(),
         share(),
         account(),
+        credentials(),
         flow(),
         emergency(),
         cnam(),
@@ -117,10 +118,15 @@ fn share() -> Table {
 
 /// The credentials that answer the carrier's challenge for `it`: the username, and whether the password is `secret`.
 fn vouched(account: &str) -> (String, bool) {
+    digest_for(&format!(
+        "[[gateway]]\nname = 'own'\ntargets = ['sip:198.51.100.1:5060']\n{account}"
+    ))
+}
+
+/// The same for any callee, given its resources.
+fn digest_for(callee: &str) -> (String, bool) {
     const CHALLENGE: &str = "Proxy-Authenticate: Digest realm=\"carrier.example\", nonce=\"n1\", algorithm=MD5, qop=\"auth\"\r\n";
-    let text =
-        format!("{IT}[[gateway]]\nname = 'own'\ntargets = ['sip:198.51.100.1:5060']\n{account}");
-    let mut w = from_it(&text, "");
+    let mut w = from_it(&format!("{IT}{callee}"), "");
     let invite = asked(&mut w);
     w.receive(
         &invite.to.to_string(),
@@ -178,6 +184,26 @@ fn account() -> Table {
             |setting| {
                 let (_, is_right) = vouched(&format!("{setting}username = 'acct-1'\n"));
                 if is_right { "right" } else { "wrong" }.to_owned()
+            },
+        )
+}
+
+fn credentials() -> Table {
+    const PBX: &str = "[[number]]\ne164 = '+31301111111'\ntrunk = 'desk'\n\
+        [[trunk]]\nname = 'desk'\ndelivery.targets = ['sip:198.51.100.1:5060']\n";
+    Table::new("[trunk.credentials]")
+        .key(
+            "username",
+            [("'us'", "us"), ("'provider'", "provider")],
+            |setting| digest_for(&format!("{PBX}{setting}password = 'secret'\n")).0,
+        )
+        .key(
+            "password",
+            [("'secret'", "true"), ("'other'", "false")],
+            |setting| {
+                digest_for(&format!("{PBX}{setting}username = 'us'\n"))
+                    .1
+                    .to_string()
             },
         )
 }
