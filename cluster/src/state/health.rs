@@ -244,14 +244,14 @@ impl State {
         })
     }
 
-    /// The time of the last REGISTER from a target that has been down since before it.
+    /// The time of the last REGISTER from a target that is down, if that suggests that it is back.
     fn returned_at(&self, target: &SipTarget) -> Option<WallTime> {
-        let since = self.down(target)?.since;
+        let down = self.down(target)?;
         self.bindings
             .at(target)
             .map(|(_, binding)| binding.place.at)
             .max()
-            .filter(|at| *at > since)
+            .filter(|at| down.may_end_by_register(*at))
     }
 
     /// The home from which a target is probed: the one at which it registered, which may be the only one that its NAT
