@@ -14,6 +14,7 @@ mod dialling;
 mod dns;
 mod emergency_callbacks;
 mod emergency_codecs;
+mod forgotten_calls;
 mod hunting;
 mod instructions;
 mod kernel_relay;

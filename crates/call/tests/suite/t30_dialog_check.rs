@@ -130,9 +130,13 @@ fn a_leg_with_a_session_timer_is_not_checked() {
 #[test]
 fn an_emergency_call_is_not_checked() {
     let invite = invite(OFFER, "").replace("+31301111111", "112");
-    let mut w = world(&invite, DialogCheck::Always, MediaMode::Anchored);
+    let emergency = trunk::Emergency {
+        numbers: vec!["112".into()],
+        gateways: vec![trunk::Name::new("carrier-a").unwrap()],
+    };
+    let mut w = World::of(&invite, vec![trunk::Resource::Emergency(emergency)]);
     connected(&mut w);
-    pass(&mut w, 200, &[]);
+    pass(&mut w, 1_800, &[]);
     w.expect_silence();
 }
 

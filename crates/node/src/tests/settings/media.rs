@@ -237,6 +237,7 @@ fn timers() -> Table {
     Table::new("[trunk.timers]")
         .shared("session", [("'off'", ""), ("'required'", "1800")], wanted)
         .shared("session_expires", [("1800", "1800"), ("600", "600")], wanted)
+        .shared("dialog_check", [("'off'", "0"), ("'silent'", "1")], checks_of_silent_caller)
         .shared("min_se", [("90", "INVITE to 198.51.100.1"), ("600", "422 to 192.0.2.1")], |subject| {
             let lines = "Supported: timer\r\nSession-Expires: 300\r\n";
             last(&mut subject.calls(lines))
@@ -260,6 +261,17 @@ fn timers() -> Table {
                 last(&mut w)
             },
         )
+}
+
+fn checks_of_silent_caller(subject: &Subject) -> String {
+    let mut w = subject.calls("");
+    connected(&mut w);
+    w.after(Duration::from_secs(900));
+    w.input(call::Input::Counted {
+        ingress: None,
+        egress: Some(w.now),
+    });
+    w.take("OPTIONS").len().to_string()
 }
 
 fn transfer() -> Table {
