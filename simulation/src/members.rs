@@ -1,7 +1,7 @@
 //! The nodes of a cluster in one world: started together, killed, halted and started again one by one.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use env::{BoxFuture, Clock as _};
@@ -151,6 +151,15 @@ impl Members {
     /// A node that is up.
     pub fn handle(&self, node: u64) -> Option<&NodeHandle> {
         self.machines.get(&node)?.handle.as_ref()
+    }
+
+    /// The node that runs with this own address, in any network. A replacement has the address of its predecessor.
+    pub fn running_at(&self, address: IpAddr) -> Option<&NodeHandle> {
+        let address = crate::deployment::primary(address);
+        self.machines
+            .values()
+            .filter(|machine| machine.config.media == address && !machine.process.is_halted())
+            .find_map(|machine| machine.handle.as_ref())
     }
 
     /// The API of a node that is up.

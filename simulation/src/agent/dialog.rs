@@ -90,6 +90,11 @@ impl Dialog {
         self.next_hop.address
     }
 
+    /// Sends its further requests to another server.
+    pub const fn set_next_hop(&mut self, address: SocketAddr) {
+        self.next_hop.address = address;
+    }
+
     /// The value of a Replaces that names this dialog to its other side (RFC 3891 §6.1).
     pub fn replaces(&self) -> String {
         let [to, from] = [&self.remote, &self.local]
@@ -111,6 +116,17 @@ impl Dialog {
     pub fn is_current(&self, response: &Message) -> bool {
         self.last_sent(response.cseq().1)
             .is_some_and(|request| request.cseq() == response.cseq())
+    }
+
+    pub(super) const fn is_mapped(&self) -> bool {
+        self.next_hop.is_mapped
+    }
+
+    /// The request with which the other side has begun it.
+    pub(super) fn initial_request(&self) -> Option<&Message> {
+        self.received
+            .first()
+            .filter(|first| !first.is_response() && !first.has_to_tag())
     }
 
     pub(super) fn has_remote_tag(&self) -> bool {
@@ -285,6 +301,7 @@ impl Dialog {
         self.next_hop = Remote {
             address: address.unwrap_or(message.hop.address),
             connection: message.hop.connection,
+            ..self.next_hop
         };
     }
 }

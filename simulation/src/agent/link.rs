@@ -9,6 +9,7 @@ use env::{Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
 use trunk::Transport;
 
 use super::message::{Message, framed};
+use super::nat::Nat;
 
 /// The source or destination of a message.
 #[derive(Clone, Copy, Debug)]
@@ -16,12 +17,15 @@ pub(super) struct Remote {
     pub(super) address: SocketAddr,
     /// The connection that is used while it is open.
     pub(super) connection: Option<usize>,
+    /// Whether it passes a mapping of the NAT, and not its forwarded port.
+    pub(super) is_mapped: bool,
 }
 
 pub(super) struct Link {
     pub(super) network: Arc<dyn Network>,
     pub(super) transport: Transport,
     pub(super) at: SocketAddr,
+    pub(super) nat: Option<Nat>,
     socket: Option<Arc<dyn Datagrams>>,
     listener: Option<Box<dyn Listener>>,
     connections: Vec<Connection>,
@@ -29,6 +33,7 @@ pub(super) struct Link {
 
 struct Connection {
     remote: SocketAddr,
+    is_dialled: bool,
     state: State,
     input: Vec<u8>,
     output: Vec<u8>,
@@ -50,6 +55,7 @@ impl Link {
             network,
             transport,
             at,
+            nat: None,
             socket,
             listener,
             connections: Vec::new(),
@@ -58,11 +64,18 @@ impl Link {
 
     /// Sends a message. Returns the connection that it takes, if any.
     pub(super) fn send(&mut self, hop: Remote, text: &str) -> Option<usize> {
-        if let Some(socket) = &self.socket {
-            socket.send(&[Outgoing {
+        if self.transport == Transport::Udp {
+            let datagram = Outgoing {
                 to: hop.address,
                 bytes: text.as_bytes().to_vec().into(),
-            }]);
+            };
+            if hop.is_mapped
+                && let Some(nat) = &mut self.nat
+            {
+                nat.send(datagram);
+            } else if let Some(socket) = &self.socket {
+                socket.send(&[datagram]);
+            }
             return None;
         }
         let is_open = |at: &usize| self.is_open(*at);
@@ -103,6 +116,20 @@ impl Link {
         !matches!(self.connections[connection].state, State::Closed)
     }
 
+    /// Stops listening at its public address.
+    pub(super) fn close_port(&mut self) {
+        self.socket = None;
+        self.listener = None;
+    }
+
+    /// Whether its NAT drops what comes from there.
+    pub(super) fn is_filtered(&self, hop: Remote) -> bool {
+        match &self.nat {
+            Some(nat) if hop.is_mapped && hop.connection.is_none() => !nat.admits(hop.address),
+            _ => false,
+        }
+    }
+
     /// Closes every connection.
     pub(super) fn disconnect(&mut self) {
         for connection in &mut self.connections {
@@ -118,18 +145,17 @@ impl Link {
             hop,
         };
         let mut messages = Vec::new();
-        for (address, bytes) in self
-            .socket
-            .iter()
-            .flat_map(|socket| datagrams(socket.as_ref()))
-        {
-            messages.push(message(
-                &bytes,
-                Remote {
+        let mapped = self.nat.as_ref().map(|nat| &nat.socket);
+        for (socket, is_mapped) in [(self.socket.as_ref(), false), (mapped, true)] {
+            let Some(socket) = socket else { continue };
+            for (address, bytes) in datagrams(socket.as_ref()) {
+                let hop = Remote {
                     address,
                     connection: None,
-                },
-            ));
+                    is_mapped,
+                };
+                messages.push(message(&bytes, hop));
+            }
         }
         while let Some(Poll::Ready(Ok(stream))) = self
             .listener
@@ -148,6 +174,7 @@ impl Link {
                     Remote {
                         address: connection.remote,
                         connection: Some(at),
+                        is_mapped: connection.is_dialled && self.nat.is_some(),
                     },
                 ));
             }
@@ -162,6 +189,7 @@ impl Connection {
     const fn new(remote: SocketAddr, state: State) -> Connection {
         Connection {
             remote,
+            is_dialled: matches!(state, State::Connecting(_)),
             state,
             input: Vec::new(),
             output: Vec::new(),

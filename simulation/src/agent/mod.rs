@@ -9,6 +9,8 @@ mod digest;
 mod formats;
 mod link;
 mod message;
+mod nat;
+mod registrar;
 mod text;
 mod transactions;
 
@@ -26,6 +28,9 @@ pub use digest::credentials;
 pub use formats::Format;
 use link::{Link, Remote};
 pub use message::Message;
+pub(crate) use nat::MAPPED_PORT;
+use nat::Nat;
+pub use registrar::Registrar;
 pub use text::Text;
 use transactions::Transactions;
 
@@ -49,6 +54,10 @@ pub struct Agent {
     pub dialogs: Vec<Dialog>,
     /// Dialogs that others began and that the script has not taken yet.
     pub new: VecDeque<usize>,
+    /// With one, it takes calls only from registered addresses.
+    pub registrar: Option<Registrar>,
+    /// The messages that its NAT has dropped, or that it has refused, because of their source.
+    pub not_admitted: Vec<Message>,
     index: usize,
     domain: &'static str,
     link: Link,
@@ -77,6 +86,8 @@ impl Agent {
             last_probe: None,
             dialogs: Vec::new(),
             new: VecDeque::new(),
+            registrar: None,
+            not_admitted: Vec::new(),
             index,
             domain,
             link: Link::new(network, transport, local),
@@ -102,6 +113,22 @@ impl Agent {
         std::mem::take(&mut self.log)
     }
 
+    /// Puts its SIP behind a NAT. The router takes its address, and forwards its port to it.
+    pub fn move_behind_nat(&mut self) {
+        self.link.nat = Some(Nat::new(self.link.network.as_ref(), self.link.at));
+    }
+
+    /// Removes that port forwarding.
+    pub fn close_forwarded_port(&mut self) {
+        self.link.close_port();
+    }
+
+    /// Whether a dialog's requests must come from a certain address.
+    pub fn checks_source(&self, index: usize) -> bool {
+        let dialog = &self.dialogs[index];
+        dialog.is_mapped() || self.registrar.is_some() && dialog.initial_request().is_some()
+    }
+
     /// Closes its connections.
     pub fn disconnect(&mut self) {
         self.link.disconnect();
@@ -123,6 +150,7 @@ impl Agent {
         let next_hop = Remote {
             address: self.server,
             connection: None,
+            is_mapped: self.link.nat.is_some(),
         };
         let call_id = format!("{id}@{}", self.link.at.ip());
         let dialog = Dialog::new(
@@ -145,8 +173,8 @@ impl Agent {
 
     /// The next request of a dialog. An INVITE has an offer.
     pub fn request(&mut self, index: usize, method: &str) -> Text {
-        let via = self.via();
-        let contact = self.contact();
+        let via = self.via(index);
+        let contact = self.contact(index);
         let dialog = &mut self.dialogs[index];
         let mut text = dialog.request(method, via, contact);
         if method == "INVITE" && !dialog.has_remote_tag() {
@@ -159,7 +187,7 @@ impl Agent {
 
     /// A response to the newest open request of a dialog. A 2xx to an offer has an answer.
     pub fn response(&mut self, index: usize, status: u16) -> Text {
-        let contact = self.contact();
+        let contact = self.contact(index);
         self.dialogs[index].response(status, contact)
     }
 
@@ -185,7 +213,18 @@ impl Agent {
     }
 
     fn receive(&mut self, message: Message) {
+        if self.link.is_filtered(message.hop) {
+            return self.note_not_admitted(message);
+        }
         let known = self.find(&message);
+        if self.is_unregistered(&message, known) {
+            if message.name() != "ACK" {
+                let refusal = Text::stateless_response(403, &message);
+                self.link.send(message.hop, &refusal.to_string());
+                self.note_not_admitted(message);
+            }
+            return;
+        }
         if self.transactions.absorb(&mut self.link, &message) {
             if let Some(index) = known {
                 self.dialogs[index].follow_retransmission(&message);
@@ -207,9 +246,13 @@ impl Agent {
             ));
         }
         if self.automatic.contains(&kind) {
-            let tag = if message.has_to_tag() { "" } else { ";tag=o" };
-            let to = format!("{}{tag}", message.header("To"));
-            return self.reply(&message, &Text::response(200, &message, &to));
+            return self.reply(&message, &Text::stateless_response(200, &message));
+        }
+        if kind == "REGISTER"
+            && let Some(registrar) = &mut self.registrar
+        {
+            let response = registrar.register(&message);
+            return self.reply(&message, &response);
         }
         let index = match known {
             Some(index) => index,
@@ -222,6 +265,33 @@ impl Agent {
             Some(status) => self.receive_response(index, status, message),
             None => self.dialogs[index].receive_request(message),
         }
+    }
+
+    /// Whether it is a request that needs a registration, and comes from an address without one.
+    fn is_unregistered(&self, message: &Message, dialog: Option<usize>) -> bool {
+        let Some(registrar) = &self.registrar else {
+            return false;
+        };
+        if message.is_response() || message.name() == "REGISTER" {
+            return false;
+        }
+        match dialog {
+            Some(index) => {
+                self.checks_source(index)
+                    && !registrar.admits(message, self.dialogs[index].initial_request())
+            }
+            None => !registrar.admits(message, None),
+        }
+    }
+
+    fn note_not_admitted(&mut self, message: Message) {
+        self.log.push(format!(
+            "{} <- {}  not admitted: {}",
+            self.link.at,
+            message.hop.address,
+            summary(&message)
+        ));
+        self.not_admitted.push(message);
     }
 
     fn receive_response(&mut self, index: usize, status: u16, response: Message) {
@@ -240,7 +310,7 @@ impl Agent {
                 // A retransmission may have got a challenge of its own.
                 if self.dialogs[index].complete(&response) {
                     let mut retry = Text::of(&request);
-                    retry.set(&self.via());
+                    retry.set(&self.via(index));
                     retry.set(&format!(
                         "CSeq: {} {}",
                         self.dialogs[index].cseq() + 1,
@@ -293,22 +363,30 @@ impl Agent {
         format!("{}x{}", self.index, self.counter)
     }
 
-    fn via(&mut self) -> String {
+    /// Its address in the Via and Contact of a dialog.
+    fn signalled(&self, index: usize) -> SocketAddr {
+        match &self.link.nat {
+            Some(nat) if self.dialogs[index].is_mapped() => nat.inside,
+            _ => self.link.at,
+        }
+    }
+
+    fn via(&mut self, index: usize) -> String {
         let transport = self.link.transport.word().to_ascii_uppercase();
         let branch = self.unique();
         format!(
             "Via: SIP/2.0/{transport} {};rport;branch=z9hG4bK{branch}",
-            self.link.at
+            self.signalled(index)
         )
     }
 
-    fn contact(&self) -> String {
+    fn contact(&self, index: usize) -> String {
+        let at = self.signalled(index);
         match self.link.transport {
-            Transport::Udp => format!("Contact: <sip:{}@{}>", self.user, self.link.at),
+            Transport::Udp => format!("Contact: <sip:{}@{at}>", self.user),
             other => format!(
-                "Contact: <sip:{}@{};transport={}>",
+                "Contact: <sip:{}@{at};transport={}>",
                 self.user,
-                self.link.at,
                 other.word()
             ),
         }
@@ -385,6 +463,7 @@ mod tests {
         let hop = Remote {
             address: local,
             connection: None,
+            is_mapped: false,
         };
         let invite = Message {
             text: invite.to_string(),

@@ -45,6 +45,12 @@ impl Text {
         text
     }
 
+    /// A response that begins no dialog.
+    pub(super) fn stateless_response(status: u16, request: &Message) -> Text {
+        let tag = if request.has_to_tag() { "" } else { ";tag=o" };
+        Text::response(status, request, &format!("{}{tag}", request.header("To")))
+    }
+
     /// A CANCEL (§9.1), or the ACK of a refusal (§17.1.1.3).
     pub(super) fn hop_by_hop(method: &str, invite: &Message, to: &str) -> Text {
         let mut text = Text::new(format!("{method} {} SIP/2.0", invite.uri()));

@@ -311,7 +311,12 @@ fn trunk(hosts: &Hosts) -> String {
         (&[Feature::Digest], "access.auth = ['digest']"),
         (&[Feature::Bindings], "access.bindings = 2"),
         (
-            &[Feature::Digest, Feature::Registered, Feature::Bindings],
+            &[
+                Feature::Digest,
+                Feature::Registered,
+                Feature::Bindings,
+                Feature::BehindNat,
+            ],
             &account,
         ),
         (
@@ -358,10 +363,15 @@ fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> S
     } else {
         "anchored"
     };
+    let mut settings = party_settings(features);
+    if features.has(Feature::Registrar) {
+        settings += &format!(
+            "register = true\naccount = [{{ username = '{name}', password = '{PASSWORD}' }}]\n"
+        );
+    }
     format!(
         "{route}[[gateway]]\nname = '{name}'\ntenant = '{tenant}'\ntargets = {targets:?}\nprefixes = {prefixes:?}\n\
-         networks = ['{address}']\noutbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{}",
-        party_settings(features)
+         networks = ['{address}']\noutbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{settings}"
     )
 }
 

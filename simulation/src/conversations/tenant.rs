@@ -1,6 +1,7 @@
 //! One tenant: its devices, its operator and its conversations. It checks what those share: channels and money.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use serde_json::Value;
 use trunk::{Name, Scope};
 
 use super::Tick;
-use super::conversation::{self, Context, Conversation};
+use super::conversation::{self, COMMITTED_WITHIN, Context, Conversation};
 use super::numbers::Number;
 use super::operator::Operator;
 use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
@@ -28,6 +29,10 @@ pub(super) struct Tenant {
     registrations: [Registration; 2],
     /// The node that the devices try after their own has stayed away.
     other_registrar: Option<u64>,
+    /// When a carrier last waited for the cluster's registration.
+    carrier_waited: Option<Instant>,
+    /// When the flows of the registrations were last observed.
+    observed: Instant,
     recorder: Recorder,
     /// When a slow recorder next reads its requests.
     recorder_at: Instant,
@@ -44,6 +49,7 @@ struct Shared {
     channel_used: BTreeMap<u8, Instant>,
     paid_legs_full: Option<Instant>,
     is_near_cap: bool,
+    flows_lost: [Option<Instant>; Device::ALL.len()],
 }
 
 impl Tenant {
@@ -63,9 +69,12 @@ impl Tenant {
                 channel_used: BTreeMap::new(),
                 paid_legs_full: None,
                 is_near_cap: false,
+                flows_lost: [None; Device::ALL.len()],
             },
             registrations: Default::default(),
             other_registrar: None,
+            carrier_waited: None,
+            observed: Instant::ZERO,
             recorder: Recorder::default(),
             recorder_at: Instant::ZERO,
             deadlines: Deadlines::default(),
@@ -85,6 +94,7 @@ impl Tenant {
             self.fail(REQUESTS, refusal);
         }
         self.poll_recorder(tick);
+        self.observe_flows(tick);
         for device in Device::ALL
             .into_iter()
             .filter(|device| *device != Device::Recorder)
@@ -92,6 +102,7 @@ impl Tenant {
             for line in self.shared.devices[device].poll(tick.now) {
                 tracing::debug!("{line}");
             }
+            self.judge_sources(tick, device);
             for dialog in 0..self.shared.devices[device].dialogs.len() {
                 let is_registration = REGISTRANTS
                     .iter()
@@ -118,7 +129,11 @@ impl Tenant {
                 self.shared.paid_legs_full = Some(tick.now);
             }
         }
-        let may_begin = self.shared.operator.has_created_tenant() && self.register(tick);
+        let may_begin = self.shared.operator.has_created_tenant()
+            && self.register(tick)
+            && self
+                .carrier_waited
+                .is_none_or(|at| tick.now.since(at) > COMMITTED_WITHIN);
         for conversation in &mut self.conversations {
             conversation.poll(&mut self.shared.context(tick, conversation.id()), may_begin);
             if self.shared.hosts.has(Feature::OneChannel)
@@ -284,7 +299,7 @@ impl Tenant {
         let agent = &mut self.shared.devices[device];
         match (device, conversation, called) {
             _ if message.status().is_some() || message.name() == "ACK" => {}
-            _ if !is_new => agent.respond(dialog, 481),
+            _ if !is_new && message.name() != "REGISTER" => agent.respond(dialog, 481),
             (Device::Pbx | Device::Carrier | Device::SecondCarrier, Some(conversation), _) => {
                 let called = Number::find(message.uri());
                 conversation.offer(
@@ -304,6 +319,44 @@ impl Tenant {
                 agent.send(dialog, &response);
             }
             _ => agent.respond(dialog, 503),
+        }
+    }
+
+    /// Notes the devices that need a registration, and have none at a floating home or a running node.
+    fn observe_flows(&mut self, tick: &Tick<'_>) {
+        let is_served = |address: &SocketAddr| {
+            plan::node_at(address.ip()).is_none() || tick.members.running_at(address.ip()).is_some()
+        };
+        for device in [Device::Pbx, Device::Carrier, Device::SecondCarrier] {
+            let addresses: Vec<SocketAddr> = match &self.shared.devices[device].registrar {
+                Some(registrar) => registrar.sources().collect(),
+                None if self.shared.hosts.features(device).has(Feature::BehindNat) => {
+                    Vec::from_iter(self.registrations[0].server())
+                }
+                None => continue,
+            };
+            if device != Device::Pbx && addresses.is_empty() {
+                self.carrier_waited = Some(tick.now);
+            }
+            // A loss may outlast its fault, but only a fault excuses its beginning.
+            let lost = &mut self.shared.flows_lost[device as usize];
+            let is_excused = !tick.conditions.is_calm(tick.now) || *lost == Some(self.observed);
+            if is_excused && !addresses.iter().any(is_served) {
+                *lost = Some(tick.now);
+            }
+        }
+        self.observed = tick.now;
+    }
+
+    /// Gives each conversation its messages that a device has not admitted.
+    fn judge_sources(&mut self, tick: &Tick<'_>, device: Device) {
+        for message in std::mem::take(&mut self.shared.devices[device].not_admitted) {
+            let id = Number::find(message.text()).map(|number| number.conversation);
+            let mut all = self.conversations.iter_mut();
+            if let Some(owner) = all.find(|conversation| Some(conversation.id()) == id) {
+                let cx = self.shared.context(tick, owner.id());
+                conversation::judge_source(owner, &cx, &message);
+            }
         }
     }
 
@@ -384,6 +437,7 @@ impl Shared {
                 .max(),
             paid_legs_full: self.paid_legs_full,
             is_near_cap: self.is_near_cap,
+            flows_lost: self.flows_lost,
         }
     }
 }

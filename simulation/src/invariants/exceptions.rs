@@ -67,11 +67,13 @@ pub enum Exception {
     TimedOutInOutage,
     /// The call began while a node ran release 0.4 or earlier, and a clock was set.
     TimedByOlderRelease,
+    /// The only address or connection that a peer admits was lost with its node.
+    FlowLost,
 }
 
 impl Exception {
     /// Every exception.
-    pub const ALL: [Exception; 32] = [
+    pub const ALL: [Exception; 33] = [
         Exception::HarmedMessage,
         Exception::ConnectionLost,
         Exception::CorruptedMessage,
@@ -104,11 +106,13 @@ impl Exception {
         Exception::RefusedByRule,
         Exception::TimedOutInOutage,
         Exception::TimedByOlderRelease,
+        Exception::FlowLost,
     ];
 
     /// The name in reports and in the manual.
     pub const fn name(self) -> &'static str {
         match self {
+            Exception::FlowLost => "flow-lost",
             Exception::FlowDialling => "flow-dialling",
             Exception::RefusedByRule => "refused-by-rule",
             Exception::TimedOutInOutage => "timed-out-in-outage",

@@ -11,6 +11,7 @@ use peer::hop::{Hop, of_response};
 use peer::{Message, Method, Start};
 
 use super::{Invariant, Sent};
+use crate::agent::MAPPED_PORT;
 use crate::fault::Effects;
 
 /// I-43 on the wire, for datagrams only: a connection has a fixed destination.
@@ -36,6 +37,8 @@ struct RemoteState {
     before: Option<(String, Instant)>,
     /// A requested new target and the CSeq of that request; it applies once the request is accepted.
     pending_target: Option<(u32, String)>,
+    /// Behind NAT, its public address, which gets the requests for its private one.
+    mapping: Option<SocketAddr>,
 }
 
 impl RemoteState {
@@ -67,7 +70,9 @@ impl RemoteState {
         let hops: Vec<Hop> = targets
             .map(|target| Hop::of(target, &self.routes))
             .collect();
-        let fits = |hop: &Hop| hop.to == Some(to) && hop.uri == uri && hop.routes == routes;
+        let fits = |hop: &Hop| {
+            self.mapping.or(hop.to) == Some(to) && hop.uri == uri && hop.routes == routes
+        };
         if hops.iter().any(fits) {
             return None;
         }
@@ -76,7 +81,9 @@ impl RemoteState {
             to: address,
             routes: by,
         } = hops.last()?;
-        let address = address
+        let address = self
+            .mapping
+            .or(*address)
             .map(|address| address.to_string())
             .unwrap_or_default();
         Some(format!(
@@ -131,6 +138,7 @@ impl RightNextHop {
             return;
         }
         let remote = self.dialogs.entry(key).or_default();
+        remote.mapping = (from.port() == MAPPED_PORT).then_some(from);
         // Later requests and their answers change the target alone (§12.2).
         if remote.target.is_empty() {
             remote.routes = routes;

@@ -23,6 +23,7 @@ impl Links {
         let Some(connection) = state.up(from, to) else {
             return false;
         };
+        state.forwarded += u64::from(purpose == Purpose::Forward);
         if let Some(frames) = state.slowed.get_mut(&key(from, to)) {
             *frames += 1;
         }

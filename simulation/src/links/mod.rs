@@ -50,6 +50,8 @@ struct State {
     pairs: BTreeMap<Key, Pair>,
     /// The number of frames delayed by cuts.
     held_up: u64,
+    /// The number of frames with forwarded SIP messages.
+    forwarded: u64,
     /// The slowed pairs, each with the number of frames that were delayed.
     slowed: BTreeMap<Key, u64>,
     /// Blocked directions (from, to), each with its number of active cuts.
@@ -289,6 +291,7 @@ impl Links {
             nodes: BTreeMap::new(),
             pairs: BTreeMap::new(),
             held_up: 0,
+            forwarded: 0,
             slowed: BTreeMap::new(),
             cuts: BTreeMap::new(),
         };
@@ -429,6 +432,11 @@ impl Links {
     /// The number of frames delayed by cuts so far.
     pub fn held_up(&self) -> u64 {
         self.lock().held_up
+    }
+
+    /// The number of SIP messages that nodes have passed to each other so far.
+    pub fn forwarded(&self) -> u64 {
+        self.lock().forwarded
     }
 
     /// Whether the link between two nodes is open in both directions.

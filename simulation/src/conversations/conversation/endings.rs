@@ -8,7 +8,7 @@ use trunk::Transport;
 use super::legs::Role;
 use super::restrictions::{Failure, Restriction, judge_failure};
 use super::route::Stage;
-use super::{BANS, Context, Conversation, Phase, transfer};
+use super::{BANS, Context, Conversation, Phase, flows, transfer};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
 use crate::conversations::parties::{Device, Ending};
 use crate::conversations::script::Feature;
@@ -305,19 +305,12 @@ impl Conversation {
 
     /// The exception for a route that has failed. The takeover of a floating home is no reason for that.
     pub(super) fn unavailable(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
-        let mut parties = vec![Device::Pbx, Device::Carrier];
-        if self
-            .script
-            .routes()
-            .any(|route| route.has_any(&[Feature::Forward, Feature::External]))
-        {
-            parties.push(Device::SecondCarrier);
-        }
         let must_survive = cx.conditions.had_only_deaths(since, cx.now)
             && !cx.effects.lacked_quorum(since, cx.now)
             && !self.legs.is_empty()
             && self.lost_message(cx).is_none()
-            && parties
+            && self
+                .devices()
                 .iter()
                 .all(|device| cx.hosts.transport(*device) == Transport::Udp);
         if must_survive {
@@ -342,6 +335,8 @@ impl Conversation {
             Exception::TransactionInterrupted
         } else if self.legs.iter().any(|leg| was_refused(leg.phone.device)) {
             Exception::ConnectionRefused
+        } else if flows::has_lost_flow(self, cx) {
+            Exception::FlowLost
         } else {
             return None;
         };
@@ -370,7 +365,8 @@ impl Conversation {
         } else if self.route.is_some() {
             self.fail_route(cx, failure);
         } else {
-            let exception = cx.effects.harm_to(self.call_number());
+            let stranded = self.has_stranded_leg.then_some(Exception::FlowLost);
+            let exception = cx.effects.harm_to(self.call_number()).or(stranded);
             self.verdict.fail_unless(
                 exception,
                 SURVIVES,

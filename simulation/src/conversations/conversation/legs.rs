@@ -287,6 +287,9 @@ impl Conversation {
         let mut features = cx.hosts.features(leg.phone.device).0.clone();
         features.retain(|feature| match feature {
             Feature::CarrierFailover => !leg.phone.is_caller,
+            Feature::BehindNat | Feature::Registrar => {
+                cx.devices[leg.phone.device].checks_source(leg.phone.dialog)
+            }
             Feature::Portability => leg.rate == Some(Rate::Ported),
             // These count when a request uses them.
             Feature::PassRefer | Feature::TenantToken => false,
@@ -397,6 +400,7 @@ impl Conversation {
         };
         if !is_allowed && self.phase == Phase::Running {
             let exception = match status {
+                403 if self.has_stranded_leg => Some(Exception::FlowLost),
                 500.. => self.verdict.if_disturbed(cx.now, Exception::Unavailable),
                 _ => None,
             };

@@ -4,11 +4,12 @@
 //! should be connected, and whatever differs from that has a deadline.
 //!
 //! [`Conversation`] has the life cycle and the legs. `actions`, `orders` and `transfer` act on it, and `audio`, `route`,
-//! `restrictions` and `records` judge it.
+//! `flows`, `restrictions` and `records` judge it.
 
 mod actions;
 mod audio;
 mod endings;
+mod flows;
 mod legs;
 mod orders;
 mod records;
@@ -42,6 +43,7 @@ use transfer::Transfer;
 
 pub(super) use actions::steps_not_taken;
 pub(super) use audio::{add_stream, exchange_audio};
+pub(super) use flows::{COMMITTED_WITHIN, judge_source};
 pub(super) use records::judge_records;
 pub(super) use route::{channels, may_use_channel};
 
@@ -62,6 +64,8 @@ pub(super) struct Context<'a> {
     pub paid_legs_full: Option<Instant>,
     /// Whether the tenant's spending cap may refuse a leg.
     pub is_near_cap: bool,
+    /// For each device, when a fault last left it without the registration that it needs.
+    pub flows_lost: [Option<Instant>; Device::ALL.len()],
 }
 
 pub(super) struct Conversation {
@@ -87,6 +91,8 @@ pub(super) struct Conversation {
     was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
+    /// Whether a leg's peer admits only the own address of a node that has stopped serving.
+    has_stranded_leg: bool,
     /// The earliest time of the next OPTIONS.
     probe_at: Instant,
     /// With whom, and since when, the customer has had an unchanged two-way session.
@@ -130,6 +136,7 @@ impl Conversation {
             outage_end: None,
             was_transferred_in_pause: false,
             is_redirected_by_order: false,
+            has_stranded_leg: false,
             probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
@@ -168,6 +175,7 @@ impl Conversation {
         if is_active && (!self.is_calm(cx) || self.deadlines.is_recovering()) {
             self.verdict.disturbed_at = Some(cx.now);
         }
+        flows::note_stranded_legs(self, cx);
         self.poll_legs(cx);
         self.note_timeouts(cx);
         orders::poll_orders(self, cx);
@@ -471,6 +479,7 @@ impl Conversation {
     fn is_calm(&self, cx: &Context<'_>) -> bool {
         let half_open_until = cx.effects.half_open_until(self.call_number());
         cx.conditions.is_calm(cx.now)
+            && !flows::awaits_registration(self, cx)
             && half_open_until.is_none_or(|until| cx.now > until + RECONNECTION)
     }
 
@@ -484,6 +493,19 @@ impl Conversation {
             || next_hops
                 .map(crate::deployment::primary)
                 .any(|address| node_at(address).is_some())
+    }
+
+    /// The devices that may have one of its legs.
+    fn devices(&self) -> Vec<Device> {
+        let mut devices = vec![Device::Pbx, Device::Carrier];
+        if self
+            .script
+            .routes()
+            .any(|route| route.has_any(&[Feature::Forward, Feature::External]))
+        {
+            devices.push(Device::SecondCarrier);
+        }
+        devices
     }
 
     /// The route of the call, and that of its transfer.

@@ -75,3 +75,4 @@ pub(super) const SERVED: &str = "I-70 a caller does not wait while a target is f
 pub(super) const PRICED: &str = "I-71 each carrier leg has one price";
 pub(super) const EVENTS: &str = "I-72 a record has the events of its call";
 pub(super) const REQUESTS: &str = "I-73 a valid request is carried out";
+pub(super) const FLOW: &str = "I-82 a leg uses the flow of its registration";

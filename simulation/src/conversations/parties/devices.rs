@@ -7,7 +7,7 @@ use std::sync::Arc;
 use env::AudioCodec;
 use trunk::{Transport, Word as _};
 
-use crate::agent::{Agent, Profile};
+use crate::agent::{Agent, Profile, Registrar};
 use crate::conversations::script::{Feature, Features, TenantScript};
 use crate::deployment::{Network, TLS_PORT};
 use crate::plan::DOMAIN;
@@ -65,7 +65,9 @@ impl Hosts {
     }
 
     pub fn is_registered(&self) -> bool {
-        self.has(Feature::Registered) || self.has(Feature::Bindings)
+        self.script
+            .trunk
+            .has_any(&[Feature::Registered, Feature::Bindings, Feature::BehindNat])
     }
 
     pub fn features(&self, device: Device) -> &Features {
@@ -140,6 +142,14 @@ impl Devices {
                 offers_srtp: features.has(Feature::Srtp),
                 is_holding: false,
             };
+            if features.has(Feature::BehindNat) {
+                agent.move_behind_nat();
+            }
+            if features.has(Feature::Registrar)
+                && matches!(device, Device::Carrier | Device::SecondCarrier)
+            {
+                agent.registrar = Some(Registrar::default());
+            }
             agent
         };
         Devices(Device::ALL.map(agent).into())

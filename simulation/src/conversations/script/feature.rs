@@ -78,6 +78,8 @@ features! {
     Registered = ("registered", Trunk, 20),
     /// The same, and a second device of its account is unavailable.
     Bindings = ("bindings", Trunk, 20),
+    /// It registers and calls through a NAT that admits only where it has sent. Its `sip:` targets have a forwarded port.
+    BehindNat = ("behind-nat", Trunk, 30),
     /// `recording.file`.
     File = ("file", Trunk, 35),
     /// `recording.siprec`.
@@ -98,6 +100,8 @@ features! {
     TenantToken = ("tenant-token", Trunk, 50),
     /// The gateway's first target responds with 503.
     CarrierFailover = ("carrier-failover", Gateway, 25),
+    /// The cluster registers there, and the carrier takes calls only from the registered address.
+    Registrar = ("registrar", Gateway, 30),
     /// Its numbers are ported.
     Portability = ("portability", Gateway, 30),
     /// The PBX calls the customer. By default the customer calls in.

@@ -1,0 +1,69 @@
+//! I-82: a leg that depends on a registration uses its flow. So it depends on two homes: the call's and the registration's.
+
+use std::time::Duration;
+
+use super::{Context, Conversation};
+use crate::agent::Message;
+use crate::conversations::oracle::FLOW;
+use crate::invariants::Exception;
+use crate::plan::node_at;
+
+/// Judges a message that a NAT has dropped, or a carrier has refused, because of its source.
+pub(in crate::conversations) fn judge_source(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    message: &Message,
+) {
+    let began = conversation.began;
+    // An INVITE that gets no response is tried again from the call's own home.
+    let may_be_retry = !message.is_response() && !message.has_to_tag();
+    let exception = if has_lost_flow(conversation, cx) {
+        Some(Exception::FlowLost)
+    } else if may_be_retry {
+        conversation
+            .verdict
+            .if_disturbed(began, Exception::LateMessage)
+    } else {
+        None
+    };
+    let found = format!(
+        "{} from {} is not admitted{}",
+        message.name(),
+        message.source(),
+        conversation.circumstances(cx)
+    );
+    conversation.verdict.fail_unless(exception, FLOW, found);
+}
+
+/// Notes when a node stops serving whose own address is the only one that the peer of a leg admits.
+pub(super) fn note_stranded_legs(conversation: &mut Conversation, cx: &Context<'_>) {
+    for leg in conversation.legs.iter().filter(|leg| leg.phone.is_live()) {
+        let agent = &cx.devices[leg.phone.device];
+        let address = agent.dialogs[leg.phone.dialog].next_hop().ip();
+        if agent.checks_source(leg.phone.dialog) && node_at(address).is_some() {
+            let node = cx.members.running_at(address);
+            conversation.has_stranded_leg |= !node.is_some_and(|node| node.is_ready());
+        }
+    }
+}
+
+/// Whether one of its peers has been unreachable since it began.
+pub(super) fn has_lost_flow(conversation: &Conversation, cx: &Context<'_>) -> bool {
+    conversation.has_stranded_leg
+        || conversation
+            .devices()
+            .into_iter()
+            .any(|device| cx.flows_lost[device as usize] >= Some(conversation.began))
+}
+
+/// Whether one of its peers can't be called until there is a new registration.
+pub(super) fn awaits_registration(conversation: &Conversation, cx: &Context<'_>) -> bool {
+    conversation
+        .devices()
+        .into_iter()
+        .filter_map(|device| cx.flows_lost[device as usize])
+        .any(|at| cx.now.since(at) < COMMITTED_WITHIN)
+}
+
+/// The time until all nodes know of a registration that a carrier has accepted.
+pub(in crate::conversations) const COMMITTED_WITHIN: Duration = Duration::from_millis(500);
