@@ -47,6 +47,7 @@ mod trace;
 pub mod variety;
 mod world;
 
+pub use branches::Branches;
 pub use disk::{DiskCounts, MemDisk};
 pub use entropy::{SeededEntropy, interpose};
 pub use guards::Guards;

@@ -101,6 +101,11 @@ impl<'a> Leg<'a> {
         })
     }
 
+    /// All messages that it has received.
+    pub fn received(self) -> Vec<Message> {
+        self.dialog(|dialog| dialog.received.clone())
+    }
+
     /// The first message that it received.
     pub fn first(self) -> Message {
         self.dialog(|dialog| dialog.received.first().cloned())

@@ -202,6 +202,40 @@ impl Ladder {
         held.expect("a node holds the home").0
     }
 
+    /// The node that has an address: its own, or that of a floating home.
+    pub fn node_at(&self, address: IpAddr) -> u64 {
+        let holder = self.most_current_node().cluster().read(|state| {
+            let (_, home) = state.homes().find(|(_, home)| {
+                home.floating()
+                    .is_some_and(|floating| floating.address == address)
+            })?;
+            Some(home.holder?.0)
+        });
+        holder
+            .or_else(|| (1..=3).find(|node| node_sip(*node) == address))
+            .expect("a node has the address")
+    }
+
+    /// The number of SIP messages that nodes have passed to each other.
+    pub fn forwarded(&self) -> u64 {
+        self.with(|stage| stage.world.links.forwarded())
+    }
+
+    /// The number of committed admissions and changes of calls.
+    pub fn commands_of_calls(&self) -> u64 {
+        let node = self.most_current_node();
+        let log = self.with(|stage| {
+            let disk = stage.members.disk(node.cluster().node().0)?;
+            simulation::Branches::of(disk, node.cluster().applied())
+        });
+        let taken = log.expect("the log is whole").taken;
+        taken
+            .iter()
+            .filter(|(name, _)| name.starts_with("admit=") || name.contains('+'))
+            .map(|(_, count)| count)
+            .sum()
+    }
+
     /// Kills a node, as `kill -9` does.
     pub fn kill(&self, node: u64) {
         self.with(|stage| {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use simulation::agent::{Agent, Message};
+use simulation::agent::{Agent, Message, Registrar};
 use trunk::Transport;
 
 use super::draft::Draft;
@@ -72,6 +72,35 @@ impl<'a> Peer<'a> {
     /// Answers these methods with 200 by itself, and no others. At first they are `OPTIONS` and `OPTIONS in a dialog`.
     pub fn answers_by_itself(self, methods: &[&'static str]) -> Self {
         self.change(|agent| agent.automatic = methods.to_vec())
+    }
+
+    /// Has its SIP behind a NAT that admits only the addresses and ports to which it has sent.
+    pub fn behind_nat(self) -> Self {
+        self.change(|agent| {
+            agent.move_behind_nat();
+            agent.close_forwarded_port();
+        })
+    }
+
+    /// Accepts each REGISTER by itself, and refuses calls from other addresses with 403.
+    pub fn admits_only_registered(self) -> Self {
+        self.change(|agent| agent.registrar = Some(Registrar::default()))
+    }
+
+    /// The addresses that have registered with it.
+    pub fn registered_sources(self) -> Vec<SocketAddr> {
+        self.agent(|agent| {
+            agent
+                .registrar
+                .iter()
+                .flat_map(Registrar::sources)
+                .collect()
+        })
+    }
+
+    /// The messages that it has not admitted because of their source.
+    pub fn not_admitted(self) -> Vec<Message> {
+        self.agent(|agent| agent.not_admitted.clone())
     }
 
     /// Closes its connections.

@@ -33,6 +33,7 @@ mod providers;
 mod quality;
 mod recorded_codecs;
 mod redirects;
+mod registered_flows;
 mod reinvites;
 mod reserves;
 mod shares;

@@ -1,0 +1,202 @@
+//! The call and its registration are on two nodes, and one of them dies or is drained.
+
+use tests::ladder::Message;
+
+use super::*;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    CallNodeDies,
+    CallNodeDrains,
+    RegistrationNodeDies,
+    RegistrationNodeDrains,
+}
+
+impl Fault {
+    fn inject(self, site: &Site<'_>) {
+        let ladder = site.ladder;
+        let call_node = ladder.node_at(site.elsewhere().ip());
+        let registration_node = ladder.node_at(site.registered.ip());
+        assert_ne!(call_node, registration_node);
+        ladder.wait(Duration::from_millis(300));
+        match self {
+            Fault::CallNodeDies => ladder.kill(call_node),
+            Fault::CallNodeDrains => ladder.drain(call_node),
+            Fault::RegistrationNodeDies => ladder.kill(registration_node),
+            Fault::RegistrationNodeDrains => ladder.drain(registration_node),
+        }
+    }
+}
+
+/// Declares a module of ladders for each fault.
+macro_rules! ladders {
+    ($($name:ident: $fault:ident,)*) => {$(
+        mod $name {
+            use super::*;
+
+            #[test]
+            fn answered_calls_continue_at_virtual_ips() {
+                with_each_peer(&[Homes::Floating], |site| answered_calls_continue(site, Fault::$fault));
+            }
+
+            #[test]
+            fn ringing_calls_continue_at_virtual_ips() {
+                with_each_peer(&[Homes::Floating], |site| ringing_calls_continue(site, Fault::$fault));
+            }
+
+            #[test]
+            fn an_answered_call_leaves_nothing_behind_at_own_addresses() {
+                with_each_peer(&[Homes::Fixed], |site| answered_call_ends(site, Fault::$fault));
+            }
+
+            #[test]
+            fn a_ringing_call_leaves_nothing_behind_at_own_addresses() {
+                with_each_peer(&[Homes::Fixed], |site| ringing_call_ends(site, Fault::$fault));
+            }
+        }
+    )*};
+}
+
+ladders! {
+    call_node_dies: CallNodeDies,
+    call_node_drains: CallNodeDrains,
+    registration_node_dies: RegistrationNodeDies,
+    registration_node_drains: RegistrationNodeDrains,
+}
+
+fn answered_calls_continue(site: &Site<'_>, fault: Fault) {
+    let [first, second, third] = [(); 3].map(|()| site.answered(site.elsewhere()));
+    fault.inject(site);
+
+    // This BYE meets the takeover.
+    let [caller, callee] = first;
+    caller.sends("BYE").within(8).receives(200);
+    callee.within(8).receives("BYE").responds(200);
+    site.ladder.wait(seconds(3));
+
+    let [caller, callee] = second;
+    callee.talks_with(caller).hangs_up_on(caller);
+
+    let [caller, callee] = third;
+    holds_and_resumes(caller, callee);
+    holds_and_resumes(callee, caller);
+    caller.talks_with(callee).hangs_up_on(callee);
+    for [_, callee] in [first, second, third] {
+        site.assert_flow(callee);
+    }
+
+    let [caller, callee] = site.answered(site.elsewhere());
+    caller.hangs_up_on(callee);
+    site.ladder.all_is_over_and_recorded(4);
+}
+
+fn ringing_calls_continue(site: &Site<'_>, fault: Fault) {
+    let [first, second] = [(); 2].map(|()| site.ringing(site.elsewhere()));
+    fault.inject(site);
+
+    // This answer meets the takeover.
+    let [caller, callee] = first;
+    callee.responds(200);
+    assert_eq!(final_response(caller.within(8)), 200);
+    caller.sends("ACK");
+    callee.within(8).receives("ACK");
+    site.ladder.wait(seconds(3));
+    callee.talks_with(caller).hangs_up_on(caller);
+    site.assert_flow(callee);
+
+    let [caller, callee] = second;
+    assert_eq!(final_response(caller.sends("CANCEL")), 200);
+    caller.receives(487);
+    callee.receives("CANCEL").responds(200).responds(487);
+    site.peer.is_not_called();
+    assert!(callee.is_refusal_acknowledged());
+    site.assert_flow(callee);
+    site.ladder.all_is_over_and_recorded(2);
+}
+
+fn answered_call_ends(site: &Site<'_>, fault: Fault) {
+    let [caller, callee] = site.answered(site.elsewhere());
+    fault.inject(site);
+    ends_after(site, fault, [caller, callee]);
+    site.ladder.all_is_over_and_recorded(1);
+    assert_eq!(site.ladder.channels("desk"), 0);
+}
+
+fn ends_after(site: &Site<'_>, fault: Fault, [caller, callee]: [Leg<'_>; 2]) {
+    accept_requests(site, [caller, callee], 5);
+    if matches!(
+        fault,
+        Fault::RegistrationNodeDies | Fault::RegistrationNodeDrains
+    ) {
+        // The BYE of a peer behind NAT goes to the closed address, so the cluster must end the call by itself.
+        callee.sends("BYE");
+        accept_requests(site, [caller, callee], 60);
+        assert!(has_received(caller, "BYE"));
+    } else {
+        caller.talks_with(callee).hangs_up_on(callee);
+        site.assert_flow(callee);
+    }
+}
+
+fn ringing_call_ends(site: &Site<'_>, fault: Fault) {
+    let [caller, callee] = site.ringing(site.elsewhere());
+    fault.inject(site);
+    match fault {
+        Fault::CallNodeDies => {
+            callee
+                .within(8)
+                .receives("CANCEL")
+                .responds(200)
+                .responds(487);
+            assert_eq!(final_response(caller.within(8)), 503);
+            site.assert_flow(callee);
+        }
+        Fault::RegistrationNodeDies => {
+            // The answer goes to the dead address.
+            callee.responds(200);
+            assert!(final_response(caller.within(40)) >= 400);
+        }
+        Fault::CallNodeDrains | Fault::RegistrationNodeDrains => {
+            site.ladder.wait(seconds(1));
+            callee.answers(caller);
+            ends_after(site, fault, [caller, callee]);
+        }
+    }
+    site.ladder.all_is_over_and_recorded(1);
+    assert_eq!(site.ladder.channels("desk"), 0);
+}
+
+/// The next final status. A successor may repeat the 180.
+#[track_caller]
+fn final_response(leg: Leg<'_>) -> u16 {
+    loop {
+        let status = leg
+            .next()
+            .as_ref()
+            .and_then(Message::status)
+            .expect("a response");
+        if status >= 200 {
+            return status;
+        }
+    }
+}
+
+/// For this many seconds, both legs respond to each request with 200.
+fn accept_requests(site: &Site<'_>, legs: [Leg<'_>; 2], duration_s: u64) {
+    for _ in 0..duration_s * 10 {
+        site.ladder.wait(Duration::from_millis(100));
+        for leg in legs {
+            while let Some(message) = leg.within(0).next() {
+                if !message.is_response() && message.name() != "ACK" {
+                    leg.responds(200);
+                }
+            }
+        }
+    }
+}
+
+fn has_received(leg: Leg<'_>, method: &str) -> bool {
+    leg.received()
+        .iter()
+        .any(|message| message.name() == method)
+}
