@@ -221,6 +221,25 @@ impl Hosts {
         u8::try_from(found["holder"].as_u64()?).ok()
     }
 
+    /// Waits until another node than `former` holds a home, has its address and listens for TCP there. Returns that node.
+    ///
+    /// # Panics
+    /// On timeout.
+    pub fn await_holder(&self, home: u8, former: Option<u8>) -> u8 {
+        let address = Self::home(home);
+        let serves = |node: &u8| {
+            let host = Self::host(*node);
+            Some(*node) != former
+                && self.net.on(host, || wait::is_listening(address))
+                && self.holder(*node, home) == Some(*node)
+                && self
+                    .net
+                    .ip(host, &["address", "show", "eth0"])
+                    .contains(&address.ip().to_string())
+        };
+        wait::for_some(|| NODES.into_iter().find(serves)).expect("a node takes the home")
+    }
+
     /// The home that a node holds, according to that node.
     ///
     /// # Panics

@@ -25,6 +25,7 @@ mod t20_network_faults;
 mod t20_production;
 mod t20_quorum;
 mod t20_region;
+mod t20_registered_flows;
 mod t20_rehome;
 mod t20_rehome_audio;
 mod t20_shipped_hooks;

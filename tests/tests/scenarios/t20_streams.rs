@@ -95,7 +95,7 @@ impl Site {
         let tls = t30_tls::section(&authority.issue("node", &[NAME]), &authority.file());
         let hosts = Hosts::start_on(net, lane::DETECT, |_, node| node_file(node) + &tls);
         hosts.apply(&resources(&hosts.net));
-        await_holder(&hosts, 1, None);
+        hosts.await_holder(1, None);
 
         let names = format!("127.0.0.1 localhost\n{} {NAME}\n", Hosts::home(1).ip());
         fs::write(dir.path().join("hosts"), names).expect("it is written");
@@ -117,7 +117,7 @@ impl Site {
     }
 
     /// Sets up these calls of each PBX. Returns the node that carries them.
-    fn place_calls(&mut self, calls: &[(Side, Side)], asked: u8) -> u8 {
+    fn place_calls(&mut self, calls: &[(Side, Side)]) -> u8 {
         // New calls reach this PBX only over the connection of its registration (docs/operate/failures.md).
         for pair in self
             .pairs
@@ -137,7 +137,7 @@ impl Site {
                 pair.await_answer(*caller, *ended_by);
             }
         }
-        await_holder(&self.hosts, asked, None)
+        self.hosts.await_holder(1, None)
     }
 
     /// Makes each call's side hang up, and measures the time until the call is over on both sides.
@@ -157,9 +157,9 @@ impl Site {
     }
 
     fn kill(&mut self) -> Durations {
-        let holder = self.place_calls(&CALLS, 1);
+        let holder = self.place_calls(&CALLS);
         self.hosts.kill(holder);
-        await_holder(&self.hosts, next(holder), Some(holder));
+        self.hosts.await_holder(1, Some(holder));
         let durations = self.end_calls(Reconnect::ForRegister);
         self.hosts.run(holder);
         self.hosts.wait_ready(holder);
@@ -167,10 +167,10 @@ impl Site {
     }
 
     fn drain(&mut self) -> Durations {
-        let holder = self.place_calls(&CALLS, 1);
+        let holder = self.place_calls(&CALLS);
         self.hosts
             .order(next(holder), &["drain", &holder.to_string()]);
-        await_holder(&self.hosts, next(holder), Some(holder));
+        self.hosts.await_holder(1, Some(holder));
         let durations = self.end_calls(Reconnect::ForBye);
         self.hosts
             .order(next(holder), &["resume", &holder.to_string()]);
@@ -180,7 +180,7 @@ impl Site {
 
     /// The steps of docs/operate/upgrade.md.
     fn rolling_restart(&mut self) -> Durations {
-        let holder = self.place_calls(&CALLS, 1);
+        let holder = self.place_calls(&CALLS);
         for node in [holder, next(holder), next(next(holder))] {
             let other = next(node);
             let id = node.to_string();
@@ -198,7 +198,7 @@ impl Site {
             self.hosts.order(other, &["resume", &id]);
             self.hosts.wait_ready(node);
         }
-        await_holder(&self.hosts, 1, None);
+        self.hosts.await_holder(1, None);
         self.end_calls(Reconnect::ForRegister)
     }
 
@@ -209,7 +209,7 @@ impl Site {
             ("idle-6", HOME_V6.parse().expect("an address")),
         ]
         .map(|(host, home)| (host, idle_connection(&self.hosts.net, host, home)));
-        let holder = self.place_calls(&CALLS, 1);
+        let holder = self.place_calls(&CALLS);
         // A quiet period. The holder records a connection within 250 ms.
         wait::pass(Duration::from_secs(1));
         assert!(
@@ -227,7 +227,7 @@ impl Site {
         {
             pair.hang_up(pair.calls.len() - 1);
         }
-        let successor = await_holder(&self.hosts, next(holder), Some(holder));
+        let successor = self.hosts.await_holder(1, Some(holder));
         let taken_over = wait::now();
         for pair in &mut self.pairs {
             for call in &mut pair.calls {
@@ -545,21 +545,6 @@ fn idle_connection(net: &Net, host: &str, home: SocketAddr) -> JoinHandle<Instan
     })
 }
 
-/// Waits until another node than `former` holds the home and listens at it, and returns that node.
-fn await_holder(hosts: &Hosts, asked: u8, former: Option<u8>) -> u8 {
-    let home = Hosts::home(1);
-    let serves = |node: &u8| {
-        let host = Hosts::host(*node);
-        Some(*node) != former
-            && hosts.net.on(host, || wait::is_listening(home))
-            && hosts
-                .net
-                .ip(host, &["address", "show", "eth0"])
-                .contains(&home.ip().to_string())
-    };
-    wait::for_some(|| hosts.holder(asked, 1).filter(serves)).expect("a node takes the home")
-}
-
 fn next(node: u8) -> u8 {
     node % 3 + 1
 }
@@ -684,7 +669,7 @@ mod timed {
         let rolling_restart = site.rolling_restart();
         let (power_cut, survivor) = site.power_cut();
         // After the other faults, the first call of the next round has shown that each PBX can be called.
-        site.place_calls(&[(Side::Far, Side::Far)], survivor);
+        site.place_calls(&[(Side::Far, Side::Far)]);
         site.end_calls(Reconnect::ForBye);
         site.assert_records(survivor);
 
