@@ -209,7 +209,7 @@ fn share_codec(offered: &Media<'_>, answered: &Media<'_>) -> bool {
     }
     answered.codecs().any(|theirs| {
         offered.iter().any(|ours| {
-            (theirs.is(ours.name) && theirs.clock_rate == ours.clock_rate)
+            theirs.is_same_format(ours)
                 || (theirs.payload == ours.payload && theirs.name.is_empty())
         })
     })

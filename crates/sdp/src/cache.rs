@@ -73,11 +73,7 @@ impl Entry {
         self.is_irregular = session.is_irregular;
         self.media.clear();
         for media in &session.media {
-            let unnamed = |codec: Codec<'_>| Codec {
-                name: "",
-                payload: codec.payload,
-                clock_rate: codec.clock_rate,
-            };
+            let unnamed = |codec: Codec<'_>| Codec::standard(codec.payload, "", codec.clock_rate);
             self.media.push(MediaEntry {
                 values: with_slices(
                     media,
@@ -87,7 +83,7 @@ impl Entry {
                 slices: [media.protocol, media.formats, media.line, media.section].map(place),
                 codec_names: media
                     .rtpmaps
-                    .map(|codec| codec.map_or(0..0, |codec| place(codec.name.as_bytes()))),
+                    .map(|codec| codec.map_or(0..0, |codec| place(codec.spelling.as_bytes()))),
             });
         }
     }
@@ -99,7 +95,8 @@ impl Entry {
         for entry in &self.media {
             let mut rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED] = entry.values.rtpmaps;
             for (codec, name) in rtpmaps.iter_mut().flatten().zip(&entry.codec_names) {
-                codec.name = std::str::from_utf8(slice(name)).ok()?;
+                let spelling = std::str::from_utf8(slice(name)).ok()?;
+                *codec = Codec::mapped(codec.payload, spelling, codec.clock_rate);
             }
             let slices = entry.slices.each_ref().map(slice);
             media.push(with_slices(&entry.values, slices, rtpmaps));

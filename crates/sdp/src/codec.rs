@@ -1,17 +1,47 @@
 //! Codecs: what a payload type means (RFC 3551 §6, `a=rtpmap`), and lists of them in order of preference.
 
+use crate::codec_name::mapped_name;
+
 /// A payload type and what it stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Codec<'a> {
     /// The payload type, 0 to 127.
     pub payload: u8,
-    /// The encoding's name, as written in `a=rtpmap` or fixed by RFC 3551; compare without case.
+    /// The encoding's name for comparing, without case. A variant such as `G729a` has the registered name here.
     pub name: &'a str,
+    /// The name as written in `a=rtpmap` or fixed by RFC 3551, for SDP and CDRs.
+    pub spelling: &'a str,
     /// Ticks per second of its RTP timestamp.
     pub clock_rate: u32,
 }
 
 impl<'a> Codec<'a> {
+    /// A codec by its registered name.
+    pub const fn standard(payload: u8, name: &'a str, clock_rate: u32) -> Codec<'a> {
+        Codec {
+            payload,
+            name,
+            spelling: name,
+            clock_rate,
+        }
+    }
+
+    /// The codec of an `a=rtpmap` line.
+    pub(crate) fn mapped(payload: u8, spelling: &'a str, clock_rate: u32) -> Codec<'a> {
+        Codec {
+            payload,
+            name: mapped_name(payload, spelling),
+            spelling,
+            clock_rate,
+        }
+    }
+
+    /// Whether both are one encoding at one rate. G.722 has only one, but some devices write its sampling rate in place
+    /// of its clock rate (RFC 3551 §4.5.2).
+    pub(crate) fn is_same_format(&self, other: &Codec<'_>) -> bool {
+        self.is(other.name) && (self.clock_rate == other.clock_rate || self.is("G722"))
+    }
+
     /// Whether this is the named encoding; names do not depend on case (RFC 4855 §3).
     pub fn is(&self, name: &str) -> bool {
         self.name.eq_ignore_ascii_case(name)
@@ -34,11 +64,7 @@ impl<'a> Codec<'a> {
 
     /// A payload type without `a=rtpmap`: what the RFC assigns, or a codec without a name.
     pub(crate) fn unnamed(payload: u8) -> Codec<'a> {
-        Codec::fixed(payload).unwrap_or(Codec {
-            payload,
-            name: "",
-            clock_rate: 8000,
-        })
+        Codec::fixed(payload).unwrap_or(Codec::standard(payload, "", 8000))
     }
 
     /// The static assignment of RFC 3551 §6 for a payload type without `a=rtpmap`.
@@ -69,11 +95,7 @@ impl<'a> Codec<'a> {
             34 => ("H263", 90000),
             _ => return None,
         };
-        Some(Codec {
-            payload,
-            name,
-            clock_rate,
-        })
+        Some(Codec::standard(payload, name, clock_rate))
     }
 }
 
@@ -120,10 +142,7 @@ impl CodecList {
                 .any(|name| codec.is(name))
                 .then_some(usize::MAX - 1);
         }
-        // G.729 annexes share one name in SDP (RFC 3555 §4.1.9); people still write G729A and G729a.
-        self.names.iter().position(|name| {
-            codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A"))
-        })
+        self.names().position(|name| codec.is(name))
     }
 }
 
@@ -133,15 +152,11 @@ mod tests {
 
     #[test]
     fn names_compare_without_case_and_rank_in_order() {
-        let list = CodecList::new(["PCMA", "PCMU", "G729a"]);
-        let codec = |name| Codec {
-            payload: 96,
-            name,
-            clock_rate: 8000,
-        };
+        let list = CodecList::new(["PCMA", "PCMU", "G729"]);
+        let codec = |name| Codec::mapped(96, name, 8000);
         assert_eq!(list.rank(&codec("pcma")), Some(0));
         assert_eq!(list.rank(&codec("PCMU")), Some(1));
-        assert_eq!(list.rank(&codec("G729")), Some(2));
+        assert_eq!(list.rank(&codec("G729a")), Some(2));
         assert_eq!(list.rank(&codec("opus")), None);
         assert_eq!(list.rank(&codec("telephone-event")), Some(usize::MAX));
         assert_eq!(list.without_events().rank(&codec("telephone-event")), None);
@@ -152,11 +167,7 @@ mod tests {
         for (payload, name) in [(0, "PCMU"), (8, "PCMA"), (18, "G729")] {
             assert_eq!(
                 Codec::fixed(payload),
-                Some(Codec {
-                    payload,
-                    name,
-                    clock_rate: 8000
-                })
+                Some(Codec::standard(payload, name, 8000))
             );
         }
         assert_eq!(Codec::fixed(96), None);

@@ -30,6 +30,7 @@
 mod answer;
 mod cache;
 mod codec;
+mod codec_name;
 mod crypto;
 mod direction;
 mod line;
@@ -42,6 +43,7 @@ mod session;
 
 pub use answer::{AnswerError, continued, fitted};
 pub use codec::{Codec, CodecList};
+pub use codec_name::standard_codec_name;
 pub use crypto::{Crypto, Security};
 pub use direction::Direction;
 pub use line::BODY_MAX;

@@ -430,9 +430,5 @@ pub(crate) fn read_rtpmap(value: &[u8]) -> Option<Codec<'_>> {
         .ok()
         .filter(|name| !name.is_empty())?;
     let clock_rate = encoding.next().map_or(Some(8000), number::<u32>)?;
-    Some(Codec {
-        payload,
-        name,
-        clock_rate,
-    })
+    Some(Codec::mapped(payload, name, clock_rate))
 }

@@ -51,12 +51,16 @@ fn write_format_attributes(out: &mut Vec<u8>, codecs: &[Codec<'_>]) {
     for codec in codecs {
         let Codec {
             payload,
-            name,
+            spelling,
             clock_rate,
+            ..
         } = codec;
         // RFC 7587 §7: Opus always names two channels.
         let channels = if codec.is("opus") { "/2" } else { "" };
-        let _ = write!(out, "a=rtpmap:{payload} {name}/{clock_rate}{channels}\r\n");
+        let _ = write!(
+            out,
+            "a=rtpmap:{payload} {spelling}/{clock_rate}{channels}\r\n"
+        );
         if codec.is("opus") {
             let _ = write!(
                 out,

@@ -234,7 +234,7 @@ pub fn first_codec(body: &[u8]) -> Option<String> {
             // The first `a=rtpmap` line usually matches, so the lines are parsed lazily.
             let codec = media
                 .first_primary(|payload| rtpmaps(section).find(|codec| codec.payload == payload))?;
-            (!codec.name.is_empty()).then(|| codec.name.to_owned())
+            (!codec.name.is_empty()).then(|| codec.spelling.to_owned())
         }
     }
 }

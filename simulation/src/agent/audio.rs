@@ -44,6 +44,8 @@ pub struct Profile {
     pub offers_srtp: bool,
     /// Whether it has the other side on hold.
     pub is_holding: bool,
+    /// Whether every third of its streams has unregistered codec names.
+    pub varies_names: bool,
 }
 
 /// An RTP packet that was received.
@@ -353,8 +355,14 @@ impl Audio {
             .map(|(payload_type, _)| payload_type.to_string())
             .collect();
         let mut lines = format!("m=audio PORT {protocol} {}\n", list.join(" "));
+        let has_variants = self.profile.varies_names && self.local().port().is_multiple_of(3);
         for (payload_type, format) in formats {
-            if let (96.., Some(encoding)) = (payload_type, format.encoding()) {
+            let encoding = match payload_type {
+                96.. => format.encoding(),
+                _ if has_variants => format.variant(),
+                _ => None,
+            };
+            if let Some(encoding) = encoding {
                 let _ = writeln!(lines, "a=rtpmap:{payload_type} {encoding}");
             }
         }

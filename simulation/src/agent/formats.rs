@@ -31,6 +31,16 @@ impl Format {
             .map_or(Format::Other, |known| known.1)
     }
 
+    /// An unregistered spelling of its encoding, as some devices write it.
+    pub(super) fn variant(self) -> Option<&'static str> {
+        match self {
+            Format::Codec(AudioCodec::Pcmu) => Some("G711u/8000"),
+            Format::Codec(AudioCodec::Pcma) => Some("G711A/8000"),
+            Format::Codec(AudioCodec::G722) => Some("G.722/8000"),
+            _ => None,
+        }
+    }
+
     /// Its encoding in `a=rtpmap`.
     pub(super) fn encoding(self) -> Option<&'static str> {
         KNOWN
@@ -52,7 +62,7 @@ pub(super) fn read(sdp: &str) -> Vec<(u8, Format)> {
         let format = match sdp.lines().find_map(|line| line.strip_prefix(&start)) {
             Some(name) => KNOWN
                 .iter()
-                .find(|known| known.2.eq_ignore_ascii_case(name))
+                .find(|known| known.2.eq_ignore_ascii_case(name) || known.1.variant() == Some(name))
                 .map_or(Format::Other, |known| known.1),
             None => Format::of_type(payload_type),
         };

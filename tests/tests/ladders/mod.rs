@@ -6,6 +6,7 @@ mod bindings;
 mod caller_name;
 mod carrier_registration;
 mod clocks;
+mod codec_names;
 mod connections;
 mod contact_centre;
 mod customers;

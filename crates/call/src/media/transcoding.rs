@@ -510,19 +510,11 @@ const fn static_payload(codec: AudioCodec) -> Option<u8> {
 }
 
 const fn named(codec: AudioCodec, payload: u8) -> Codec<'static> {
-    Codec {
-        payload,
-        name: codec.name(),
-        clock_rate: codec.clock_rate(),
-    }
+    Codec::standard(payload, codec.name(), codec.clock_rate())
 }
 
 const fn event(format: EventFormat) -> Codec<'static> {
-    Codec {
-        payload: format.payload,
-        name: "telephone-event",
-        clock_rate: format.clock_rate,
-    }
+    Codec::standard(format.payload, "telephone-event", format.clock_rate)
 }
 
 const fn event_format(codec: Codec<'_>) -> EventFormat {
@@ -541,10 +533,7 @@ fn wants_all(settings: [Option<&Settings>; 2]) -> bool {
 
 /// Whether a party allows a codec.
 pub(crate) fn is_listed(settings: Option<&Settings>, name: &str) -> bool {
-    let is_match = |listed: &String| {
-        listed.eq_ignore_ascii_case(name)
-            || (listed.eq_ignore_ascii_case("G729A") && name.eq_ignore_ascii_case("G729"))
-    };
+    let is_match = |listed: &String| listed.eq_ignore_ascii_case(name);
     settings.is_none_or(|settings| {
         settings.media.codecs.is_empty() || settings.media.codecs.iter().any(is_match)
     })

@@ -150,9 +150,7 @@ impl<'a> Allowed<'a> {
                 .any(|name| codec.is(name))
                 .then_some(usize::MAX - 1);
         }
-        self.names().position(|name| {
-            codec.is(name) || (codec.is("G729") && name.eq_ignore_ascii_case("G729A"))
-        })
+        self.names().position(|name| codec.is(name))
     }
 
     fn in_order(&self, offer: &Session<'_>) -> Choice {

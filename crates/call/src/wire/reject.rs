@@ -199,7 +199,7 @@ pub fn no_common_codec(theirs: &sdp::Session<'_>) -> LocalResponse {
                 .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
     let names: Vec<&str> = codecs
-        .map(|codec| codec.name)
+        .map(|codec| codec.spelling)
         .filter(is_plain)
         .take(CODECS_NAMED)
         .collect();

@@ -209,7 +209,7 @@ pub(crate) fn codec(text: &str) -> Option<Diagnostic> {
         "PCMA", "PCMU", "G722", "G729", "opus", "GSM", "G726-32", "iLBC", "speex", "AMR", "AMR-WB",
         "L16", "CN",
     ];
-    if KNOWN.contains(&text) {
+    if KNOWN.contains(&sdp::standard_codec_name(text)) {
         return None;
     }
     let hint = match crate::schema::suggestion::nearest(text, &KNOWN) {

@@ -141,6 +141,7 @@ impl Devices {
                 lacks_events: features.has_any(&[Feature::Info, Feature::Inband]),
                 offers_srtp: features.has(Feature::Srtp),
                 is_holding: false,
+                varies_names: true,
             };
             if features.has(Feature::BehindNat) {
                 agent.move_behind_nat();
