@@ -160,6 +160,8 @@ gates! {
         carries_tenant_ids,
         /// Whether `Change::Foreign` can be proposed.
         records_foreign_streams,
+        /// Whether CDRs name the sources of dropped media, which an older node would show to tenants.
+        names_dropped_media,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }
@@ -189,6 +191,7 @@ impl Version {
             records_events: self.records_events(),
             passes_channels: self.passes_channels(),
             records_foreign_streams: self.records_foreign_streams(),
+            names_dropped_media: self.names_dropped_media(),
             carries_tenant_ids: self.carries_tenant_ids(),
             matching: self.matching(),
         }

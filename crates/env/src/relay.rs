@@ -9,6 +9,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use ipnet::IpNet;
 use machine::Instant;
 
 use crate::attachment::{Attachment, AttachmentEvent};
@@ -67,15 +68,16 @@ pub enum PortUse {
 }
 
 /// One side of a stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SideConfig {
     /// Our address towards this peer: the even port, for RTP. RTCP has the next, odd, port.
     pub local: SocketAddr,
     /// The addresses in the peer's SDP; `None` until that arrives. Until then, media for the peer is dropped.
     pub remote: Option<RelayRemote>,
-    /// The only address from which the peer's real media address may be learned, by the first valid
-    /// packet; `None`: only the signalled address counts.
+    /// The source of the peer's SIP, if its real media address may be learned from there, by the first valid packet.
     pub latch: Option<IpAddr>,
+    /// Further networks from which it may be learned, once `remote` is known.
+    pub latch_networks: Vec<IpNet>,
     /// The source address latched earlier, or the presumed one of a peer behind NAT. Media is sent there until a packet latches another address.
     pub learned: Option<SocketAddr>,
     /// Whether this peer may send (its direction is `sendrecv` or `sendonly`, and it is not on hold): if
@@ -186,6 +188,15 @@ pub enum RelayEvent {
         side: RelaySide,
         /// The foreign stream.
         source: RtpSource,
+    },
+    /// Media keeps arriving from a host that is neither signalled nor latchable, and is dropped. Reported once, for a few hosts.
+    Dropped {
+        /// Which stream.
+        id: RelayId,
+        /// The side that it arrives on.
+        side: RelaySide,
+        /// Its source.
+        host: IpAddr,
     },
     /// Nothing was received from this side for the configured time. Reported once per silence.
     Silent {

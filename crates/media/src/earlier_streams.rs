@@ -7,7 +7,7 @@
 //! port for call after call. So a stream that has paused counts as new if the peer's SDP names the same device, or if its
 //! sequence numbers begin again.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use env::{RelayRemote, RtpSource};
@@ -140,12 +140,10 @@ impl EarlierStreams {
         self
     }
 
-    /// The streams from a host that have outlasted their calls, and have paused since our SDP.
-    pub(crate) fn paused_at(&self, host: IpAddr) -> impl Iterator<Item = RtpSource> {
-        let paused = self.0.iter().filter(move |stream| {
-            stream.state == State::Stray
-                && stream.stray_packets >= STRAY_PACKETS_MIN
-                && stream.last.from.ip() == host
+    /// The streams that have outlasted their calls, and have paused since our SDP.
+    pub(crate) fn paused(&self) -> impl Iterator<Item = RtpSource> {
+        let paused = self.0.iter().filter(|stream| {
+            stream.state == State::Stray && stream.stray_packets >= STRAY_PACKETS_MIN
         });
         paused.filter_map(|stream| {
             Some(RtpSource {

@@ -1,6 +1,7 @@
 //! The queue in which endpoints and links report events.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use env::{RelayRemote, RtpSource, SrtpMark};
@@ -15,6 +16,8 @@ pub(crate) enum Event {
     Latched(RelayRemote),
     /// A stream of an earlier call arrives.
     Foreign(RtpSource),
+    /// Media from this unknown host is dropped.
+    Dropped(IpAddr),
     /// The peer has stopped sending.
     Silent,
     /// The peer sends again after a reported silence.

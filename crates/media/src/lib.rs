@@ -7,16 +7,6 @@
 //!
 //! Absent by design: sockets, threads and clocks (the shell has them), and rewriting of packets: sequence numbers,
 //! SSRCs and payloads pass unchanged, unless the sides use different codecs or DTMF methods.
-//!
-//! ```
-//! use media::Nat;
-//!
-//! let signalled = "10.0.0.5:4000".parse()?;
-//! // The SDP names 10.0.0.5 but the INVITE came from 198.51.100.9: the phone is behind a NAT.
-//! assert_eq!(Nat::Auto.latch(Some(signalled), "198.51.100.9".parse()?), Some("198.51.100.9".parse()?));
-//! assert_eq!(Nat::Auto.latch(Some(signalled), "10.0.0.5".parse()?), None);
-//! # Ok::<(), std::net::AddrParseError>(())
-//! ```
 
 mod capture;
 mod dtmf;
@@ -25,7 +15,6 @@ mod endpoint;
 mod events;
 mod link;
 mod mos;
-mod nat;
 mod offload;
 mod packet;
 mod ports;
@@ -47,7 +36,6 @@ pub use dtmf::tones::ToneDetector;
 pub use earlier_streams::EarlierStreams;
 pub use endpoint::Prompt;
 pub use mos::{codec_mos_x100, mos_x100};
-pub use nat::Nat;
 pub use offload::{Forwarded, Offload, Position};
 pub use packet::{Component, RtpHeader, is_rtcp, read_rtp};
 pub use ports::{Capacity, PortPair, PortPool, PortRangeError};

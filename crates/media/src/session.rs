@@ -241,6 +241,7 @@ impl RelaySession {
         Some(match event {
             Event::Latched(remote) => RelayEvent::Latched { id, side, remote },
             Event::Foreign(source) => RelayEvent::Foreign { id, side, source },
+            Event::Dropped(host) => RelayEvent::Dropped { id, side, host },
             Event::Silent => RelayEvent::Silent { id, side },
             Event::Resumed => RelayEvent::Resumed { id, side },
             Event::Forged(packets) => RelayEvent::Forged { id, side, packets },
@@ -377,5 +378,7 @@ mod report_tests;
 mod screening_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod third_host_tests;
 #[cfg(test)]
 mod transfer_tests;

@@ -35,6 +35,8 @@ events! {
     OneWayAudio "one-way-audio" "One party sent no media for `media.silence`."
     NoAudioFromCaller "no-audio-from-caller" "That party was the caller."
     NoAudioFromCallee "no-audio-from-callee" "That party was the callee."
+    MediaDroppedFromCaller "media-dropped-from-caller:ADDRESS" "Media from [a third address](media-behaviour.md#media-from-a-third-address) was dropped at the caller's port. A tenant sees the name alone."
+    MediaDroppedFromCallee "media-dropped-from-callee:ADDRESS" "The same at the callee's port."
     PrivateAddressFromCaller "private-address-from-caller" "The caller's messages name a private address that is not their source."
     PrivateAddressFromCallee "private-address-from-callee" "The same of the callee."
     SrtpForged "srtp-forged" "SRTP packets failed authentication, and were dropped."

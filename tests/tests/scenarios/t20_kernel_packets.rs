@@ -87,6 +87,7 @@ impl Bench {
                 local,
                 remote: Some(remote),
                 latch,
+                latch_networks: Vec::new(),
                 learned: None,
                 sends: true,
                 receives: true,

@@ -162,6 +162,7 @@ impl Relay {
                 rtcp: peer,
             }),
             latch: None,
+            latch_networks: Vec::new(),
             sends: true,
             receives: true,
             keys: None,

@@ -81,6 +81,7 @@ impl RecordView {
             visible.insert("reason".to_owned(), reason.into());
         }
         client.hide_carriers(&mut visible);
+        hide_dropped_sources(&mut visible);
         visible
     }
 
@@ -200,6 +201,27 @@ fn billed(record: &Record, ownership: &Ownership) -> Record {
         set(&mut visible, &["diversion"], &json!([]));
     }
     visible
+}
+
+/// Removes the addresses from the events of dropped media. They may be a carrier's or another tenant's.
+fn hide_dropped_sources(record: &mut Record) {
+    let Some(Value::Array(events)) = record.get_mut("events") else {
+        return;
+    };
+    for dropped in [
+        CdrEvent::MediaDroppedFromCaller,
+        CdrEvent::MediaDroppedFromCallee,
+    ] {
+        let count = events.len();
+        events.retain(|event| {
+            !event
+                .as_str()
+                .is_some_and(|text| text.starts_with(dropped.name()))
+        });
+        if events.len() < count {
+            events.push(dropped.name().into());
+        }
+    }
 }
 
 /// The visits to the queues of one owner.
@@ -622,6 +644,8 @@ const COMMON_EVENTS: &[CdrEvent] = &[
     CdrEvent::OneWayAudio,
     CdrEvent::NoAudioFromCaller,
     CdrEvent::NoAudioFromCallee,
+    CdrEvent::MediaDroppedFromCaller,
+    CdrEvent::MediaDroppedFromCallee,
     CdrEvent::SrtpForged,
     CdrEvent::CallerGone,
     CdrEvent::Rehomed,
@@ -697,6 +721,24 @@ mod tests {
             "callee_tenant": "barn", "callee_trunk": "yard", "callee_caller_id": "anonymous",
         });
         assert_eq!((of_trunk("yard"), &of_trunk("shop")), (received, &record));
+    }
+
+    #[test]
+    fn a_tenant_is_not_shown_the_source_of_dropped_media() {
+        let filter = CdrFilter {
+            tenant: TenantId::parse("bakery"),
+            ..CdrFilter::default()
+        };
+        for callee in [Value::Null, "yard".into()] {
+            let mut record = of_release_4();
+            record["callee_trunk"] = callee;
+            record["events"] = json!(["media-dropped-from-callee:2001:db8::7"]);
+            assert_eq!(
+                shown(&record, &filter, true)["events"],
+                json!(["media-dropped-from-callee"])
+            );
+            assert_eq!(shown(&record, &filter, false)["events"], record["events"]);
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The inputs and outputs of a call.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -106,6 +106,8 @@ pub enum Input {
     Latched(Side, u8, SocketAddr),
     /// The relay drops a stream of an earlier call.
     Foreign(ForeignStream),
+    /// The relay drops media from this unknown host at a side's port.
+    MediaDropped(Side, IpAddr),
     /// The answer to `RelayChange::Count`.
     Counted {
         /// When the caller's last packet arrived at this node.
@@ -284,6 +286,8 @@ pub enum Event {
     OneWayAudio(Side),
     /// The relay drops a stream of an earlier call, from this source.
     ForeignStream(SocketAddr),
+    /// The relay drops media from this unknown host at a side's port.
+    MediaDropped(Side, IpAddr),
     /// Both peers know that the call is in another home now.
     Rehomed,
     /// A peer could not or may not be sent the address of the new home.

@@ -266,6 +266,7 @@ impl Call {
                 cx.report(Event::OneWayAudio(side));
             }
             Input::Foreign(stream) => media.propose_foreign(cx, stream),
+            Input::MediaDropped(side, host) => Media::note_dropped(cx, side, host),
             Input::Mark(mark) => Media::propose_mark(cx, mark),
             Input::Forged => cx.note(CdrEvent::SrtpForged), // Packets with a wrong tag: the call stays.
             Input::Quality { ingress, egress } => self.measured(ingress, egress),

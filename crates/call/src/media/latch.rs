@@ -12,8 +12,8 @@ use crate::base::sides::Sides;
 /// The latching state of one peer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Latch {
-    /// The stream, the address in its SDP, and that of the peer's signalling. Unknown until the relay is set.
-    signalled: Option<(u8, SocketAddr, IpAddr)>,
+    /// The stream, the address in its SDP, and that of the peer's signalling if it may be latched. Unknown until the relay is set.
+    signalled: Option<(u8, SocketAddr, Option<IpAddr>)>,
     learned: Option<SocketAddr>,
 }
 
@@ -28,10 +28,10 @@ impl Latch {
 
     /// Notes the relay's configuration for the peer's first stream. A changed address discards the learned one.
     fn signal(&mut self, stream: u8, config: &SideConfig) {
-        let signalled = config
-            .remote
-            .zip(config.latch)
-            .map(|(remote, source)| (stream, remote.rtp, source));
+        let signalled = match config.remote {
+            Some(remote) if may_latch(config) => Some((stream, remote.rtp, config.latch)),
+            _ => None,
+        };
         if signalled.is_none()
             || self
                 .signalled
@@ -56,7 +56,7 @@ impl Latch {
 
 /// Notes both peers' addresses in a relay entry, and seeds the entry with the learned addresses that are still valid.
 pub(crate) fn signal(latches: &mut Option<Box<Sides<Latch>>>, stream: u8, entry: &mut RelayEntry) {
-    if latches.is_none() && entry.ingress.latch.or(entry.egress.latch).is_none() {
+    if latches.is_none() && !may_latch(&entry.ingress) && !may_latch(&entry.egress) {
         return;
     }
     let Sides { ingress, egress } = &mut **latches.get_or_insert_default();
@@ -64,6 +64,10 @@ pub(crate) fn signal(latches: &mut Option<Box<Sides<Latch>>>, stream: u8, entry:
         latch.signal(stream, config);
         config.learned = latch.learned.or(config.learned);
     }
+}
+
+fn may_latch(config: &SideConfig) -> bool {
+    config.latch.is_some() || !config.latch_networks.is_empty()
 }
 
 /// Where a peer behind NAT is sent media until its first packet arrives: the source of its SIP, at the port in its SDP, which

@@ -180,7 +180,12 @@ impl Media {
         let named = config
             .remote
             .filter(|remote| config.sends && remote.rtp.ip() != flow.remote.ip());
+        let latch_networks = match profile.settings(side) {
+            Some(settings) if !flow.is_internal() => settings.media.latch_networks.clone(),
+            _ => Vec::new(),
+        };
         SideConfig {
+            latch_networks,
             learned: named.and_then(|named| latch::presume(profile, side, flow, named.rtp)),
             ..config
         }
@@ -389,6 +394,18 @@ impl Media {
         }
     }
 
+    /// Names the source of dropped media in the log and the CDR.
+    pub fn note_dropped(cx: &mut CallContext, side: Side, host: IpAddr) {
+        cx.report(Event::MediaDropped(side, host));
+        if cx.context().features().names_dropped_media {
+            let event = match side {
+                Side::Ingress => CdrEvent::MediaDroppedFromCaller,
+                Side::Egress => CdrEvent::MediaDroppedFromCallee,
+            };
+            cx.note_with(event, host);
+        }
+    }
+
     /// Proposes a mark that the relay has asked for.
     pub fn propose_mark(cx: &mut CallContext, mark: Mark) {
         if cx.is_active()
@@ -465,7 +482,7 @@ fn side_config(
 ) -> SideConfig {
     let endpoint = media.and_then(|media| media.endpoint);
     let direction = media.map(|media| media.direction);
-    // Latch only if the SDP and signalling addresses differ, and only to the signalling address (I-37).
+    // Outside `media.latch_networks`, only the signalling address may be latched (I-37).
     let differs = media.is_some_and(|media| media.is_guess)
         || endpoint.is_some_and(|endpoint| endpoint.rtp.ip() != signalled_from);
     let latch = match nat {
@@ -481,6 +498,7 @@ fn side_config(
             rtcp: endpoint.rtcp,
         }),
         latch,
+        latch_networks: Vec::new(),
         learned: None,
         sends: direction.is_some_and(sdp::Direction::sends),
         receives: direction.is_none_or(sdp::Direction::receives),

@@ -214,7 +214,7 @@ fn early_media_without_a_tag_and_with_a_host_name_reaches_the_caller() {
         &response(&invite, "183 Session Progress", "b1", CONTACT, &named).replace(";tag=b1", ""),
     );
     assert!(w.expect(CALLER, "SIP/2.0 183").body().contains("m=audio"));
-    let callee = w.entry.as_ref().unwrap().egress;
+    let callee = &w.entry.as_ref().unwrap().egress;
     let host = "198.51.100.1".parse().ok();
     assert_eq!(
         (callee.remote.map(|remote| remote.rtp.ip()), callee.latch),

@@ -8,13 +8,17 @@
 //! until the next offer or answer, or until the stream moves to another port of that address (`rebinding.rs`). If the
 //! first valid packet comes from the signalled address instead, the peer's media server is separate from its SIP server,
 //! and the latch closes on the signalled address. Until then, packets go to the entry's learned address if it has one.
+//!
+//! **Third hosts.** Any host in the entry's latch networks may latch as well (RFC 7362 §5). It yields to a stream from
+//! exactly the signalled address and port.
 
 use std::net::{IpAddr, SocketAddr};
 
 use env::{RelayRemote, SideConfig};
+use ipnet::IpNet;
 use machine::Instant;
 
-use super::rebinding::Rebinding;
+use super::rebinding::{Rebinding, SILENCE_MIN};
 use super::source_port::SourcePorts;
 use crate::packet::Component;
 
@@ -22,8 +26,7 @@ use crate::packet::Component;
 #[derive(Debug)]
 pub(super) struct Latch {
     signalled: Option<RelayRemote>,
-    /// The only IP address that may be latched.
-    latchable: Option<IpAddr>,
+    latchable: Latchable,
     /// The addresses in use.
     remote: Option<RelayRemote>,
     state: State,
@@ -36,12 +39,19 @@ pub(super) struct Latch {
     symmetric: u32,
 }
 
+/// The hosts that may be latched.
+#[derive(Debug, PartialEq, Eq)]
+struct Latchable {
+    sip_source: Option<IpAddr>,
+    networks: Vec<IpNet>,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The signalled address is in use; any of its ports may send.
     Signalled,
-    /// The first valid packet from this IP address, or from the one in use, decides.
-    Open(IpAddr),
+    /// The first valid packet from a latchable host, or from the one in use, decides.
+    Open,
     /// Only the learned address and port may send.
     Learned(IpAddr),
 }
@@ -50,19 +60,21 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Expected,
-    /// Another port of the latched address takes over the stream.
+    /// Another source takes over the stream.
     Rebinding,
 }
 
 impl Latch {
     pub fn new(config: &SideConfig) -> Latch {
+        let latchable = Latchable::of(config);
+        let remote = latchable.first_remote(config);
         Latch {
             signalled: config.remote,
-            latchable: config.latch,
-            remote: first_remote(config),
-            state: config.latch.map_or(State::Signalled, State::Open),
+            remote,
+            state: latchable.first_state(),
+            latchable,
             is_rtcp_learned: false,
-            is_presumed: first_remote(config) != config.remote,
+            is_presumed: remote != config.remote,
             ports: SourcePorts::default(),
             rebinding: Rebinding::default(),
             symmetric: 0,
@@ -85,18 +97,19 @@ impl Latch {
     /// Applies an offer or answer and opens the latch again. Unless the signalled addresses changed, a learned address stays
     /// in use until another is learned.
     pub fn update(&mut self, now: Instant, config: &SideConfig) {
-        if (config.remote, config.latch) != (self.signalled, self.latchable) {
-            let remote = first_remote(config);
+        let latchable = Latchable::of(config);
+        if config.remote != self.signalled || latchable != self.latchable {
+            let remote = latchable.first_remote(config);
             self.rebinding
                 .signalled(now, self.remote, self.is_replaced_by(config));
             self.ports.signalled(now);
             self.signalled = config.remote;
-            self.latchable = config.latch;
+            self.latchable = latchable;
             self.remote = remote;
             self.is_rtcp_learned = false;
             self.is_presumed = remote != config.remote;
         }
-        self.state = config.latch.map_or(State::Signalled, State::Open);
+        self.state = self.latchable.first_state();
         self.symmetric = 0;
     }
 
@@ -112,7 +125,7 @@ impl Latch {
         uses_srtp: bool,
     ) -> Option<Admission> {
         let Some(remote) = &self.remote else {
-            let is_latchable = self.state == State::Open(from.ip());
+            let is_latchable = self.latchable.sip_source == Some(from.ip());
             if !is_latchable {
                 self.ports.note_early(now, from);
             }
@@ -122,21 +135,29 @@ impl Latch {
             if self.rebinding.is_stale_rtp(now, from, ssrc) {
                 return None;
             }
+            let is_at_third_host = self.is_third_host(remote.rtp.ip());
+            if is_at_third_host && self.signalled.is_some_and(|named| named.rtp == from) {
+                return Some(Admission::Rebinding);
+            }
             match self.state {
-                State::Learned(ip) => {
-                    let rebinds =
-                        ip == from.ip() && self.rebinding.allows(now, (remote.rtp, last_at), ssrc);
+                State::Learned(_) => {
+                    let rebinds = self.latchable.contains(from.ip())
+                        && self.rebinding.allows(now, (remote.rtp, last_at), ssrc);
                     return rebinds.then_some(Admission::Rebinding);
                 }
-                State::Open(ip) if ip == from.ip() => {}
+                // A takeover or a repeated offer must not give a running stream's place to a neighbour.
+                State::Open
+                    if is_at_third_host
+                        && from.ip() != remote.rtp.ip()
+                        && now.since(last_at) < SILENCE_MIN =>
+                {
+                    return None;
+                }
+                State::Open if self.latchable.contains(from.ip()) => {}
                 // The learned address is only presumed, so the signalled host may still be the real one.
-                State::Open(_)
-                    if self.is_presumed
-                        && self
-                            .signalled
-                            .is_some_and(|named| named.rtp.ip() == from.ip()) => {}
-                State::Open(_) | State::Signalled if remote.rtp.ip() == from.ip() => {}
-                State::Open(_) | State::Signalled => return None,
+                State::Open if self.is_presumed && self.is_signalled(from.ip()) => {}
+                State::Open | State::Signalled if remote.rtp.ip() == from.ip() => {}
+                State::Open | State::Signalled => return None,
             }
         }
         // With SRTP, the authentication tag identifies the peer's stream.
@@ -155,11 +176,11 @@ impl Latch {
         admission: Admission,
     ) -> bool {
         if admission == Admission::Rebinding {
-            self.state = State::Open(from.ip());
+            self.state = State::Open;
             self.is_rtcp_learned = false;
         }
         let has_moved = match self.state {
-            State::Open(ip) => self.close(ip, from),
+            State::Open => self.close(from),
             State::Signalled | State::Learned(_) => false,
         };
         let is_symmetric = self
@@ -176,23 +197,22 @@ impl Latch {
     }
 
     /// Closes the open latch. Returns true if that changed the address in use, or confirmed a presumed one.
-    fn close(&mut self, latchable: IpAddr, from: SocketAddr) -> bool {
+    fn close(&mut self, from: SocketAddr) -> bool {
         // Before the peer's SDP arrives there is no address to correct.
         let (Some(remote), Some(signalled)) = (self.remote, self.signalled) else {
             return false;
         };
         let was_presumed = std::mem::take(&mut self.is_presumed);
-        if from.ip() != latchable {
+        if !self.latchable.contains(from.ip()) {
             self.state = State::Signalled;
-            if was_presumed {
-                self.remote = Some(signalled);
-            }
-            return was_presumed;
+            self.remote = Some(signalled);
+            return remote != signalled;
         }
-        self.state = State::Learned(latchable);
+        self.state = State::Learned(from.ip());
         if remote.rtp == from {
             return was_presumed;
         }
+        self.is_rtcp_learned &= remote.rtp.ip() == from.ip();
         // The RTCP address is learned separately; until then the signalled one is used.
         let rtcp = if self.is_rtcp_learned {
             remote.rtcp
@@ -210,7 +230,7 @@ impl Latch {
         };
         let is_other_port = match self.state {
             State::Signalled => remote.rtcp.ip() == from.ip(),
-            State::Open(_) => false,
+            State::Open => false,
             // RTP has confirmed the IP address, so RTCP may latch one port of it.
             State::Learned(ip) => !self.is_rtcp_learned && ip == from.ip(),
         };
@@ -231,7 +251,21 @@ impl Latch {
 
     /// Whether any packet from this host can be admitted.
     pub fn knows(&self, host: IpAddr) -> bool {
-        self.latchable == Some(host) || self.remote.is_some_and(|remote| remote.rtp.ip() == host)
+        self.latchable.contains(host) || self.is_signalled(host)
+    }
+
+    /// Whether the peer's SDP has arrived, and this host is neither the peer's nor that of the stream which it replaced.
+    pub fn is_unexpected(&self, host: IpAddr) -> bool {
+        self.signalled.is_some() && !self.knows(host) && !self.rebinding.was_at(host)
+    }
+
+    fn is_signalled(&self, host: IpAddr) -> bool {
+        self.signalled.is_some_and(|named| named.rtp.ip() == host)
+    }
+
+    /// Whether a host is neither in the peer's SDP nor the source of its SIP.
+    fn is_third_host(&self, host: IpAddr) -> bool {
+        self.latchable.sip_source != Some(host) && !self.is_signalled(host)
     }
 
     /// Records packets from the address in use that the kernel has forwarded.
@@ -268,15 +302,34 @@ impl Latch {
     }
 }
 
-/// The addresses to use before the peer's first packet.
-fn first_remote(config: &SideConfig) -> Option<RelayRemote> {
-    let learned = config
-        .learned
-        .filter(|learned| config.latch == Some(learned.ip()));
-    config.remote.map(|signalled| RelayRemote {
-        rtp: learned.unwrap_or(signalled.rtp),
-        ..signalled
-    })
+impl Latchable {
+    fn of(config: &SideConfig) -> Latchable {
+        Latchable {
+            sip_source: config.latch,
+            networks: config.latch_networks.clone(),
+        }
+    }
+
+    fn contains(&self, host: IpAddr) -> bool {
+        self.sip_source == Some(host) || self.networks.iter().any(|network| network.contains(&host))
+    }
+
+    fn first_state(&self) -> State {
+        if self.sip_source.is_none() && self.networks.is_empty() {
+            State::Signalled
+        } else {
+            State::Open
+        }
+    }
+
+    /// The addresses to use before the peer's first packet.
+    fn first_remote(&self, config: &SideConfig) -> Option<RelayRemote> {
+        let learned = config.learned.filter(|learned| self.contains(learned.ip()));
+        config.remote.map(|signalled| RelayRemote {
+            rtp: learned.unwrap_or(signalled.rtp),
+            ..signalled
+        })
+    }
 }
 
 const STEADY_PACKETS: u32 = 10;

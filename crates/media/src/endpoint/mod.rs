@@ -2,6 +2,7 @@
 
 mod clip;
 mod digit_receiver;
+mod dropped_hosts;
 mod latch;
 mod player;
 mod prompt;

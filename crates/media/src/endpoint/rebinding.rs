@@ -4,7 +4,7 @@
 //! the new peer may share it, too (two telephones behind one NAT, two calls of one gateway), so the old stream is recognised
 //! by its port and SSRC.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use env::RelayRemote;
@@ -71,6 +71,13 @@ impl Rebinding {
             .is_some_and(|previous| previous.remote.rtcp == from)
     }
 
+    /// Whether the previous stream came from this host.
+    pub fn was_at(&self, host: IpAddr) -> bool {
+        self.previous
+            .as_deref()
+            .is_some_and(|previous| previous.remote.rtp.ip() == host)
+    }
+
     fn stale(&self, now: Instant) -> Option<&Previous> {
         self.previous
             .as_deref()
@@ -106,6 +113,6 @@ impl Rebinding {
 }
 
 /// The silence of the learned port that allows a move: several packets of the longest usual packet time.
-const SILENCE_MIN: Duration = Duration::from_millis(200);
+pub(super) const SILENCE_MIN: Duration = Duration::from_millis(200);
 /// For this long after a signalled move, the old stream may still arrive and the new one may begin.
 const MOVE_WINDOW: Duration = Duration::from_secs(5);

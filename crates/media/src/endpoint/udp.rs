@@ -7,6 +7,7 @@ use env::{RelayKind, RelayRemote, RtpSource, SideConfig, SideFigures, SrtpMark};
 use machine::Instant;
 
 use super::EndpointId;
+use super::dropped_hosts::DroppedHosts;
 use super::latch::Latch;
 use super::silence::Silence;
 use super::srtp_context::SrtpContext;
@@ -34,6 +35,7 @@ pub(crate) struct UdpEndpoint {
     /// The last datagram that was accepted at the RTP port.
     last: Option<Arrival>,
     latch: Latch,
+    dropped_hosts: DroppedHosts,
     srtp: SrtpContext,
     silence: Silence,
     statistics: Statistics,
@@ -61,6 +63,7 @@ impl UdpEndpoint {
             earlier: EarlierStreams::default(),
             last: None,
             latch: Latch::new(config),
+            dropped_hosts: DroppedHosts::default(),
             srtp,
             silence: Silence::new(now, silence, config.sends),
             statistics: Statistics::default(),
@@ -197,7 +200,14 @@ impl UdpEndpoint {
             self.silence.since(),
             self.srtp.is_enabled(),
         );
-        let admission = admission.ok_or(DropReason::UnknownSource)?;
+        let Some(admission) = admission else {
+            let is_media = header.is_some() || !is_rtp;
+            let host = from.ip();
+            if is_media && self.latch.is_unexpected(host) && self.dropped_hosts.count(host) {
+                events.push(self.id, Event::Dropped(host));
+            }
+            return Err(DropReason::UnknownSource);
+        };
         let mut length = bytes.len();
         let mut mark = None;
         if let RelayKind::Rtp { clock_rate } = self.kind {
@@ -208,8 +218,10 @@ impl UdpEndpoint {
         self.statistics.received(now, bytes.len());
         if self.last.is_none() {
             // They may resume after a takeover, so a successor must know of them too.
-            for source in self.earlier.paused_at(from.ip()) {
-                events.push(self.id, Event::Foreign(source));
+            for source in self.earlier.paused() {
+                if self.latch.knows(source.address.ip()) {
+                    events.push(self.id, Event::Foreign(source));
+                }
             }
         }
         self.last = Some(Arrival {

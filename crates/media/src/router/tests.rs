@@ -29,6 +29,7 @@ fn router(uses_srtp: [bool; 3]) -> Router {
                 rtcp: address(peer),
             }),
             latch: None,
+            latch_networks: Vec::new(),
             learned: None,
             sends: true,
             receives: true,

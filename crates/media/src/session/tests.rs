@@ -37,6 +37,7 @@ pub(super) fn side(local: &str, signalled: Option<&str>, latch: Option<&str>) ->
         local: addr(local),
         remote: signalled.map(remote),
         latch: latch.map(|ip| ip.parse().expect("literal")),
+        latch_networks: Vec::new(),
         sends: true,
         receives: true,
         keys: None,
@@ -483,20 +484,33 @@ fn any_address() -> impl Strategy<Value = SocketAddr> {
 
 fn any_side() -> impl Strategy<Value = SideConfig> {
     let remote = prop::option::of((any_address(), any_address()));
-    (remote, prop::option::of(0..4_u8)).prop_map(|(remote, latch)| SideConfig {
-        learned: None,
-        local: SocketAddr::from(([198, 51, 100, 7], 10_000)),
-        remote: remote.map(|(rtp, rtcp)| RelayRemote { rtp, rtcp }),
-        latch: latch.map(|ip| IpAddr::from([192, 0, 2, ip])),
-        sends: true,
-        receives: true,
-        keys: None,
+    (remote, prop::option::of(0..4_u8), any::<bool>()).prop_map(|(remote, latch, has_network)| {
+        SideConfig {
+            learned: None,
+            local: SocketAddr::from(([198, 51, 100, 7], 10_000)),
+            remote: remote.map(|(rtp, rtcp)| RelayRemote { rtp, rtcp }),
+            latch: latch.map(|ip| IpAddr::from([192, 0, 2, ip])),
+            latch_networks: Vec::from_iter(
+                has_network.then(|| "192.0.2.2/31".parse().expect("literal")),
+            ),
+            sends: true,
+            receives: true,
+            keys: None,
+        }
     })
+}
+
+fn may_latch(side: &SideConfig, host: IpAddr) -> bool {
+    side.latch == Some(host)
+        || side
+            .latch_networks
+            .iter()
+            .any(|network| network.contains(&host))
 }
 
 proptest! {
     /// I-37: whatever comes from wherever, through any number of offers, a packet goes only to the other
-    /// side's signalled address, or to a port of the address that the entry lets us latch.
+    /// side's signalled address, or to a port of an address that the entry lets us latch.
     #[test]
     fn i_37_media_goes_only_where_it_was_signalled_or_latched(
         first in (any_side(), any_side()),
@@ -526,13 +540,13 @@ let component = if control { Component::Rtcp } else { Component::Rtp };
 let length = bytes.len();
 let mut bytes = bytes.to_vec();
             if let Verdict::Forward { to, .. } = session.received(at(1), side, component, from, &mut bytes, length) {
-                let far = if egress { config.ingress } else { config.egress };
+                let far = if egress { &config.ingress } else { &config.egress };
                 let signalled = far.remote.map(|remote| if control { remote.rtcp } else { remote.rtp });
-                prop_assert!(Some(to) == signalled || Some(to.ip()) == far.latch, "{to}");
-                let near = if egress { config.egress } else { config.ingress };
+                prop_assert!(Some(to) == signalled || may_latch(far, to.ip()), "{to}");
+                let near = if egress { &config.egress } else { &config.ingress };
                 let known = near.remote.map(|remote| if control { remote.rtcp } else { remote.rtp });
                 prop_assert!(
-                    known.map(|known| known.ip()) == Some(from.ip()) || near.latch == Some(from.ip()),
+                    known.map(|known| known.ip()) == Some(from.ip()) || may_latch(near, from.ip()),
                     "received from {from}"
                 );
             }

@@ -17,6 +17,7 @@ pub fn packets(bytes: &[u8]) {
             rtcp: SocketAddr::from((remote, 4001)),
         }),
         latch,
+        latch_networks: Vec::new(),
         sends: true,
         receives: true,
         keys: None,

@@ -65,6 +65,9 @@ pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::ForeignStream(from) => {
             tracing::warn!(call = %id, %from, "dropping the RTP of an earlier call on this port; its sender may have missed a BYE");
         }
+        Event::MediaDropped(side, from) => {
+            tracing::warn!(call = %id, ?side, %from, "dropping media from an unknown address; if it is the peer's, add it to media.latch_networks");
+        }
         Event::OneWayAudio(side) => {
             add(&metrics.one_way_audio);
             tracing::warn!(call = %id, ?side, "one-way audio: no RTP from one side; check its NAT and firewall");

@@ -88,6 +88,7 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
         local: SocketAddr::new(home.media, port),
         remote: None,
         latch: None,
+        latch_networks: Vec::new(),
         sends: false,
         receives: false,
         keys: None,

@@ -87,6 +87,7 @@ fn side(local: SocketAddr, peer: &Peer) -> SideConfig {
         local,
         remote: Some(peer.remote()),
         latch: None,
+        latch_networks: Vec::new(),
         sends: true,
         receives: true,
         keys: None,

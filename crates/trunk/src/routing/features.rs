@@ -27,6 +27,8 @@ pub struct Features {
     pub passes_channels: bool,
     /// A call's record can have the streams of earlier calls that arrive at its ports.
     pub records_foreign_streams: bool,
+    /// A CDR names the sources of dropped media.
+    pub names_dropped_media: bool,
     /// An attempt has the owners of the trunks that it adds.
     pub carries_tenant_ids: bool,
     /// How the rate of a call is chosen.
@@ -47,6 +49,7 @@ impl Features {
         records_events: true,
         passes_channels: true,
         records_foreign_streams: true,
+        names_dropped_media: true,
         carries_tenant_ids: true,
         matching: Matching::ByForm,
     };

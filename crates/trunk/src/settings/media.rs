@@ -3,6 +3,7 @@
 use crate::declare::{TextKind, settings};
 use std::time::Duration;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::value::words::words;
@@ -80,6 +81,9 @@ settings! {
         /// Transcoding between PCMA, PCMU, G.722 and Opus. `auto`: if the callee allows no codec of the offer, or refuses it with
         /// 488. `always`: the first offer has all four that the callee allows. `never`, which either party can say.
         17 transcode: Transcode = Transcode::Auto, OneOf, since 14;
+        /// Networks from which its media may come, although neither its SDP nor its SIP has that address. Any host there that
+        /// sends first gets a call's audio, so list only its media servers or the addresses of its NAT.
+        18 latch_networks: Vec<IpNet> = Vec::new(), Any, since 17;
     }
 }
 

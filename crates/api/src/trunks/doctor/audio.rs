@@ -65,6 +65,52 @@ pub(super) fn findings(
     findings
 }
 
+/// A finding for the last call in which media was dropped at the caller's port, and one for the callee's.
+pub(super) fn dropped_media(
+    records: &[Value],
+    describe: impl Fn(&Value) -> String,
+) -> Vec<Finding> {
+    let newest = records
+        .iter()
+        .rfind(|record| !record["answered_at"].is_null());
+    let mut findings = Vec::new();
+    for (side, suffix) in [CALLER, CALLEE] {
+        let Some(record) = records
+            .iter()
+            .rfind(|record| !dropped_sources(record, side).is_empty())
+        else {
+            continue;
+        };
+        // Beside the peer's own audio, it was probably not the peer's.
+        let has_audio = record[format!("packets_{suffix}")].as_u64() > Some(0);
+        let outcome = if newest == Some(record) && !has_audio {
+            Outcome::Failed
+        } else {
+            Outcome::Todo
+        };
+        let found = format!(
+            "media from {} was dropped at the {side}'s port in {}",
+            dropped_sources(record, side).join(" and "),
+            describe(record)
+        );
+        let advice = format!(
+            "if that address is the {side}'s, the provider adds it to `media.latch_networks` of the {side}'s trunk or gateway"
+        );
+        findings.push(Finding::new("sound", outcome, found, advice));
+    }
+    findings
+}
+
+/// The sources of the media that was dropped at one side's port. A tenant's record lacks the addresses.
+fn dropped_sources<'a>(record: &'a Value, side: &str) -> Vec<&'a str> {
+    let name = format!("media-dropped-from-{side}");
+    let events = record["events"].as_array().into_iter().flatten();
+    events
+        .filter_map(|event| event.as_str()?.strip_prefix(name.as_str()))
+        .map(|detail| detail.strip_prefix(':').unwrap_or("a third address"))
+        .collect()
+}
+
 /// The side of a call that is the trunk's own, or one that is not, if its audio was bad. A forwarded call has two far sides.
 fn bad_side(record: &Value, is_own: bool) -> Option<Side> {
     let own = match record["direction"].as_str() {

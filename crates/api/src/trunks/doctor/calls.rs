@@ -82,6 +82,7 @@ pub(super) fn findings(
             findings.push(finding);
         }
     }
+    findings.extend(audio::dropped_media(&records, describe_call));
     findings.extend(audio::findings(&trunk.name, &records, describe_call));
     let has = |record: &Value, event: &str| {
         record["events"]

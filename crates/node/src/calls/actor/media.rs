@@ -183,11 +183,13 @@ impl MediaSessions {
     /// Routes an event of the relay to its session.
     pub(crate) fn handle_event(&self, event: RelayEvent) {
         use RelayEvent::{
-            Attachment, Digit, Foreign, Forged, InfoDigit, Latched, Mark, PlaybackFinished, Silent,
+            Attachment, Digit, Dropped, Foreign, Forged, InfoDigit, Latched, Mark,
+            PlaybackFinished, Silent,
         };
         let (Latched { id, .. }
         | Silent { id, .. }
         | Foreign { id, .. }
+        | Dropped { id, .. }
         | Forged { id, .. }
         | Mark { id, .. }
         | PlaybackFinished { id, .. }
@@ -333,6 +335,7 @@ impl MediaActor {
                 from: source.address,
                 ssrc: source.ssrc,
             }),
+            RelayEvent::Dropped { side, host, .. } => Input::MediaDropped(side_of(side), host),
             RelayEvent::Silent { side, .. } => Input::Silent(side_of(side)),
             RelayEvent::Mark { id, side, mark } => {
                 Input::Mark(Mark::of(side_of(side), Session::index_of(id), mark))

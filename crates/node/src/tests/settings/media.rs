@@ -192,6 +192,22 @@ fn ways() -> Table {
                     .to_string()
             },
         )
+        .shared(
+            "latch_networks",
+            [
+                ("[]", "[] []"),
+                ("['203.0.113.0/28']", "[203.0.113.0/28] []"),
+            ],
+            |subject| {
+                let mut w = subject.calls("");
+                connected(&mut w);
+                let entry = w.entry.expect("it is relayed");
+                format!(
+                    "{:?} {:?}",
+                    entry.ingress.latch_networks, entry.egress.latch_networks
+                )
+            },
+        )
         .shared("silence", [("'10s'", "10s"), ("'3s'", "3s")], |subject| {
             let mut w = subject.calls_a_carrier();
             connected(&mut w);

@@ -110,6 +110,7 @@ fn side(local: SocketAddr, remote: SocketAddr, keys: Option<SideKeys>) -> SideCo
         local,
         remote: Some(remote),
         latch: None,
+        latch_networks: Vec::new(),
         sends: true,
         receives: true,
         keys,
