@@ -47,7 +47,7 @@ pub use change::capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
 pub use change::difference::changed_keys;
 pub use change::draft::{Draft, Row};
 pub use change::handover::hand_over;
-pub use dns::cache::{Answer, Cached, Names};
+pub use dns::cache::{AddressFamily, Answer, Cached, Names};
 pub use dns::locate;
 pub use dns::locate::{Hop, Question, Records, Wanted};
 pub use health::probed::Probed;

@@ -125,7 +125,7 @@ impl NumberLookups {
                     ttl,
                 ))
             }
-            Answer::Failed => Err("no name server answers".into()),
+            Answer::Partial { .. } | Answer::Failed => Err("no name server answers".into()),
         }
     }
 

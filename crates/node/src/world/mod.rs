@@ -7,6 +7,7 @@ mod priority;
 mod resolve;
 mod resolver;
 mod runtime;
+mod server_order;
 mod tcp_reset;
 mod web;
 

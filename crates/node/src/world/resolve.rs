@@ -2,12 +2,12 @@
 //! here; `resolver.rs` does that.
 
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use env::BoxFuture;
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
+use futures::future::{Either, select};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
@@ -16,8 +16,9 @@ use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
 use trunk::locate::{Naptr, RecordKind, Srv};
-use trunk::{Answer, Question, Records};
+use trunk::{AddressFamily, Answer, Question, Records};
 
+use super::server_order::{Responsiveness, answer_in_order};
 use crate::Resolve;
 
 /// The system's DNS resolver.
@@ -29,13 +30,15 @@ struct Servers {
     /// None: those of the system.
     at: Vec<SocketAddr>,
     /// One for each server, created at the first query. A resolver for all would give up at the first error of any.
-    resolvers: OnceLock<Vec<TokioResolver>>,
+    resolvers: OnceLock<Vec<(TokioResolver, Arc<Responsiveness>)>>,
     /// A name with fewer dots is a short one (resolv.conf(5)).
     ndots: OnceLock<usize>,
 }
 
 /// The timeout of one round. All servers are queried at once, and there are two rounds.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long IPv4 addresses wait for the AAAA answer, which some servers never send (RFC 4074 §4.1).
+const AAAA_WAIT: Duration = Duration::from_millis(500);
 /// The TTL of addresses that the system's resolver has found, and the longest that a host counts as unknown.
 const SYSTEM_TTL: Duration = Duration::from_secs(5);
 /// The TTL of a negative answer whose SOA gives none.
@@ -64,7 +67,15 @@ impl Resolve for SystemResolve {
                 RecordKind::Address => servers.addresses(name).await,
                 RecordKind::Host => servers.host(name).await,
             };
-            if answer == Answer::Failed {
+            let has_failed = match &answer {
+                Answer::Resolved(..) => false,
+                Answer::Partial {
+                    failed: AddressFamily::V6,
+                    ..
+                } => !has_address(&answer),
+                Answer::Partial { .. } | Answer::Failed => true,
+            };
+            if has_failed {
                 tracing::warn!(name, ?kind, "no name server answers");
             }
             answer
@@ -73,35 +84,39 @@ impl Resolve for SystemResolve {
 }
 
 impl Servers {
-    /// The first answer of any server. The error of one does not count while another may answer (RFC 1034 §5.3.3).
+    /// The answer of the first server that gives one.
     async fn first_answer(&self, name: &str, kind: RecordType) -> Answer {
-        let resolvers = self
-            .resolvers
-            .get_or_init(|| self.configs().into_iter().filter_map(resolver).collect());
-        let mut answers: FuturesUnordered<_> = resolvers
-            .iter()
-            .map(|resolver| query(resolver, name, kind))
-            .collect();
-        while let Some(answer) = answers.next().await {
-            if answer != Answer::Failed {
-                return answer;
-            }
+        let resolvers = self.resolvers.get_or_init(|| {
+            let resolvers = self.configs().into_iter().filter_map(resolver);
+            resolvers
+                .map(|resolver| (resolver, Arc::default()))
+                .collect()
+        });
+        let mut queries = Vec::new();
+        for (resolver, responsiveness) in resolvers {
+            let resolver = resolver.clone();
+            let name = name.to_owned();
+            queries.push(responsiveness.start(async move { query(&resolver, &name, kind).await }));
         }
-        Answer::Failed
+        answer_in_order(queries).await
     }
 
     async fn addresses(&self, name: &str) -> Answer {
-        let (v4, v6) = futures::join!(
-            self.first_answer(name, RecordType::A),
-            self.first_answer(name, RecordType::AAAA)
-        );
-        merge(v4, v6)
+        let v4 = pin!(self.first_answer(name, RecordType::A));
+        let v6 = pin!(self.first_answer(name, RecordType::AAAA));
+        match select(v4, v6).await {
+            Either::Left((v4, v6)) if has_address(&v4) => {
+                let v6 = tokio::time::timeout(AAAA_WAIT, v6).await;
+                merge(v4, v6.unwrap_or(Answer::Failed))
+            }
+            Either::Left((v4, v6)) => merge(v4, v6.await),
+            Either::Right((v6, v4)) => merge(v4.await, v6),
+        }
     }
 
     /// The addresses of a URL's host. The system's resolver, which has the search list, comes first for a short name, and else
     /// if the servers have no address.
     async fn host(&self, name: &str) -> Answer {
-        let has_address = |answer: &Answer| matches!(answer, Answer::Resolved(records, _) if !records.addresses.is_empty());
         let ndots = *self
             .ndots
             .get_or_init(|| read_system_conf().map_or(1, |(_, options)| options.ndots));
@@ -123,6 +138,9 @@ impl Servers {
             (_, second) if has_address(&second) => second,
             // The one that has failed may know the name.
             (Answer::Failed, _) | (_, Answer::Failed) => Answer::Failed,
+            (partial @ Answer::Partial { .. }, _) | (_, partial @ Answer::Partial { .. }) => {
+                partial
+            }
             _ => Answer::Resolved(Records::default(), SYSTEM_TTL),
         }
     }
@@ -253,25 +271,35 @@ fn normalize(name: &Name) -> String {
     name.to_ascii().trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Merges the A and AAAA answers. A failure of one is ignored if the other has addresses.
+fn has_address(answer: &Answer) -> bool {
+    match answer {
+        Answer::Resolved(records, _) | Answer::Partial { records, .. } => {
+            !records.addresses.is_empty()
+        }
+        Answer::Failed => false,
+    }
+}
+
+/// Merges the A and AAAA answers.
 fn merge(v4: Answer, v6: Answer) -> Answer {
     match (v4, v6) {
         (Answer::Resolved(mut four, ttl), Answer::Resolved(six, other)) => {
-            // The TTL of an empty answer does not limit that of the other.
-            let ttl = match (four.addresses.is_empty(), six.addresses.is_empty()) {
-                (false, true) => ttl,
-                (true, false) => other,
-                _ => ttl.min(other),
-            };
+            // Most hosts have no AAAA, which must not shorten the TTL of their A. An empty A answer keeps its own TTL.
+            let is_v4_only = six.addresses.is_empty() && !four.addresses.is_empty();
+            let ttl = if is_v4_only { ttl } else { ttl.min(other) };
             four.addresses.extend(six.addresses);
             Answer::Resolved(four, ttl)
         }
-        (Answer::Resolved(found, ttl), Answer::Failed)
-        | (Answer::Failed, Answer::Resolved(found, ttl))
-            if !found.addresses.is_empty() =>
-        {
-            Answer::Resolved(found, ttl)
-        }
+        (Answer::Resolved(records, ttl), _) => Answer::Partial {
+            records,
+            ttl,
+            failed: AddressFamily::V6,
+        },
+        (_, Answer::Resolved(records, ttl)) => Answer::Partial {
+            records,
+            ttl,
+            failed: AddressFamily::V4,
+        },
         _ => Answer::Failed,
     }
 }
@@ -303,9 +331,24 @@ mod tests {
         };
         assert_eq!((records.addresses.len(), ttl), (2, Duration::from_secs(30)));
         assert_eq!(merge(v4.clone(), answer(None, 5)), v4);
-        assert_eq!(merge(answer(None, 5), v6.clone()), v6);
-        assert_eq!(merge(v4.clone(), Answer::Failed), v4);
-        assert_eq!(merge(answer(None, 5), Answer::Failed), Answer::Failed);
+        assert_eq!(
+            merge(answer(None, 5), v6.clone()),
+            answer(Some("2001:db8::1"), 5)
+        );
+        assert!(matches!(
+            merge(v4, Answer::Failed),
+            Answer::Partial {
+                failed: AddressFamily::V6,
+                ..
+            }
+        ));
+        assert!(matches!(
+            merge(Answer::Failed, v6),
+            Answer::Partial {
+                failed: AddressFamily::V4,
+                ..
+            }
+        ));
         assert_eq!(merge(answer(None, 5), answer(None, 7)), answer(None, 5));
     }
 }

@@ -142,10 +142,12 @@ impl Resolver {
         };
         let mut state = lock(&self.state);
 
-        if let Answer::Resolved(records, _) = &answer {
-            state.note_use(&question, records);
-        }
+        let is_resolved = matches!(answer, Answer::Resolved(..));
+        let is_partial = matches!(answer, Answer::Partial { .. });
         let records = state.names.insert(self.clock.now(), &question, answer);
+        if is_resolved || (is_partial && !records.addresses.is_empty()) {
+            state.note_use(&question, &records);
+        }
         reply(state.queries.remove(&question), &records);
     }
 }

@@ -1,6 +1,8 @@
 //! DNS cache. A response is kept for its TTL, and served stale for as long as no server responds (RFC 8767).
+//! That holds for the A and for the AAAA records of a host, each alone.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use machine::Instant;
@@ -12,8 +14,35 @@ use crate::dns::locate::{Question, Records};
 pub enum Answer {
     /// Records, or a negative response, with the TTL.
     Resolved(Records, Duration),
+    /// The addresses of one family, or a negative response for it. The query for the other has failed.
+    Partial {
+        /// The addresses.
+        records: Records,
+        /// Their TTL.
+        ttl: Duration,
+        /// The other family.
+        failed: AddressFamily,
+    },
     /// No server answered, or none could.
     Failed,
+}
+
+/// The type of an address record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AddressFamily {
+    /// A.
+    V4,
+    /// AAAA.
+    V6,
+}
+
+impl AddressFamily {
+    const fn of(address: IpAddr) -> AddressFamily {
+        match address {
+            IpAddr::V4(_) => AddressFamily::V4,
+            IpAddr::V6(_) => AddressFamily::V6,
+        }
+    }
 }
 
 /// What the cache has for a question.
@@ -42,8 +71,8 @@ struct Entry {
     /// No query is due before this.
     until: Instant,
     used_at: Instant,
-    /// When the last query failed, if it did.
-    failed_at: Option<Instant>,
+    /// If the last query failed: until when no look-up waits for the next.
+    failing_until: Option<Instant>,
 }
 
 /// The cache size. The entry that was used longest ago is evicted first.
@@ -71,7 +100,7 @@ impl Names {
             return Cached::Unknown;
         };
         known.until = now + RETRY_INTERVAL;
-        if known.failed_at.is_some_and(|at| now.since(at) < RECHECK) {
+        if known.failing_until.is_some_and(|until| now < until) {
             Cached::Failing(stale)
         } else {
             Cached::Expired(stale)
@@ -85,8 +114,13 @@ impl Names {
                 records: Some(records),
                 until: now + ttl.clamp(TTL_MIN, TTL_MAX),
                 used_at: now,
-                failed_at: None,
+                failing_until: None,
             },
+            Answer::Partial {
+                records,
+                ttl,
+                failed,
+            } => self.partial_entry(now, question, records, ttl, failed),
             Answer::Failed => {
                 let records = self
                     .known
@@ -101,7 +135,7 @@ impl Names {
                     records,
                     until: now + pause,
                     used_at: now,
-                    failed_at: Some(now),
+                    failing_until: Some(now + RECHECK),
                 }
             }
         };
@@ -111,9 +145,53 @@ impl Names {
         records
     }
 
+    /// New addresses of one family, with the stale ones of the family that has `failed`.
+    fn partial_entry(
+        &self,
+        now: Instant,
+        question: &Question,
+        mut records: Records,
+        ttl: Duration,
+        failed: AddressFamily,
+    ) -> Entry {
+        let valid = if records.addresses.is_empty() {
+            RECHECK
+        } else {
+            ttl.clamp(TTL_MIN, TTL_MAX)
+        };
+        let known = self
+            .known
+            .get(question)
+            .and_then(|known| known.records.as_ref());
+        let stale = known.into_iter().flat_map(|known| &known.addresses);
+        records
+            .addresses
+            .extend(stale.filter(|address| AddressFamily::of(**address) == failed));
+        records.addresses.sort_by_key(IpAddr::is_ipv6);
+        // Some servers never answer AAAA (RFC 4074 §4), so only missing IPv4 addresses are worth a wait.
+        if records.addresses.iter().any(IpAddr::is_ipv4) {
+            return Entry {
+                records: Some(records),
+                until: now + valid.min(RETRY_INTERVAL),
+                used_at: now,
+                failing_until: Some(now + valid),
+            };
+        }
+        let is_stale_only = failed == AddressFamily::V6;
+        Entry {
+            records: (!records.addresses.is_empty()).then_some(records),
+            until: now + TTL_MIN,
+            used_at: now,
+            failing_until: is_stale_only.then_some(now + valid),
+        }
+    }
+
     /// Caches records that have expired.
     pub fn insert_stale(&mut self, now: Instant, question: &Question, records: Records) {
-        let failed_at = self.known.get(question).and_then(|known| known.failed_at);
+        let failing_until = self
+            .known
+            .get(question)
+            .and_then(|known| known.failing_until);
         self.evict_if_full(question);
         self.known.insert(
             question.clone(),
@@ -121,7 +199,7 @@ impl Names {
                 records: Some(records),
                 until: now,
                 used_at: now,
-                failed_at,
+                failing_until,
             },
         );
     }
@@ -235,6 +313,45 @@ mod tests {
         names.insert(at(3_000), &a, Answer::Failed);
         assert_eq!(names.lookup(at(32_999), &a), Cached::Failing(records(1)));
         assert_eq!(names.lookup(at(38_000), &a), Cached::Expired(records(1)));
+    }
+
+    /// RFC 8767 §4.
+    #[test]
+    fn a_failed_query_keeps_the_addresses_of_its_own_type() {
+        let list = |text: &str| Records {
+            addresses: text
+                .split_whitespace()
+                .map(|ip| ip.parse().unwrap())
+                .collect(),
+            ..Records::default()
+        };
+        let ttl = Duration::from_secs(300);
+        for (failed, found, expected) in [
+            (AddressFamily::V4, "2001:db8::2", "192.0.2.1 2001:db8::2"),
+            (AddressFamily::V4, "", "192.0.2.1"),
+            (AddressFamily::V6, "192.0.2.2", "192.0.2.2 2001:db8::1"),
+            (AddressFamily::V6, "", "2001:db8::1"),
+        ] {
+            let mut names = Names::default();
+            let a = question("a");
+            names.insert(
+                at(0),
+                &a,
+                Answer::Resolved(list("192.0.2.1 2001:db8::1"), TTL_MIN),
+            );
+            let partial = Answer::Partial {
+                records: list(found),
+                ttl,
+                failed,
+            };
+            assert_eq!(names.insert(at(1_000), &a, partial), list(expected));
+            // The failed query does not wait for the other type's TTL.
+            assert_eq!(names.lookup(at(6_000), &a), Cached::Failing(list(expected)));
+            assert_eq!(
+                names.lookup(at(301_000), &a),
+                Cached::Expired(list(expected))
+            );
+        }
     }
 
     #[test]
