@@ -10,7 +10,7 @@ use tests::source::{self, Source};
 
 /// The layer of each crate; a crate may name crates of lower layers only.
 const LAYERS: &[(u8, &[&str])] = &[
-    (0, &["machine", "env", "syscall"]),
+    (0, &["machine", "env", "syscall", "connect"]),
     (1, &["auth", "codec", "passport", "sip", "sdp"]),
     (2, &["transaction", "dialog", "media", "trunk", "peer"]),
     (3, &["record", "call"]),

@@ -67,7 +67,7 @@ impl Webhook {
             // A POST that is sent elsewhere may become a GET on the way (RFC 9110 §15.4.2).
             .max_redirects(0)
             .user_agent("banyan");
-        Ok(config.build().into())
+        Ok(connect::agent(config.build()))
     }
 
     /// The part of the URL that may be shown; the rest may contain a secret.

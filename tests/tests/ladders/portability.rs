@@ -286,3 +286,23 @@ fn enum_is_asked_and_kept_for_its_ttl_and_a_carrier_without_rn_gets_no_npdi() {
     completes(pbx.calls(DIALLED), second, DIALLED);
     assert_eq!(rated(&ladder.record()), [LRN, "0.05", "0.03"]);
 }
+
+/// RFC 3263 §4.3.
+#[test]
+fn the_next_host_of_a_server_is_asked_if_the_first_is_silent() {
+    let ladder = cluster("servers = ['sip:lnp.example.com']");
+    let dns = ladder.outside();
+    for (priority, host, address) in [
+        (1, "a.example.com", "198.51.100.9"),
+        (2, "b.example.com", "198.51.100.8"),
+    ] {
+        dns.srv("_sip._udp.lnp.example.com", (priority, 0), host, 5060);
+        dns.host(host, address);
+    }
+    let [pbx, _, second, server] = peers(&ladder);
+    let silent = ladder.udp("198.51.100.9");
+    let caller = pbx.calls(DIALLED);
+    silent.is_called();
+    redirects(server, PORTED);
+    completes(caller, second, PORTED);
+}

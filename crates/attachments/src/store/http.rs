@@ -41,7 +41,7 @@ impl BlockingClient {
             .max_idle_connections_per_host(IDLE_CONNECTIONS_MAX)
             .user_agent("banyan")
             .build();
-        BlockingClient(config.into())
+        BlockingClient(connect::agent(config))
     }
 
     fn exchange(&self, head: Parts, body: &[u8]) -> Result<HttpResponse, ureq::Error> {

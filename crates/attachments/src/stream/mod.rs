@@ -21,7 +21,6 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::{Value, json};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsConnector;
@@ -195,7 +194,7 @@ async fn connect(
     {
         return Err(StreamError::PrivateAddress);
     }
-    let tcp = TcpStream::connect(&found[..])
+    let tcp = connect::tcp(&found)
         .await
         .map_err(|_| StreamError::Unreachable)?;
     let _ = tcp.set_nodelay(true);

@@ -50,7 +50,7 @@ impl Client {
         }
 
         Client {
-            agent: config.build().into(),
+            agent: connect::agent(config.build()),
             endpoints,
             token: cluster.token.clone().filter(|token| !token.is_empty()),
         }

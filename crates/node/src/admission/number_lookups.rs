@@ -140,16 +140,7 @@ impl NumberLookups {
         for (index, server) in servers.iter().enumerate() {
             let now = self.site.now();
             let end = now + end.since(now) / (servers.len() - index) as u32;
-            let (sender, receiver) = oneshot::channel();
-            self.site.spawn(
-                "number query",
-                self.clone()
-                    .query_server(home.clone(), server.clone(), query.clone(), end, sender),
-            );
-            let result_of_server = receiver.map(|received| {
-                received.unwrap_or_else(|_| Err("the server can't be reached".into()))
-            });
-            result = until(&self.site, end, result_of_server).await;
+            result = until(&self.site, end, self.query_hosts(home, server, query, end)).await;
             if result.is_ok() {
                 break;
             }
@@ -157,18 +148,51 @@ impl NumberLookups {
         result
     }
 
+    /// Asks the hosts of a server in turn (RFC 3263 §4.3). A query may have a price, so each gets its share of the time first.
+    async fn query_hosts(
+        self: &Arc<Self>,
+        home: &Arc<Home>,
+        server: &SipTarget,
+        query: &NumberQuery,
+        end: Instant,
+    ) -> Result<Listing, Arc<str>> {
+        const UNREACHABLE: &str = "the server can't be reached";
+        let flows = self.locator.flows_to(home, server).await;
+        let share = end.since(self.site.now()) / flows.len().clamp(1, 3) as u32;
+        let mut attempts = Vec::new();
+        for flow in flows {
+            attempts.push(async move {
+                let (sender, receiver) = oneshot::channel();
+                self.site.spawn(
+                    "number query",
+                    self.clone().query_server(
+                        home.clone(),
+                        server.clone(),
+                        flow,
+                        query.clone(),
+                        end,
+                        sender,
+                    ),
+                );
+                receiver.await.unwrap_or_else(|_| Err(UNREACHABLE.into()))
+            });
+        }
+        let delay = || self.site.world.spawn.sleep_until(self.site.now() + share);
+        connect::race(attempts, delay)
+            .await
+            .unwrap_or_else(|| Err(UNREACHABLE.into()))
+    }
+
     /// Runs one INVITE transaction, which outlasts the wait for its result.
     async fn query_server(
         self: Arc<Self>,
         home: Arc<Home>,
         server: SipTarget,
+        flow: call::Flow,
         query: NumberQuery,
         end: Instant,
         sender: oneshot::Sender<Result<Listing, Arc<str>>>,
     ) {
-        let Some(flow) = self.locator.flows_to(&home, &server).await.first().copied() else {
-            return;
-        };
         let context = home.context();
         let user = query.user();
         let series = self.site.random.unique_id();

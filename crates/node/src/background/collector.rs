@@ -33,6 +33,7 @@ pub fn start(node: &NodeHandle, to: &str) -> io::Result<()> {
     let mut target = Target {
         name: to.to_owned(),
         resolved_at_us: None,
+        addresses: Vec::new(),
         socket: None,
     };
     let (sender, receiver) = sync_channel::<(Head, Vec<u8>)>(WAITING_MAX);
@@ -62,6 +63,8 @@ pub fn start(node: &NodeHandle, to: &str) -> io::Result<()> {
 struct Target {
     name: String,
     resolved_at_us: Option<u64>,
+    /// The one in use is first.
+    addresses: Vec<SocketAddr>,
     socket: Option<(UdpSocket, SocketAddr)>,
 }
 
@@ -77,27 +80,41 @@ impl Target {
                 tracing::warn!(%error, "trace.hep {}: cannot resolve the collector; check its name and DNS", self.name);
             }
         }
-        if let Some((socket, to)) = &self.socket {
-            // The collector may be down; errors are ignored.
-            let _ = socket.send_to(datagram, to);
+        // Over UDP, only an ICMP error shows that an address is dead. It fails the next send on that socket, which may
+        // be long after the collector is back, so the first address gets a second attempt.
+        for _ in 0..=self.addresses.len() {
+            if self.addresses.is_empty() || self.send_to_first(datagram).is_ok() {
+                return;
+            }
+            self.addresses.rotate_left(1);
         }
     }
 
+    fn send_to_first(&mut self, datagram: &[u8]) -> io::Result<()> {
+        let to = *self.addresses.first().ok_or(io::ErrorKind::NotFound)?;
+        let socket = match self.socket.take() {
+            Some((socket, known)) if known == to => socket,
+            _ => {
+                let any: IpAddr = if to.is_ipv4() {
+                    Ipv4Addr::UNSPECIFIED.into()
+                } else {
+                    Ipv6Addr::UNSPECIFIED.into()
+                };
+                let socket = UdpSocket::bind((any, 0))?;
+                socket.connect(to)?;
+                socket
+            }
+        };
+        socket.send(datagram)?;
+        self.socket = Some((socket, to));
+        Ok(())
+    }
+
     fn resolve(&mut self) -> io::Result<()> {
-        // UDP does not show which address works, and collectors listen on IPv4 by default.
-        let to = self
-            .name
-            .to_socket_addrs()?
-            .min_by_key(|address| (address.is_ipv6(), *address))
-            .ok_or(io::ErrorKind::NotFound)?;
-        if self.socket.as_ref().is_none_or(|(_, known)| *known != to) {
-            let any: IpAddr = if to.is_ipv4() {
-                Ipv4Addr::UNSPECIFIED.into()
-            } else {
-                Ipv6Addr::UNSPECIFIED.into()
-            };
-            self.socket = Some((UdpSocket::bind((any, 0))?, to));
-        }
+        self.addresses = self.name.to_socket_addrs()?.collect();
+        // Collectors listen on IPv4 by default. The order starts anew, because the address in use may be a silent one.
+        self.addresses
+            .sort_by_key(|address| (address.is_ipv6(), *address));
         Ok(())
     }
 }
@@ -136,6 +153,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_next_address_is_used_if_one_refuses() {
+        let [closed, open] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let addresses = vec![closed.local_addr().unwrap(), open.local_addr().unwrap()];
+        // It keeps its port, but refuses the datagrams of others.
+        closed.connect(addresses[1]).unwrap();
+        let mut target = Target {
+            name: String::new(),
+            resolved_at_us: Some(0),
+            addresses,
+            socket: None,
+        };
+        open.set_read_timeout(Some(Duration::from_millis(10)))
+            .unwrap();
+        assert!((0..500).any(|_| {
+            target.send(b"HEP3", 0);
+            open.recv(&mut [0; 8]).is_ok()
+        }));
+    }
+
+    #[test]
     fn the_name_of_a_collector_is_looked_up_once_a_minute() {
         let collectors = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a free port"));
         let name = |at: usize| {
@@ -147,6 +184,7 @@ mod tests {
         let mut target = Target {
             name: name(0),
             resolved_at_us: None,
+            addresses: Vec::new(),
             socket: None,
         };
         for (at_s, receiver) in [(0, 0), (59, 0), (60, 1)] {

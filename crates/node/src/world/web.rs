@@ -13,7 +13,7 @@ use ureq::config::Config;
 use ureq::http::{StatusCode, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+use ureq::unversioned::transport::NextTimeout;
 use ureq::{Agent, Error};
 
 use crate::{Documents, Page};
@@ -49,13 +49,7 @@ impl Web {
             .proxy(None)
             .user_agent("banyan")
             .build();
-        let agent = |names, reach| {
-            Agent::with_parts(
-                config.clone(),
-                DefaultConnector::default(),
-                Addresses { names, reach },
-            )
-        };
+        let agent = |names, reach| connect::agent_with(config.clone(), Addresses { names, reach });
         Web {
             unrestricted: agent(names.clone(), Reach::Any),
             // Callers choose these names, so they must not displace others.
@@ -186,7 +180,7 @@ pub fn agent(authorities: &[u8], timeout: Duration) -> ureq::Agent {
         .max_redirects(0)
         .user_agent("banyan")
         .build();
-    config.into()
+    connect::agent(config)
 }
 
 /// The TLS settings of a client that trusts these CAs, in PEM form.

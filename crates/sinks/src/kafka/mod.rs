@@ -135,11 +135,15 @@ impl Topic {
             .transpose()
             .map_err(Fault::Tls)?;
         for broker in &self.brokers {
-            let mut builder = self.client(broker);
-            if let Some(tls) = &tls {
-                builder = builder.tls_config(tls.clone());
-            }
-            match timeout(time_per_broker, builder.build()).await {
+            let connecting = async {
+                let builder = match &tls {
+                    // The client takes the name for TLS from the address that it is given.
+                    Some(tls) => self.client(broker).tls_config(tls.clone()),
+                    None => self.client(reachable_address(broker).await.as_ref().unwrap_or(broker)),
+                };
+                builder.build().await
+            };
+            match timeout(time_per_broker, connecting).await {
                 Ok(Ok(client)) => return self.partitions(client).await,
                 Ok(Err(error)) => fault = Fault::Client(error),
                 // Keep the error of an earlier broker, which is more specific than a timeout.
@@ -233,6 +237,15 @@ impl BlockingSink for Topic {
     fn probe(&mut self) -> Result<(), SinkError> {
         self.produce(&[], true).map_err(|fault| self.explain(fault))
     }
+}
+
+/// The address at which a broker accepts connections, if its name has several.
+async fn reachable_address(broker: &str) -> Option<String> {
+    let addresses: Vec<_> = tokio::net::lookup_host(broker).await.ok()?.collect();
+    if addresses.len() < 2 {
+        return None;
+    }
+    Some(connect::reachable(&addresses).await.ok()?.to_string())
 }
 
 impl Partitions {

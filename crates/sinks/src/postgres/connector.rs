@@ -2,6 +2,7 @@
 
 use std::error::Error as _;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,13 +85,7 @@ impl Connector {
         }
         let tls_connector = MakeRustlsConnect(Arc::new(tls));
         let mut servers: Vec<&Server> = self.servers.iter().collect();
-        if self.config.get_load_balance_hosts() == LoadBalanceHosts::Random {
-            servers.sort_by_cached_key(|_| {
-                generate::<[u8; 4]>(&SystemRandom::new())
-                    .map(|random| random.expose())
-                    .ok()
-            });
-        }
+        self.balance(&mut servers);
         let mut failures = Vec::new();
         for server in servers {
             let error = match tokio::time::timeout(
@@ -108,14 +103,59 @@ impl Connector {
         Err(ConnectError::NoServer(failures))
     }
 
+    /// Shuffles servers or addresses, if `load_balance_hosts` asks for that.
+    fn balance<T>(&self, list: &mut [T]) {
+        if self.config.get_load_balance_hosts() == LoadBalanceHosts::Random {
+            list.sort_by_cached_key(|_| {
+                generate::<[u8; 4]>(&SystemRandom::new())
+                    .map(|random| random.expose())
+                    .ok()
+            });
+        }
+    }
+
+    /// Tries each address of a server that accepts connections, because some may be standbys.
     async fn connect_to(
         &self,
         server: &Server,
         tls_connector: &MakeRustlsConnect,
     ) -> Result<Client, ServerError> {
+        let mut addresses = addresses_of(server).await;
+        self.balance(&mut addresses);
+        if addresses.len() < 2 {
+            return self.connect_at(server, server.address, tls_connector).await;
+        }
+        let limit = *self
+            .config
+            .get_connect_timeout()
+            .unwrap_or(&CONNECT_TIMEOUT);
+        let mut failure = None;
+        loop {
+            let address = match tokio::time::timeout(limit, connect::reachable(&addresses)).await {
+                Ok(Ok(address)) => address,
+                Ok(Err(error)) => return Err(failure.unwrap_or(ServerError::Unreachable(error))),
+                Err(_) => return Err(failure.unwrap_or(ServerError::Timeout(limit))),
+            };
+            match self
+                .connect_at(server, Some(address.ip()), tls_connector)
+                .await
+            {
+                Ok(client) => return Ok(client),
+                Err(error) => failure = Some(error),
+            }
+            addresses.retain(|other| *other != address);
+        }
+    }
+
+    async fn connect_at(
+        &self,
+        server: &Server,
+        address: Option<IpAddr>,
+        tls_connector: &MakeRustlsConnect,
+    ) -> Result<Client, ServerError> {
         let mut config = self.config.clone();
         config.host(&server.host).port(server.port);
-        if let Some(address) = server.address {
+        if let Some(address) = address {
             config.hostaddr(address);
         }
         let (first, second) = match self.mode {
@@ -140,6 +180,15 @@ impl Connector {
             (result, _) => result.map_err(ServerError::Attempt),
         }
     }
+}
+
+/// The addresses of a server that is given by name. If the name does not resolve, the driver reports that.
+async fn addresses_of(server: &Server) -> Vec<SocketAddr> {
+    if server.address.is_some() || server.host.starts_with('/') {
+        return Vec::new();
+    }
+    let found = tokio::net::lookup_host((server.host.as_str(), server.port)).await;
+    found.into_iter().flatten().collect()
 }
 
 async fn attempt(config: &Config, tls_connector: &MakeRustlsConnect) -> Result<Client, Error> {

@@ -35,6 +35,8 @@ pub(super) enum ConnectError {
 /// Why there is no connection to one server.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ServerError {
+    #[error("error connecting to server: {0}")]
+    Unreachable(std::io::Error),
     #[error("no connection within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("{}", explain(.0))]
