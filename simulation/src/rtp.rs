@@ -14,6 +14,7 @@ use peer::media::Label;
 use peer::{CallRef, MediaPorts, Side};
 
 use crate::network::Wire;
+use crate::plan::Plan;
 use crate::process::Process;
 use crate::time::VirtualClock;
 
@@ -25,6 +26,7 @@ pub struct RtpNetwork {
     process: Arc<Process>,
     received: Arc<Mutex<ReceivedRtp>>,
     has_strays: bool,
+    has_third_hosts: bool,
 }
 
 /// The RTP received by all ends.
@@ -113,12 +115,29 @@ impl RtpNetwork {
             process,
             received: Arc::default(),
             has_strays: false,
+            has_third_hosts: false,
         }
     }
 
-    /// Sets whether some ends keep sending after their calls.
-    pub(crate) fn with_strays(self, has_strays: bool) -> RtpNetwork {
-        RtpNetwork { has_strays, ..self }
+    /// Sets whether some ends keep sending after their calls, and whether ends are at other hosts than their SDP names.
+    pub(crate) fn for_plan(self, plan: &Plan) -> RtpNetwork {
+        RtpNetwork {
+            has_strays: plan.stray_rtp,
+            has_third_hosts: plan.variety.third_hosts,
+            ..self
+        }
+    }
+
+    /// The real address of the end whose SDP has `signalled`. Third hosts are in the upper half of their peer's network.
+    fn socket_of(&self, signalled: SocketAddr) -> SocketAddr {
+        match signalled {
+            SocketAddr::V4(at) if self.has_third_hosts => {
+                let mut octets = at.ip().octets();
+                octets[3] |= 128;
+                SocketAddr::from((octets, at.port()))
+            }
+            _ => signalled,
+        }
     }
 
     /// The packet interval of a call.
@@ -146,7 +165,10 @@ impl RtpNetwork {
         let handler = move |from: SocketAddr, bytes: &[u8]| {
             rtp_network.receive((number, side), local, from, bytes)
         };
-        if let Err(error) = self.wire.attach(&self.process, local, Arc::new(handler)) {
+        if let Err(error) =
+            self.wire
+                .attach(&self.process, self.socket_of(local), Arc::new(handler))
+        {
             self.received()
                 .misdirected
                 .push((now, number, format!("{local} is taken: {error}")));
@@ -272,9 +294,10 @@ impl RtpSenders {
         self.rtp_network
             .set_expected(rtp_sender.number, rtp_sender.local, false);
         if ended {
-            self.rtp_network
-                .wire
-                .detach(&self.rtp_network.process, rtp_sender.local);
+            self.rtp_network.wire.detach(
+                &self.rtp_network.process,
+                self.rtp_network.socket_of(rtp_sender.local),
+            );
             let has_missed_bye = rtp_sender.number.is_multiple_of(2) == (call.side == Side::Caller);
             if self.rtp_network.has_strays && has_missed_bye {
                 rtp_sender.remote = remote;
@@ -318,9 +341,12 @@ impl RtpSenders {
             rtp_sender.sequence += 1;
             rtp_sender.next = now + self.rtp_network.every(rtp_sender.number);
             let bytes = Bytes::copy_from_slice(&label.write(payload));
-            self.rtp_network
-                .wire
-                .send(&self.rtp_network.process, rtp_sender.local, remote, bytes);
+            self.rtp_network.wire.send(
+                &self.rtp_network.process,
+                self.rtp_network.socket_of(rtp_sender.local),
+                remote,
+                bytes,
+            );
         }
     }
 }

@@ -38,6 +38,8 @@ pub struct Variety {
     pub gateways_forbid: bool,
     /// Calls carry RTP.
     pub media: bool,
+    /// RTP comes from hosts that are in neither SDP nor SIP, but in `media.latch_networks`.
+    pub third_hosts: bool,
     /// Callees hang up, too.
     pub callees_end: bool,
     /// Callers put callees on hold.
@@ -93,6 +95,8 @@ impl Variety {
             trunk_forbids,
             gateways_forbid,
             media,
+            // The plan draws it, since it depends on the faults.
+            third_hosts: false,
             callees_end,
             holds,
             tcp,
@@ -121,6 +125,7 @@ impl Variety {
             trunk_forbids: false,
             gateways_forbid: false,
             media: false,
+            third_hosts: false,
             callees_end: false,
             holds: false,
             tcp: 0,
@@ -176,12 +181,23 @@ impl Variety {
 
     /// The media settings of the trunk.
     pub fn trunk_media(&self) -> Media {
-        media(self.trunk_forbids)
+        self.media_settings(self.trunk_forbids, "10.0.1.128/25")
     }
 
     /// The media settings of the gateways.
     pub fn gateway_media(&self) -> Media {
-        media(self.gateways_forbid)
+        self.media_settings(self.gateways_forbid, "10.0.2.128/25")
+    }
+
+    fn media_settings(&self, forbids: bool, third_hosts: &str) -> Media {
+        let mut media = Media::default();
+        if forbids {
+            media.reinvite = Reinvite::Never;
+        }
+        if self.third_hosts {
+            media.latch_networks = vec![third_hosts.parse().expect("a network")];
+        }
+        media
     }
 }
 
@@ -205,6 +221,9 @@ impl fmt::Display for Variety {
             write!(f, ", TCP {:08b}", self.tcp)?;
         }
         f.write_str(if self.media { ", calls carry RTP" } else { "" })?;
+        if self.third_hosts {
+            f.write_str(" from third hosts")?;
+        }
         f.write_str(if self.callees_end {
             ", callees hang up"
         } else {
@@ -244,18 +263,6 @@ impl fmt::Display for Variety {
         }
         self.accounts
             .map_or(Ok(()), |accounts| write!(f, ", {accounts}"))
-    }
-}
-
-fn media(forbids: bool) -> Media {
-    let reinvite = if forbids {
-        Reinvite::Never
-    } else {
-        Reinvite::Yes
-    };
-    Media {
-        reinvite,
-        ..Media::default()
     }
 }
 

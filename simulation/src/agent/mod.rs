@@ -15,7 +15,7 @@ mod text;
 mod transactions;
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use env::Network;
@@ -48,6 +48,8 @@ pub struct Agent {
     pub automatic: Vec<&'static str>,
     /// The media of its new dialogs.
     pub profile: Profile,
+    /// The host of their media, if it is not that of its SIP.
+    pub media_host: Option<IpAddr>,
     /// The last OPTIONS outside a dialog.
     pub last_probe: Option<Message>,
     /// All its dialogs, also those that have ended.
@@ -92,6 +94,7 @@ impl Agent {
             domain,
             link: Link::new(network, transport, local),
             transactions: Transactions::default(),
+            media_host: None,
             counter: 0,
             next_port: (41_000 + 1_000 * index) as u16,
             now: Instant::ZERO,
@@ -166,7 +169,8 @@ impl Agent {
 
     /// Binds a further media port.
     pub fn open_audio(&mut self) -> Audio {
-        let local = SocketAddr::new(self.link.at.ip(), self.next_port);
+        let host = self.media_host.unwrap_or(self.link.at.ip());
+        let local = SocketAddr::new(host, self.next_port);
         self.next_port += 2;
         Audio::new(self.link.network.as_ref(), local, self.profile.clone())
     }

@@ -110,9 +110,10 @@ impl Plan {
             .iter()
             .map(|fault| fault.until)
             .fold(CALM, Instant::max);
-        // An older program has none of these limits.
+        // An older program has none of these settings.
         if cut.only.is_none() && !has_old_program && !plan.old {
             limits::draw(&mut plan);
+            plan.add_third_hosts();
         }
         plan
     }
@@ -153,6 +154,13 @@ impl Plan {
             // A transfer can make three calls of a conversation.
             self.port_calls = (plain + 3 * conversations + PORT_CALLS_EXTRA) as u16;
         }
+    }
+
+    /// Moves the RTP of some worlds with strays to third hosts. Such a peer gets audio only once it has sent some, so
+    /// it must send often, and have no manner that delays that.
+    fn add_third_hosts(&mut self) {
+        let is_drawn = Rng::from_u64(self.seed ^ THIRD_HOSTS).below(2) == 0;
+        self.variety.third_hosts = is_drawn && self.stray_rtp && self.variety.manners.is_empty();
     }
 
     /// Adds the variety's behaviours to those drawn for each peer.
@@ -341,6 +349,7 @@ const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
 const OPTIONS: u64 = 0x0971_0A50_5123_0000;
 /// Separates the random stream of the older program's version.
 const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
+const THIRD_HOSTS: u64 = 0x7362_0005_0000_0037;
 const OVERLOAD_MAX: u32 = 120;
 /// More calls at the packet rate of such a world would slow it down.
 const CROWDED_CALLS_MAX: usize = 60;

@@ -268,7 +268,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         .await
         .expect("it was not fenced off")
         .expect("good resources");
-    let rtp_network = world.rtp_network().with_strays(plan.stray_rtp);
+    let rtp_network = world.rtp_network().for_plan(plan);
     let peer_state = PeerState::new(plan.variety.media.then_some(rtp_network));
     let peers = create_peers(plan, &mut world);
     let environment = world.peers();

@@ -59,6 +59,11 @@ impl<'a> Peer<'a> {
         self.change(|agent| user.clone_into(&mut agent.user))
     }
 
+    /// Has the media of its new dialogs at this host.
+    pub fn with_media_at(self, host: &str) -> Self {
+        self.change(|agent| agent.media_host = Some(host.parse().expect("an IP address")))
+    }
+
     /// Puts this header field into each initial INVITE.
     pub fn always(self, field: &str) -> Self {
         self.change(|agent| agent.usual.push(field.to_owned()))

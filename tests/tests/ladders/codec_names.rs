@@ -28,7 +28,7 @@ fn a_variant_in_an_offer_or_answer_is_accepted_and_keeps_its_spelling() {
             .receives("ACK")
             .talks_with(caller)
             .hangs_up_on(caller);
-        assert_eq!(ladder.records().last().unwrap()["codec_b"], recorded);
+        assert_eq!(ladder.record()["codec_b"], recorded);
     }
 }
 

@@ -49,6 +49,7 @@ mod t50_takeover;
 mod t50_usage;
 mod teams;
 mod tenants;
+mod third_address;
 mod tls;
 mod transfer;
 
