@@ -383,11 +383,14 @@ fn party_settings(features: &Features) -> String {
     let mut text = format!(
         "access.methods = ['INVITE', 'BYE', 'REGISTER', 'OPTIONS', 'UPDATE', 'INFO', 'REFER', 'NOTIFY']\nmedia.codecs = {codecs:?}\n"
     );
+    if features.has_any(&[Feature::SessionTimer, Feature::DialogCheck]) {
+        text += "timers.session_expires = 90\n";
+    }
     for (feature, line) in [
         (Feature::Info, "media.dtmf = 'info'\n"),
         (Feature::Inband, "media.dtmf = 'inband'\n"),
         (Feature::Srtp, "media.srtp = 'required'\n"),
-        (Feature::SessionTimer, "timers.session_expires = 90\n"),
+        (Feature::DialogCheck, "timers.dialog_check = 'always'\n"),
     ] {
         if features.has(feature) {
             text += line;

@@ -8,7 +8,7 @@ use machine::Rng;
 
 use super::feature::{Feature, Features, Scope};
 use super::{Outage, Script, Step, TenantScript};
-use crate::fault::{Fault, Who};
+use crate::fault::{Fault, Kind, Who};
 use crate::plan::{self, FIRST, Plan};
 use crate::services::{Health, Service};
 use crate::variety::Homes;
@@ -46,6 +46,9 @@ pub(crate) fn draw(plan: &mut Plan) {
             generator.queue_in_shard(tenant);
         }
     }
+    for tenant in &mut tenants {
+        generator.check_dialogs(tenant);
+    }
     plan.tenants = tenants;
     plan.outages = outages;
     plan.neighbours = crate::conversations::neighbours::draw(plan);
@@ -68,6 +71,8 @@ impl Generator<'_> {
                 Feature::Ipv6 => deployment.ipv6,
                 Feature::SecondInterface => deployment.second_interface,
                 Feature::Nat => deployment.nat,
+                // It depends on the conversations: see `check_dialogs`.
+                Feature::DialogCheck => return false,
                 _ => true,
             };
             self.rng.below(100) >= off_percent && is_available
@@ -90,6 +95,31 @@ impl Generator<'_> {
             second_carrier,
             paid_legs: None,
             conversations: Vec::new(),
+        }
+    }
+
+    /// Draws `timers.dialog_check` for the parties of calls that last long enough. An older program lacks the setting.
+    fn check_dialogs(&mut self, tenant: &mut TenantScript) {
+        let has_old_program = self.plan.old
+            || self
+                .plan
+                .faults
+                .iter()
+                .any(|fault| fault.kind == Kind::OldProgram);
+        let has_long_call = tenant
+            .conversations
+            .iter()
+            .any(|script| script.features.has(Feature::Long));
+        if has_old_program || !has_long_call {
+            return;
+        }
+        let check = Features([Feature::DialogCheck].into());
+        for party in [
+            &mut tenant.trunk,
+            &mut tenant.carrier,
+            &mut tenant.second_carrier,
+        ] {
+            party.0.extend(check.draw(&mut self.rng, &[Scope::Party]).0);
         }
     }
 

@@ -70,6 +70,8 @@ features! {
     Inband = ("inband", Party, 20),
     /// It has a session timer of 90 s.
     SessionTimer = ("session-timer", Party, 25),
+    /// `timers.dialog_check = "always"`, every 45 s.
+    DialogCheck = ("dialog-check", Party, 50),
     /// `media.mode = "direct"`.
     Direct = ("direct", Trunk, 12),
     /// The PBX authenticates by digest.
