@@ -105,6 +105,13 @@ pub struct Place {
 }
 
 impl Place {
+    /// Whether no connection can be opened to its device: it is behind NAT, or has no certificate.
+    pub fn needs_connection(&self) -> bool {
+        self.path.is_empty()
+            && self.flow.is_reliable()
+            && (self.behind_nat || self.flow.transport == Transport::Tls)
+    }
+
     /// The target of OPTIONS probes. `None` if the account is reachable only over its own connection, whose state
     /// already shows whether it is up.
     pub fn probe_target(&self) -> Option<SipTarget> {

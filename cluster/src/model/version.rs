@@ -162,6 +162,8 @@ gates! {
         records_foreign_streams,
         /// Whether CDRs name the sources of dropped media, which an older node would show to tenants.
         names_dropped_media,
+        /// Whether a call can use the SIP sockets of another home.
+        shares_sockets,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

@@ -15,9 +15,13 @@ use trunk::{Claims, Name, SipTarget, Transport, Trunk};
 
 use super::State;
 use super::digest::Mixer;
+use crate::model::connections::Connection;
 use crate::model::registration::{
     Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
 };
+
+/// A node reports a new connection within this time.
+const CONNECTION_REPORTED_MS: u64 = 500;
 
 /// An account: its trunk, and which of its accounts it is.
 pub(super) type AccountKey = (Name, u8);
@@ -182,7 +186,7 @@ impl Bindings {
         for at in sources(&binding.place) {
             self.sources.add(at, &key.0.0);
         }
-        if needs_connection(&binding.place) {
+        if binding.place.needs_connection() {
             self.connections
                 .insert((binding.place.flow.remote, key.clone()));
         }
@@ -271,6 +275,19 @@ impl State {
                 other == trunk || binding.place.flow.local == newest.place.flow.local
             })
             .then_some(newest)
+    }
+
+    /// Whether the connection of a binding's REGISTER is open, as far as its node has reported.
+    pub fn is_connected(&self, binding: &Binding, now: ClusterTime) -> bool {
+        let Place { flow, home, .. } = binding.place;
+        let connection = Connection {
+            local: flow.local,
+            remote: flow.remote,
+        };
+        let may_be_unreported = now.0 < binding.refreshed() + CONNECTION_REPORTED_MS;
+        self.home(home)
+            .is_some_and(|home| home.holder == Some(binding.node))
+            && (may_be_unreported || self.connections.contains(home, connection))
     }
 
     /// The addresses from which trunks are registered.
@@ -482,13 +499,6 @@ fn sources(place: &Place) -> impl Iterator<Item = SocketAddr> {
         place.port.unwrap_or(place.transport.default_port()),
     );
     std::iter::once(source).chain((place.flow.transport != Transport::Udp).then_some(listening))
-}
-
-/// Whether no connection can be opened to a device: it is behind NAT, or has no certificate.
-fn needs_connection(place: &Place) -> bool {
-    place.path.is_empty()
-        && place.flow.is_reliable()
-        && (place.behind_nat || place.flow.transport == Transport::Tls)
 }
 
 /// Whether a Contact of the REGISTER with this Call-ID refreshes, replaces or removes a binding.

@@ -31,6 +31,12 @@ impl Connections {
         self.by_home.get(&home).into_iter().flatten().copied()
     }
 
+    pub(super) fn contains(&self, home: HomeId, connection: Connection) -> bool {
+        self.by_home
+            .get(&home)
+            .is_some_and(|all| all.contains(&connection))
+    }
+
     pub(super) fn update(&mut self, update: &ConnectionUpdate) {
         for connection in &update.closed {
             self.remove(update.home, *connection);

@@ -135,7 +135,8 @@ impl State {
             .map(|((gateway, account), registration)| (gateway, *account, registration))
     }
 
-    /// An unexpired registration at a gateway's target, and its route. One made from `home` is preferred.
+    /// An unexpired registration at a gateway's target, and its route. One that is bound at a held home is preferred, and among
+    /// those one made from `home`, or else from its node.
     pub fn registration_route(
         &self,
         gateway: &Name,
@@ -173,8 +174,18 @@ impl State {
             let (route, until) = registration.way.as_ref()?;
             (*until > self.time && is_target(&route.target)).then_some((registration, route))
         };
+        let holder = |home| self.home(home).and_then(|home| home.holder);
+        let distance = |registration: &OutboundRegistration| {
+            u8::from(registration.home != home)
+                + u8::from(holder(registration.home) != holder(home))
+        };
         all.filter_map(unexpired_route)
-            .min_by_key(|(registration, _)| registration.home != home)
+            .min_by_key(|(registration, _)| {
+                (
+                    holder(registration.home).is_none() || !registration.is_bound(self.time),
+                    distance(registration),
+                )
+            })
     }
 
     /// Whether the carrier's calls can arrive by a registration: its last REGISTER has succeeded, the binding has not

@@ -34,7 +34,7 @@ frozen_enum! { Change = record::Change {
 frozen! { Admit = record::Admit {
     ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Facts,
     emergency: bool, ports: Option<Ports>, started_at: WallTime, proof: Option<auth::Use>
-} }
+} + placed_by }
 
 frozen! { Refuse = record::Refuse {
     key: InviteKey, party: Party, tenant: Option<Name>, facts: Facts, status: u16, reason: String, started_at: WallTime,
@@ -49,9 +49,9 @@ frozen! { Plan = trunk::Plan {
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
-} + forwards, service, headers, restricted }
+} + forwards, service, headers, restricted, from_former_source }
 
-frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } }
+frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } + local }
 
 frozen! { Forwarded = trunk::Forwarded { trunk: Name, tenant: Option<Name>, called: String, windows: Vec<Name> } + routing_number, rating }
 

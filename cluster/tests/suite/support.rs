@@ -275,6 +275,7 @@ pub fn target(gateway: &str) -> Target {
         service: None,
         headers: None,
         restricted: None,
+        from_former_source: None,
     }
 }
 
@@ -292,6 +293,7 @@ pub fn flow() -> Flow {
 pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
     Admit {
         ingress: flow(),
+        placed_by: None,
         invite: Bytes::from_static(b"INVITE sip:+31201234567@example.net SIP/2.0\r\n\r\n"),
         key: InviteKey {
             dialog: u128::from(n),

@@ -31,6 +31,7 @@ use crate::sip::registered_addresses::RegisteredAddresses;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::shared_names::SharedNames;
 use crate::sip::silent_contacts::SilentContacts;
+use crate::sip::socket_directory::SocketDirectory;
 use crate::sip::source_names::SourceNames;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -187,7 +188,8 @@ impl Base {
         let site = site.clone();
         let homes = Arc::new(Homes::default());
         let lease = Arc::new(Lease::new(site.clone()));
-        let forwarding = Arc::new(Forwarding::new(site.clone()));
+        let sockets = Arc::new(SocketDirectory::new(site.clone(), lease.clone()));
+        let forwarding = Arc::new(Forwarding::new(site.clone(), sockets));
         let (counters, streams) = streams(&site, sink);
         let transport = TransportLayer::new(
             &site,

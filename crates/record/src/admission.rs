@@ -7,7 +7,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Caller, Name, Party, Plan};
 
 use crate::Fingerprint;
-use crate::{Facts, Flow, Ports};
+use crate::{Facts, Flow, NodeId, Ports};
 
 /// The admission of a call. Committed before the caller is sent 100.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -48,6 +48,9 @@ pub struct Admit {
     /// The nonce use that authenticated the caller; it is accepted only once (RFC 7616 §3.4).
     #[serde(index = 12, skip_serializing_if = "Option::is_none")]
     pub proof: Option<auth::Use>,
+    /// The node whose API has placed the call at another node's virtual IP. Since version 17.
+    #[serde(index = 13, skip_serializing_if = "Option::is_none")]
+    pub placed_by: Option<NodeId>,
 }
 
 impl Admit {

@@ -44,6 +44,7 @@ events! {
     Rehomed "rehomed" "The call moved to another address, and both parties accepted that."
     NotRehomed "not-rehomed" "A party could not be given the call's new address."
     MovedToNodeAddress "moved-to-node-address" "A party was given a node's own address while the virtual IP was moving."
+    FormerSource "former-source" "A target refused or ignored the address of its registration, or the virtual IP of a placed call, and was [tried from another](../operate/source-addresses.md#the-second-try)."
     OutsideRegion "outside-region" "The node had no address in a trunk's `region`."
     TargetRefused "target-refused:WHY" "A host was skipped because [its tenant may not name it](../operate/tenant-targets.md): `foreign-address` or `private-address`."
     ForwardRefused "forward-refused" "A number among the targets was skipped, as when its trunk is suspended or the number is blocked."

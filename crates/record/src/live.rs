@@ -427,7 +427,7 @@ impl CallRecord {
     }
 
     /// Whether an attempt at `target` of its plan goes on with the call that its party was last offered: with credentials,
-    /// at another host, or after a redirect.
+    /// at another host, from another address, or after a redirect.
     pub fn continues_at(&self, attempt: &Attempt, at: u16, target: &Target) -> bool {
         fn number(forwarded: Option<&Forwarded>) -> Option<&str> {
             forwarded.map(|leg| leg.called.as_str())
@@ -439,7 +439,7 @@ impl CallRecord {
         let is_added = usize::from(at.saturating_sub(attempt.from_target)) < attempt.onward.len();
         last.party == target.party
             && number(last.forwarded.as_deref()) == number(target.forwarded.as_deref())
-            && (!is_added || target.redirected.is_some())
+            && (!is_added || target.redirected.is_some() || target.from_former_source.is_some())
     }
 
     /// Gives up a slot of the current target.

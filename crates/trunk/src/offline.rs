@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use crate::{
-    Claims, Demotion, Hop, Host, KnownAddresses, Name, Registered, Registration, Registrations,
-    SipTarget, TargetHealth,
+    Claims, Demotion, Hop, Host, KnownAddresses, Name, Party, Registered, Registration,
+    Registrations, SipTarget, TargetHealth,
 };
 
 /// Nothing is registered, every target is healthy, and only the resources own addresses.
@@ -13,6 +13,10 @@ pub struct Offline;
 
 impl Registrations for Offline {
     fn bindings(&self, _: &Name, _: u8) -> Vec<(u32, Registered)> {
+        Vec::new()
+    }
+
+    fn local_ends(&self, _: &Party, _: Hop) -> Vec<SocketAddr> {
         Vec::new()
     }
 

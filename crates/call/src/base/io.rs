@@ -84,6 +84,8 @@ pub enum Input {
     Unreachable(Flow),
     /// The peer or the network has closed the connection of this flow. Messages in either direction may be lost.
     Disconnected(Flow),
+    /// The other home through which a side's messages pass has changed hands, or is lost.
+    SourceMoved(Side),
     /// An initial INVITE was lost with several connections along this flow. Its peer may have received it.
     InviteLost(Flow),
     /// The answer to `Output::Locate`; empty if the name leads nowhere.

@@ -99,6 +99,32 @@ impl Call {
         }
     }
 
+    /// The other home through which a side's messages pass has lost its connections, and perhaps its address.
+    pub(super) fn source_moved(&mut self, side: Side) {
+        let Some(flow) = self.flow_mut(side).copied() else {
+            return;
+        };
+        if !self.cx.is_active() || self.dialogs.replace_lost_contact(&mut self.cx, side) {
+            return;
+        }
+        if side == Side::Egress
+            && let Some(dialer) = &mut self.dialer
+            && dialer.is_calling(&self.cx)
+        {
+            if !self.cx.context().can_send_from(flow.transport, flow.local) {
+                // The callee would respond to the lost address.
+                return self.attempt_failed(503, None);
+            }
+            if !dialer.has_response() {
+                // No copy of the INVITE may have left yet.
+                dialer.postpone_timers(self.cx.now() + self.cx.times().t2);
+            }
+        }
+        if flow.is_reliable() {
+            self.disconnected(flow);
+        }
+    }
+
     /// Fails the attempt whose INVITE is lost. Its transaction goes on, so that a late response gets CANCEL or BYE.
     pub(super) fn invite_lost(&mut self, lost: Flow) {
         let unanswered = self

@@ -90,7 +90,8 @@ impl Call {
 
     /// More ports were drawn, or none are free: then the streams that want them are refused.
     pub(super) fn ports_drawn(&mut self, more: Option<Ports>) {
-        let local = self.flow_mut(Side::Ingress).map(|flow| flow.local);
+        let caller = self.flow_mut(Side::Ingress).copied();
+        let local = caller.map(|flow| self.cx.home_address(flow));
         let awaits_commit = match (more, local) {
             (Some(more), Some(local)) => self.media.add_ports(&mut self.cx, more, local),
             _ => false,

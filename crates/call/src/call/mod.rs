@@ -206,6 +206,7 @@ impl Call {
         }
         self.dialogs
             .follow_bindings(&mut self.cx, &mut self.media, Sides::default());
+        self.dialogs.follow_local_addresses(&self.cx);
         self.follow_caller();
         true
     }
@@ -230,6 +231,7 @@ impl Call {
             Input::Applied(outcome) => self.applied(outcome),
             Input::Unreachable(flow) => self.unreachable(flow),
             Input::Disconnected(flow) => self.disconnected(flow),
+            Input::SourceMoved(side) => self.source_moved(side),
             Input::InviteLost(flow) => self.invite_lost(flow),
             Input::Located(hops) => self.dial(|dialer, cx, media| dialer.located(cx, media, hops)),
             Input::PeerLocated(name, hops) => {

@@ -230,7 +230,8 @@ impl Call {
         if ports == RestoredPorts::Changed
             && let Some(caller) = dialogs.legs().get(Side::Ingress)
         {
-            media.propose_ports(cx, caller.flow().local, Waiting::Lazy);
+            let local = cx.home_address(caller.flow());
+            media.propose_ports(cx, local, Waiting::Lazy);
         }
         let mut commits_first = media.is_anchored() && to_rehome != Sides::default();
         if planted("moved-sdp-uncommitted") {

@@ -15,6 +15,7 @@ use crate::call::Call;
 use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
+use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::{Dialer, DialerEvent};
 use crate::setup::early::with_tag;
 use crate::wire::reject;
@@ -281,7 +282,7 @@ impl Call {
         match dialer.try_next(
             cx,
             media,
-            (status, response),
+            Failure { status, response },
             dialogs.early().len() > 0,
             application.is_some(),
         ) {

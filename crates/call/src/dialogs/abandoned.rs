@@ -140,7 +140,7 @@ impl Abandoned {
         let Some((_, PastAttempt { uri, routes, .. })) = past else {
             return;
         };
-        let flow = cx.flow_here(flow).unwrap_or(flow);
+        let flow = cx.flow_back(flow).unwrap_or(flow);
         let mut out = Vec::with_capacity(320);
         let mut writer = Writer::request(&mut out, Method::Ack, uri.as_bytes());
         writer

@@ -59,7 +59,7 @@ impl Dialogs {
         {
             dialog.set_default_route(route);
         }
-        let mut leg = Leg::new(Side::Egress, dialog, cx.flow_here(flow).unwrap_or(flow));
+        let mut leg = Leg::new(Side::Egress, dialog, cx.flow_back(flow).unwrap_or(flow));
         let offer = if sent.offered {
             None
         } else {
@@ -107,15 +107,29 @@ impl Dialogs {
         let target = record.target()?;
         let transport = target.transport;
         let remote = target_address(target)?;
-        // Only its address towards the caller is on record; for the same transport it is that towards the callee.
-        let old = record.admit.ingress;
+        let registered = cx.registered_local(
+            target,
+            trunk::Hop {
+                transport,
+                address: remote,
+            },
+        );
+        let old = match registered {
+            Some(local) => Flow {
+                transport,
+                local,
+                ..record.admit.ingress
+            },
+            // Only its address towards the caller is on record; for the same transport it is that towards the callee.
+            None => record.admit.ingress,
+        };
         let is_known = old.transport == transport
             && old.local.port() > 0
             && old.local.is_ipv4() == remote.is_ipv4();
         if !is_known {
             return None;
         }
-        let local = cx.context().address(transport, remote)?;
+        let local = registered.or_else(|| cx.context().address(transport, remote))?;
         let flow = Flow {
             remote,
             connection: 0,

@@ -119,8 +119,17 @@ impl Leg {
         );
         Leg {
             known_at: state.flow.local,
-            ..Leg::new(side, dialog, cx.leg_flow(state))
+            ..Leg::new(side, dialog, cx.leg_flow(side, state))
         }
+    }
+
+    /// A replaced leg. Its party is no longer that of its side, and it stays at the address that its peer knows.
+    pub fn restore_replaced(cx: &CallContext, side: Side, state: &LegState) -> Leg {
+        let mut leg = Leg::restore(cx, side, state, Duration::ZERO);
+        if let Some(flow) = cx.flow_back(state.flow) {
+            leg.flow.local = flow.local;
+        }
+        leg
     }
 
     /// The side whose party's settings apply.

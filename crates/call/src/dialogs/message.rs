@@ -375,8 +375,11 @@ impl CallProfile {
         );
         let targets = matches!(kind, Kind::Invite | Kind::Update);
         if targets && reply.status < 300 {
-            // A request sent to another home's address gets our Contact, so that later requests come here.
-            let flow = self.flow_here(received.flow).unwrap_or(received.flow);
+            // A request sent to another home's address gets our Contact, so that later requests come here, unless
+            // the leg depends on that address.
+            let flow = self
+                .flow_of(received.side, received.flow)
+                .unwrap_or(received.flow);
             self.push_contact(
                 writer.buffer(),
                 received.side,

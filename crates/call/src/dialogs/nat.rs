@@ -100,6 +100,30 @@ impl Dialogs {
         }
     }
 
+    /// Moves each leg to our address at which its peer is registered now, or away from one that is lost.
+    pub fn follow_local_addresses(&mut self, cx: &CallContext) {
+        for side in Side::BOTH {
+            let Some(leg) = self.legs.get_mut(side) else {
+                continue;
+            };
+            let Some(local) = cx.new_local(side, leg.flow) else {
+                continue;
+            };
+            let before = std::mem::replace(&mut leg.flow.local, local);
+            leg.flow.connection = 0;
+            for sent in self.exchanges.all_sent() {
+                if sent.side != side || sent.flow.local != before {
+                    continue;
+                }
+                sent.flow.local = local;
+                if sent.flow.is_reliable() && !sent.client.is_final() {
+                    // No timer retransmits it.
+                    sent.again_at = Some(cx.now());
+                }
+            }
+        }
+    }
+
     /// The peer of a side has sent a request along `flow`. If its registration names a lost connection, its other calls
     /// need this one.
     pub fn report_reconnection(&self, cx: &mut CallContext, side: Side, flow: Flow) {

@@ -188,7 +188,7 @@ fn restore(dialogs: &Dialogs, cx: &CallContext, pending: &PendingInvite) -> Opti
     let flow = if pending.flow.is_reliable() {
         leg.flow
     } else {
-        cx.flow_here(pending.flow)?
+        cx.flow_of(pending.side, pending.flow)?
     };
     Some(Incoming {
         key: cx.transaction_key(&message.view()),

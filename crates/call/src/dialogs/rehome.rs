@@ -17,7 +17,7 @@ use crate::base::hangup::Hangup;
 use crate::base::io::Event;
 use crate::base::sides::Sides;
 use crate::dialogs::exchange::{Exchange, Kind};
-use crate::dialogs::leg::Fallback;
+use crate::dialogs::leg::{Fallback, Leg};
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 
@@ -76,19 +76,13 @@ impl Dialogs {
                 .map(|leg| (leg.flow, leg.dialog.state()))?;
             let role = state.role;
             let cseq = state.invite_cseq;
-            self.rehoming.get_or_insert_with(|| {
-                Box::new(Rehoming {
-                    cause: Cause::Move,
-                    until: Sides::default(),
-                })
-            });
-            if cx.flow_here(flow).is_none() {
+            if cx.flow_of(side, flow).is_none() {
                 return Some(Hangup::ours("no address of the new home reaches the peer"));
             }
             if cx.is_outside_region(side, media.is_anchored()) {
                 cx.note(CdrEvent::OutsideRegion);
             }
-            self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
+            self.begin_move(cx, side);
             if !cx.may_reinvite(side) {
                 self.not_moved(cx, side);
             } else if flow.is_internal() && role == dialog::Role::Uas {
@@ -104,6 +98,35 @@ impl Dialogs {
         }
         self.finish_rehoming(cx);
         None
+    }
+
+    /// Gives a peer a new Contact if the one that it has was at another node's own address, which is lost. Returns whether
+    /// it was.
+    pub fn replace_lost_contact(&mut self, cx: &mut CallContext, side: Side) -> bool {
+        let is_lost = |leg: &Leg| {
+            !leg.flow.is_internal() && !cx.context().can_send_from(leg.flow.transport, leg.known_at)
+        };
+        if !self.legs.get(side).is_some_and(is_lost) {
+            return false;
+        }
+        self.begin_move(cx, side);
+        if cx.may_reinvite(side) {
+            self.rehome_later(cx, side, REGISTRATION_WAIT);
+        } else {
+            self.not_moved(cx, side);
+            self.finish_rehoming(cx);
+        }
+        true
+    }
+
+    fn begin_move(&mut self, cx: &CallContext, side: Side) {
+        self.rehoming.get_or_insert_with(|| {
+            Box::new(Rehoming {
+                cause: Cause::Move,
+                until: Sides::default(),
+            })
+        });
+        self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
     }
 
     pub const fn is_rehoming(&self) -> bool {
@@ -314,3 +337,6 @@ const INTERNAL_WAIT: Duration = Duration::from_millis(300);
 
 /// The interval at which a re-INVITE checks whether the home's address has arrived.
 const ADDRESS_WAIT: Duration = Duration::from_millis(250);
+
+/// The time in which another node registers with a carrier in the place of a lost one.
+const REGISTRATION_WAIT: Duration = Duration::from_secs(2);

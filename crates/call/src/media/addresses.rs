@@ -100,6 +100,17 @@ impl Media {
         }
     }
 
+    /// Chooses the interface for an attempt along `flow`, at the node's own address if the callee admits no virtual IP.
+    pub(super) fn choose_callee_interface(&mut self, profile: &CallProfile, flow: Flow) {
+        self.interfaces.egress = profile.context().media_interface(flow, None);
+        if let Some(fallback) = self.fallback_mut(Side::Egress)
+            && let Some(own) = &profile.context().fallback
+        {
+            fallback.interface = own.media_interface(flow, None);
+            fallback.is_in_use = profile.avoids_virtual_ip();
+        }
+    }
+
     /// An offer is answered in its own address family (RFC 6157 §4.1).
     pub(super) fn follow_family(&mut self, profile: &CallProfile, side: Side, offer: &[u8]) {
         let context = profile.context();

@@ -441,7 +441,7 @@ impl Media {
             // The callee has refused another offer of this session (RFC 3264 §8).
             self.versions.egress = earlier.into();
         }
-        self.interfaces.egress = profile.context().media_interface(flow, None);
+        self.choose_callee_interface(profile, flow);
         let offer = self.invited();
         self.asks_offer = offer.is_empty();
         self.under_tls.egress = flow.is_confidential();

@@ -139,7 +139,13 @@ fn admit(
     examined: Examined,
     ports: Option<Ports>,
 ) -> Admit {
+    let placed_by = if arrival.flow.is_internal() {
+        placing::placed_by(&arrival.invite.view())
+    } else {
+        None
+    };
     Admit {
+        placed_by,
         ingress: arrival.flow,
         invite: arrival.invite.bytes().clone(),
         key,

@@ -122,7 +122,7 @@ impl Transferring<'_> {
         let own_flow = if theirs.is_empty() {
             None
         } else {
-            self.cx.flow_here(flow)
+            self.cx.flow_of(side, flow)
         };
         let own_flow = own_flow
             .ok_or_else(|| reject::media("transfer: an INVITE with Replaces needs an offer"))?;

@@ -475,6 +475,7 @@ fn write_invite(
     if let Some(replaces) = &to.replaces {
         writer.named(b"Replaces", &[replaces]);
     }
+    placing::push_placed_by(writer.buffer(), profile.placed_by());
     writer.buffer().extend_from_slice(&to.lines);
     if let Some((spec, is_restricted)) = &to.target {
         writer

@@ -72,7 +72,7 @@ impl Former {
     }
 
     pub fn restore(cx: &CallContext, legs: &mut Legs, record: &FormerLeg) -> Former {
-        let mut leg = Leg::restore(cx, record.side, &record.leg, Duration::ZERO);
+        let mut leg = Leg::restore_replaced(cx, record.side, &record.leg);
         if record.has_left {
             leg.dialog_mut().end();
         }

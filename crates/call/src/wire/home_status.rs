@@ -2,11 +2,15 @@
 
 use std::fmt::Debug;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
-use record::CallId;
-use trunk::{Features, Name, PartyResource, TenantId};
+use record::{CallId, NodeId};
+use trunk::{Features, Name, PartyResource, TenantId, Transport};
+
+use crate::wire::context::Context;
+use crate::wire::interface::Interface;
 
 /// The state of a home at the node that holds it.
 pub trait HomeStatus: Debug + Send + Sync {
@@ -33,6 +37,15 @@ pub trait HomeStatus: Debug + Send + Sync {
 
     /// While a hook is still moving the home's address to this machine: how long its calls wait for it.
     fn awaits_address(&self) -> Option<Duration>;
+
+    /// The interface of a SIP socket of any home, if its holder can send for this node now.
+    fn shared_interface(&self, transport: Transport, local: SocketAddr) -> Option<Interface>;
+
+    /// The SIP sockets at a node's own addresses.
+    fn sockets_of(&self, node: NodeId, transport: Transport) -> Vec<SocketAddr>;
+
+    /// The home at the node's own address.
+    fn own_home(&self) -> Option<Arc<Context>>;
 }
 
 /// What the replicated state knows about the calls of the whole cluster.
@@ -90,6 +103,18 @@ impl HomeStatus for Standalone {
     }
 
     fn awaits_address(&self) -> Option<Duration> {
+        None
+    }
+
+    fn shared_interface(&self, _: Transport, _: SocketAddr) -> Option<Interface> {
+        None
+    }
+
+    fn sockets_of(&self, _: NodeId, _: Transport) -> Vec<SocketAddr> {
+        Vec::new()
+    }
+
+    fn own_home(&self) -> Option<Arc<Context>> {
         None
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use record::Flow;
 use sip::{push_host_port, push_number};
-use trunk::{Name, Party, Transport};
+use trunk::{Hop, Name, Party, Transport};
 
 use crate::wire::client_request::push_name;
 use crate::wire::context::{Context, settings};
@@ -44,10 +44,37 @@ impl Interface {
         }
     }
 
-    fn is_local(&self, peer: IpAddr) -> bool {
+    /// Whether a peer is in its local networks.
+    pub fn is_local(&self, peer: IpAddr) -> bool {
         self.local_networks
             .iter()
             .any(|network| network.contains(&peer.to_canonical()))
+    }
+
+    /// Whether peers know it by one of these addresses.
+    pub fn is_among(&self, addresses: &[IpAddr]) -> bool {
+        let advertised = self.advertise.as_ref().and_then(|host| host.parse().ok());
+        addresses
+            .iter()
+            .any(|address| *address == self.bound || Some(*address) == advertised)
+    }
+
+    /// Writes our host and port as the peer of a flow from this interface is to use them.
+    pub fn push_address(&self, out: &mut Vec<u8>, flow: &Flow) {
+        if self.is_local(flow.remote.ip()) {
+            return push_host_port(out, flow.local);
+        }
+        if push_name(out, flow.transport, flow.local, || self.tls_name.as_deref()) {
+            return;
+        }
+        let Some(host) = &self.advertise else {
+            return push_host_port(out, flow.local);
+        };
+        out.extend_from_slice(host.as_bytes());
+        if flow.local.port() != flow.transport.default_port() {
+            out.push(b':');
+            push_number(out, u32::from(flow.local.port()));
+        }
     }
 
     /// The address in the SDP for peers outside the local networks.
@@ -64,13 +91,41 @@ pub(crate) struct MediaInterface {
 }
 
 impl Context {
-    /// Whether calls of this home can send from a local address.
+    /// Whether a local address is one of this home.
     pub fn has_socket(&self, transport: Transport, local: SocketAddr) -> bool {
         self.addresses.contains(&(transport, local))
             || self
                 .fallback
                 .as_ref()
                 .is_some_and(|fallback| fallback.has_socket(transport, local))
+    }
+
+    /// Whether calls of this home can send from a local address: by its own socket, or through the holder of another home.
+    pub(crate) fn can_send_from(&self, transport: Transport, local: SocketAddr) -> bool {
+        self.has_socket(transport, local)
+            || self.status.shared_interface(transport, local).is_some()
+    }
+
+    /// Whether a party's host may be sent requests from a local address of any home. The party's `access.interface` and
+    /// its region come before a registration.
+    pub(crate) fn may_serve(&self, party: &Party, host: Hop, local: SocketAddr) -> bool {
+        let shared;
+        let interface = if self.has_socket(host.transport, local) {
+            self.interface_at(local.ip())
+        } else {
+            shared = self.status.shared_interface(host.transport, local);
+            shared.as_ref()
+        };
+        let Some(interface) = interface else {
+            return false;
+        };
+        let named = settings(&self.resources, party)
+            .and_then(|settings| settings.access.interface.as_ref());
+        local.is_ipv4() == host.address.is_ipv4()
+            && named.is_none_or(|name| interface.name.as_ref() == Some(name))
+            && party
+                .region(&self.resources)
+                .is_none_or(|region| interface.is_among(&region.signalling))
     }
 
     fn interface_at(&self, local: IpAddr) -> Option<&Interface> {
@@ -141,23 +196,26 @@ impl Context {
 
     /// Writes our host and port as the peer of a flow is to use them.
     pub(crate) fn push_address(&self, out: &mut Vec<u8>, flow: &Flow) {
-        let interface = self
-            .interface_at(flow.local.ip())
-            .or(self.interfaces.first());
-        let public = interface.filter(|interface| !interface.is_local(flow.remote.ip()));
-        if push_name(out, flow.transport, flow.local, || {
-            public?.tls_name.as_deref()
-        }) {
-            return;
+        if let Some(interface) = self.interface_at(flow.local.ip()) {
+            return interface.push_address(out, flow);
         }
-        let Some(host) = public.and_then(|interface| interface.advertise.as_ref()) else {
-            return push_host_port(out, flow.local);
-        };
-        out.extend_from_slice(host.as_bytes());
-        if flow.local.port() != flow.transport.default_port() {
-            out.push(b':');
-            push_number(out, u32::from(flow.local.port()));
+        let shared = self.status.shared_interface(flow.transport, flow.local);
+        match shared.as_ref().or(self.interfaces.first()) {
+            Some(interface) => interface.push_address(out, flow),
+            None => push_host_port(out, flow.local),
         }
+    }
+
+    /// The index of this home's interface that has the name and family of the one from which another home sends a flow.
+    fn counterpart(&self, flow: Flow) -> Option<usize> {
+        let name = self
+            .status
+            .shared_interface(flow.transport, flow.local)?
+            .name?;
+        self.interfaces.iter().position(|interface| {
+            interface.name.as_ref() == Some(&name)
+                && interface.bound.is_ipv4() == flow.local.is_ipv4()
+        })
     }
 
     /// The media address for the peer of a flow: that of the flow's interface, in the family of the peer's SDP.
@@ -168,6 +226,7 @@ impl Context {
                 .position(|interface| interface.bound == local.ip())
         };
         let index = at(flow.local)
+            .or_else(|| self.counterpart(flow))
             .or_else(|| at(self.address(flow.transport, flow.remote)?))
             .unwrap_or(0);
         // The far end of an internal leg is a node of this cluster.

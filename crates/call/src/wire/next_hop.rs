@@ -55,7 +55,8 @@ impl PeerSource {
         let ours = context.has_socket(transport, address);
         // The transport finds an address in the request by itself once the connection is gone, but not the host of a name.
         let is_lost = || self.literal(uri).is_none() && self.has_lost_connection(context);
-        if ours || self.is_behind_nat(address.ip()) || (self.has_connection() && !is_lost()) {
+        if ours || self.is_behind_nat(address.ip()) || (self.has_connection(context) && !is_lost())
+        {
             return self.flow;
         }
         let is_here =
@@ -160,8 +161,15 @@ impl PeerSource {
 
     /// Exception: a dialog stays on the connection that carries it. Once that is gone, the peer is dialled at its
     /// listening address ([`PeerSource::dialled`]).
-    fn has_connection(self) -> bool {
-        self.flow.transport != Transport::Udp && self.flow.connection != 0
+    fn has_connection(self, context: &Context) -> bool {
+        let Flow {
+            transport,
+            local,
+            connection,
+            ..
+        } = self.flow;
+        // A connection of another node has no number here.
+        transport != Transport::Udp && (connection != 0 || !context.has_socket(transport, local))
     }
 
     /// Whether the connection was one of this node, and is closed.
@@ -370,6 +378,15 @@ pub(crate) fn current_address(
     for (_, binding) in registrations.bindings(name, *account) {
         let port = binding.port.unwrap_or(Transport::Tcp.default_port());
         let address = binding.host.ip().map(|ip| SocketAddr::new(ip, port));
+        if address == Some(planned)
+            && target.from_former_source.is_some()
+            && binding.route.is_empty()
+        {
+            // The connection of its REGISTER ends at another address of ours.
+            return address_of(&binding.uri)
+                .filter(|contact| contact.ip() == planned.ip())
+                .or(address);
+        }
         if address == Some(planned) {
             return address;
         }

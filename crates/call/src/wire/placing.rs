@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use record::{Fingerprint, InviteKey};
+use record::{Fingerprint, InviteKey, NodeId};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Party, Resources, TargetSpec, TenantId};
 
@@ -15,6 +15,7 @@ use crate::wire::party_assertion::PartyAssertion;
 pub(crate) const INTERNAL: &[u8] = b"Banyan-";
 const TARGET: &str = "Banyan-Target";
 const CONNECT: &str = "Banyan-Connect";
+const PLACED_BY: &str = "Banyan-Placed-By";
 const HOST: &str = "placed.invalid";
 
 /// A call to place.
@@ -42,8 +43,13 @@ impl Placing {
         self.tenant.is_some() && resources.tenant_id_of_trunk(self.party.name()) != self.tenant
     }
 
-    /// Its INVITE, at a home.
-    pub fn invite(&self, context: &Context) -> Option<Bytes> {
+    /// Its INVITE, for a home with this media address. `placed_by` is this node, if another holds that home.
+    pub fn invite(
+        &self,
+        context: &Context,
+        media: IpAddr,
+        placed_by: Option<NodeId>,
+    ) -> Option<Bytes> {
         if self.has_lost_trunk(&context.resources) {
             return None;
         }
@@ -96,10 +102,8 @@ impl Placing {
             CONNECT.as_bytes(),
             &[written(second, self.is_restricted).as_bytes()],
         );
-        writer.body(
-            b"application/sdp",
-            offer(context.interfaces.first()?.media).as_bytes(),
-        );
+        push_placed_by(writer.buffer(), placed_by);
+        writer.body(b"application/sdp", offer(media).as_bytes());
         let invite = PartyAssertion::new(self.party.clone(), None).attach(
             &context.secret,
             &Message::parse(&out, Framing::Datagram).ok()?,
@@ -181,4 +185,17 @@ pub(crate) fn target(invite: &Message<'_>) -> Option<(TargetSpec, bool)> {
 /// The second target in the INVITE of a placed call.
 pub(crate) fn second_target(invite: &Message<'_>) -> Option<(TargetSpec, bool)> {
     read(invite.find(CONNECT.as_bytes())?)
+}
+
+/// Writes the header line that names the node whose API has placed a call at another node, if one has.
+pub(crate) fn push_placed_by(out: &mut Vec<u8>, node: Option<NodeId>) {
+    if let Some(NodeId(node)) = node {
+        out.extend(format!("{PLACED_BY}: {node}\r\n").bytes());
+    }
+}
+
+/// The node in that line of an internal INVITE.
+pub(crate) fn placed_by(invite: &Message<'_>) -> Option<NodeId> {
+    let digits = std::str::from_utf8(invite.find(PLACED_BY.as_bytes())?).ok()?;
+    digits.parse().ok().map(NodeId)
 }

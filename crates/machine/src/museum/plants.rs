@@ -410,6 +410,11 @@ pub static PLANTS: &[Plant] = &[
         .by_test("an_earlier_stream_stays_out_of_the_next_call_also_after_a_takeover"),
     plant("foreign-stream-forgotten", "a successor forwards the stream of an earlier call", "I-37")
         .by_test("an_earlier_stream_stays_out_of_the_next_call_also_after_a_takeover"),
+    plant("leg-ignores-registration", "an INVITE leaves from its call's home, which a NAT does not admit", "I-82"),
+    plant("former-source-untried", "a peer that admits only the call's home gets no call", "I-82")
+        .by_test("a_leg_that_gets_403_or_no_response_is_tried_again_from_the_home_of_its_call"),
+    plant("moved-source-unnoticed", "a call outlasts the address to which its peer sends the BYE", "I-82")
+        .by_test("an_answered_call_leaves_nothing_behind_at_own_addresses"),
     plant("salvaged-without-the-last-entries", "a lost shard's calls lack what its log has", "I-31")
         .by_test("the_last_node_of_a_shard_brings_the_last_change_of_a_call_though_it_has_restarted"),
     plant(

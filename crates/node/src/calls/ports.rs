@@ -159,7 +159,7 @@ fn within(home: &Home, ranges: Ranges) -> [RangeInclusive<u16>; 2] {
     })
 }
 
-/// Takes ports of the node's own home for one side of a call, while a hook is still moving the address of the call's home.
+/// Takes ports of the node's own home for one side of a call whose peer can't reach the call's floating home.
 pub(crate) fn borrow(
     calls: &Calls,
     home: &Home,
@@ -170,7 +170,7 @@ pub(crate) fn borrow(
     let own = calls
         .common
         .homes
-        .get(home.context().fallback.as_ref()?.home)?;
+        .get(home.context().status.own_home()?.home)?;
     let [ingress, egress] = within(&own, ranges);
     let mut table = lock(&calls.table);
     let live = table.get_mut(call)?;

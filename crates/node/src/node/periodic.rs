@@ -9,6 +9,7 @@ use crate::calls::actor::call::Msg;
 use crate::calls::paid_calls;
 use crate::calls::suspended_calls::SuspendedCalls;
 use crate::parts::Parts;
+use crate::takeover::moved_sources::MovedSources;
 
 /// The interval at which relay events are polled and scheduling delay is measured.
 const TICK: Duration = Duration::from_millis(40);
@@ -48,14 +49,19 @@ async fn enforce_lease(parts: Arc<Parts>) {
     }
 }
 
-/// Measures scheduling delay, watches free ports, and passes relay events and queue turns to their calls. Never returns.
+/// Measures scheduling delay, watches free ports and other homes, and passes relay events and queue turns to their calls. Never returns.
 async fn tick(parts: Arc<Parts>) {
     let mut events = Vec::new();
+    let mut moved_sources = MovedSources::default();
     loop {
         let due = parts.site.now().next_tick(TICK);
         parts.site.world.spawn.sleep_until(due).await;
         parts.overload.tick(due);
         parts.calls.tick();
+        moved_sources.check(&parts.switch);
+        parts
+            .transport
+            .repeat_forwarded(|call| parts.calls.has(call));
         // Without a lease, a floating home's ports may be another process's already.
         let has_lease = parts.site.cluster.may_send();
         for home in parts.homes.all() {

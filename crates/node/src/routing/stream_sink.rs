@@ -136,9 +136,13 @@ impl Sink for StreamSink {
         }
         let calls = lock(&switch.connection_calls).remove(peer.connection);
         for call in calls {
-            switch
-                .calls
-                .send(call, Msg::input(Input::Disconnected(flow)));
+            if switch.calls.has(call) {
+                switch
+                    .calls
+                    .send(call, Msg::input(Input::Disconnected(flow)));
+            } else {
+                switch.forwarding.report_closed(call, &flow);
+            }
         }
     }
 }
@@ -155,8 +159,9 @@ fn note_message(switch: &Switch, flow: Flow, bytes: &[u8]) {
             .calls
             .by_key(&route::invite_key(&switch.site.secret, &message)?)
     });
-    if let Some(call) = call.filter(|call| switch.calls.has(*call)) {
-        lock(&switch.connection_calls).insert(flow, call, |call| switch.calls.has(call));
+    let is_live = |call| switch.calls.has(call) || switch.forwarding.node_of(call).is_some();
+    if let Some(call) = call.filter(|call| is_live(*call)) {
+        lock(&switch.connection_calls).insert(flow, call, is_live);
     }
 }
 

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use call::{CallId, Context, Flow, Input, NodeId, route};
+use call::{CallId, Context, Flow, Input, route};
 use machine::museum::planted;
 use sip::verdict::{self, Rules, Verdict};
 use sip::{Framing, Message, Method, OwnedMessage, ParseError};
@@ -27,7 +27,7 @@ use crate::routing::invite::Invites;
 use crate::sip::client_request::{ClientRequests, RequestEvent};
 use crate::sip::connection_calls::ConnectionCalls;
 use crate::sip::expiring_addresses::{ExpiringAddresses, TCP_FAILURE_TTL};
-use crate::sip::forwarding::{Forwarded, Forwarding};
+use crate::sip::forwarding::Forwarding;
 use crate::sip::incoming::{Incoming, is_named};
 use crate::sip::registered_addresses::RegisteredAddresses;
 use crate::sip::transport_layer::TransportLayer;
@@ -104,29 +104,6 @@ impl Switch {
                 switch.received(&home, flow, bytes, Framing::Datagram);
             }
         });
-    }
-
-    /// Begins a call that the API places, and gives the key of its INVITE. A floating home is preferred, as it keeps its calls.
-    pub(crate) fn place(&self, placing: &call::Placing) -> Option<call::InviteKey> {
-        let homes = self.homes.all().into_iter();
-        let home = homes.min_by_key(|home| self.site.config.is_own(home.media))?;
-        let context = home.context();
-        let invite = placing.invite(&context)?;
-        let local = context.addresses.first()?.1;
-        let flow = Flow {
-            transport: Transport::Udp,
-            local,
-            remote: Flow::INTERNAL,
-            connection: 0,
-        };
-        let message = Message::parse(&invite, Framing::Datagram).ok()?;
-        let key = route::invite_key(&context.secret, &message)?;
-        // A repeated request must not start a second call.
-        let placement = self.site.cluster.read(|state| state.placement(&key));
-        if placement.is_none() {
-            self.received(&home, flow, &invite, Framing::Datagram);
-        }
-        Some(key)
     }
 
     /// Routes one message. Returns whether its source is known.
@@ -230,11 +207,17 @@ impl Switch {
                 incoming.deliver(&self.calls, call);
                 SourceStatus::Known
             }
-            None if call.is_some_and(|call| self.forwarding.forward_response(call, incoming)) => {
+            None if call.is_some_and(|call| self.forward_response(call, incoming)) => {
                 SourceStatus::Known
             }
             None => self.responder.replay(incoming),
         }
+    }
+
+    /// A peer may respond before this node has applied the call's admission, or after its end.
+    fn forward_response(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+        self.forwarding.forward(call, incoming)
+            || self.forwarding.forward_unrecorded(call, incoming)
     }
 
     fn request(&self, incoming: &Incoming<'_>) -> SourceStatus {
@@ -282,16 +265,21 @@ impl Switch {
         let Some(call) = call.filter(|call| self.calls.has(*call)) else {
             return self.unmatched_in_dialog(incoming, call);
         };
+        if self.accepts_in_dialog(incoming) {
+            self.transport.follow_dialog(call, incoming.flow, message);
+            incoming.deliver(&self.calls, call);
+        }
+        SourceStatus::Known
+    }
+
+    /// Whether an in-dialog request is well-formed. If not, it is rejected here.
+    pub(super) fn accepts_in_dialog(&self, incoming: &Incoming<'_>) -> bool {
         // A recorder repeats `Require: siprec` in its own requests (RFC 7866 §6.2).
         let rules = Rules {
             extensions: self.rules.extensions.and(verdict::Extensions::SIPREC),
             ..self.rules
         };
-        if self.responder.accepts(incoming, &rules) {
-            self.transport.follow_dialog(call, incoming.flow, message);
-            incoming.deliver(&self.calls, call);
-        }
-        SourceStatus::Known
+        self.responder.accepts(incoming, &rules)
     }
 
     /// Handles an in-dialog request whose call does not run on this node.
@@ -315,6 +303,16 @@ impl Switch {
         let is_admitted = is_known(incoming.context, &incoming.flow)
             && (!is_options || self.is_known_source(incoming));
         let known = is_admitted || was_called() || incoming.flow.is_internal();
+        // The node of an ended call has its last responses.
+        if known
+            && self
+                .site
+                .cluster
+                .read(|state| state.version().shares_sockets())
+            && call.is_some_and(|call| self.forwarding.forward_unrecorded(call, incoming))
+        {
+            return SourceStatus::Known;
+        }
         if is_ack {
             self.site.metrics.dropped(Drop::Unmatched);
             return if known {
@@ -431,54 +429,6 @@ impl Switch {
         self.responder.refuse_method(incoming, access);
     }
 
-    /// Handles a frame that another node has forwarded.
-    pub(crate) fn forwarded(&self, from: NodeId, bytes: &[u8]) {
-        match self.forwarding.receive(from, bytes) {
-            Some(Forwarded::Send(flow, message)) => self.transport.send(flow, message),
-            Some(Forwarded::Unsent(flow, message)) => {
-                if let Ok(message) = Message::parse(&message, Framing::Stream)
-                    && let Some(call) = sender_of(&message)
-                {
-                    self.calls.send(call, Msg::input(Input::Unreachable(flow)));
-                }
-            }
-            Some(Forwarded::Received(flow, message)) => self.receive_forwarded(flow, message),
-            Some(Forwarded::Ended(call, side, at)) => {
-                self.calls.send(call, Msg::input(Input::HungUp(side, at)));
-            }
-            None => {}
-        }
-    }
-
-    /// Handles a message for a local call that another node received.
-    fn receive_forwarded(&self, flow: Flow, message: Bytes) {
-        let framing = if flow.transport == Transport::Udp {
-            Framing::Datagram
-        } else {
-            Framing::Stream
-        };
-        let Ok(message) = OwnedMessage::parse(message, framing) else {
-            return;
-        };
-        let view = message.view();
-        self.transport.forget_request(&view);
-        let named = if view.is_request() {
-            route::request(&view)
-        } else {
-            route::response(&view)
-        };
-        let call = named
-            .or_else(|| call::replaced_call(&view).filter(|call| self.calls.has(*call)))
-            .or_else(|| {
-                let key = route::invite_key(&self.site.secret, &view)?;
-                self.calls.by_key(&key)
-            });
-        if let Some(call) = call {
-            self.calls
-                .send(call, Msg::input(Input::Received { message, flow }));
-        }
-    }
-
     /// Notifies the call or client transaction whose message could not be sent over a stream.
     pub(super) fn unreachable(&self, flow: Flow, bytes: Bytes) {
         if flow.transport == Transport::Tcp && flow.connection == 0 {
@@ -499,7 +449,7 @@ impl Switch {
             return;
         }
         match sender_of(&view) {
-            Some(call) if flow.connection == Flow::INBOUND && !self.calls.has(call) => {
+            Some(call) if !self.calls.has(call) && self.homes.at(flow.local).is_some() => {
                 self.forwarding.return_unsent(call, &flow, message.bytes())
             }
             Some(call) => {

@@ -3,7 +3,7 @@
 //!
 //! A frame is a kind, the flow and the message:
 //! `kind(1) transport(1) local(19) remote(19) message`, an address being `family(1) ip(16) port(2)`.
-//! The SIP peer retransmits a lost message, so nothing here waits or retries.
+//! Transactions and the transport layer retransmit a lost message, so nothing here waits or retries.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,6 +18,8 @@ use trunk::Transport;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::sip::incoming::Incoming;
+use crate::sip::remote_calls::RemoteCalls;
+use crate::sip::socket_directory::SocketDirectory;
 use crate::site::Site;
 
 /// The sending node received a message for a call of the receiving node.
@@ -28,11 +30,15 @@ const SEND: u8 = 1;
 const ENDED: u8 = 2;
 /// The sending node could not send a message of the receiving node's call.
 const UNSENT: u8 = 3;
+/// A connection that a call of the receiving node has used is closed. The call's id takes the place of the message.
+const CLOSED: u8 = 4;
 const HEAD: usize = 2 + 2 * ADDRESS;
 
 /// Forwards messages between nodes.
 pub(crate) struct Forwarding {
     site: Arc<Site>,
+    pub(crate) sockets: Arc<SocketDirectory>,
+    remote_calls: Mutex<RemoteCalls>,
     /// For each address at which a forwarded message was received, the node that has it.
     nodes_by_address: Mutex<BTreeMap<SocketAddr, NodeId>>,
 }
@@ -45,15 +51,19 @@ pub(crate) enum Forwarded {
     Send(Flow, Bytes),
     /// That node could not send it for a call of this node.
     Unsent(Flow, Bytes),
+    /// That node has lost a connection that a call of this node has used.
+    Closed(Flow, CallId),
     /// A party of a call of this node hung up at that node, at this time, while it kept the address.
     Ended(CallId, Side, WallTime),
 }
 
 impl Forwarding {
     /// Creates it with no known addresses.
-    pub(crate) fn new(site: Arc<Site>) -> Forwarding {
+    pub(crate) fn new(site: Arc<Site>, sockets: Arc<SocketDirectory>) -> Forwarding {
         Forwarding {
             site,
+            sockets,
+            remote_calls: Mutex::default(),
             nodes_by_address: Mutex::default(),
         }
     }
@@ -64,8 +74,18 @@ impl Forwarding {
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return self.site.cluster.is_in_transit(call);
         };
+        self.forward_to(holder, incoming)
+    }
+
+    /// Forwards a message of a call without a record, if that has recently sent from here.
+    pub(crate) fn forward_unrecorded(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+        self.recent_node_of(call)
+            .is_some_and(|node| self.forward_to(node, incoming))
+    }
+
+    fn forward_to(&self, node: NodeId, incoming: &Incoming<'_>) -> bool {
         let is_forwarded = self.site.cluster.forward(
-            holder,
+            node,
             frame(RECEIVED, &incoming.flow, incoming.message.bytes()),
         );
         if is_forwarded {
@@ -74,30 +94,32 @@ impl Forwarding {
         is_forwarded
     }
 
-    /// The same for a response. A registered device may respond before this node has applied the call's admission, or
-    /// after its end, and does not retransmit over its connection.
-    pub(crate) fn forward_response(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
-        if self.forward(call, incoming) {
-            return true;
-        }
-        if self.registered_connection(&incoming.flow).is_none() {
-            return false;
-        }
-        let Some(node) = self.origin_of(call) else {
-            return false;
-        };
-        self.site.cluster.forward(
-            node,
-            frame(RECEIVED, &incoming.flow, incoming.message.bytes()),
-        )
+    /// Notes that a call of another node sends from here.
+    pub(crate) fn note_sender(&self, call: CallId, node: NodeId) {
+        lock(&self.remote_calls).insert(call, node);
     }
 
-    /// The node that has admitted a call, if that is another.
-    fn origin_of(&self, call: CallId) -> Option<NodeId> {
+    /// The living node from which a call has recently sent through this one.
+    pub(crate) fn recent_node_of(&self, call: CallId) -> Option<NodeId> {
+        let node = lock(&self.remote_calls).node_of(call)?;
+        let is_alive = self
+            .site
+            .cluster
+            .read(|state| state.node(node).is_some_and(|node| node.alive));
+        is_alive.then_some(node)
+    }
+
+    /// The other node that has a call.
+    pub(crate) fn node_of(&self, call: CallId) -> Option<NodeId> {
         self.site
             .cluster
-            .read(|state| state.node_of(call))
-            .filter(|node| *node != self.site.cluster.node())
+            .holder_of(call)
+            .or_else(|| self.recent_node_of(call))
+    }
+
+    /// Forgets the calls whose transactions have timed out.
+    pub(crate) fn expire(&self) {
+        lock(&self.remote_calls).expire(self.site.now(), self.site.config.times.give_up());
     }
 
     /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds the call.
@@ -110,21 +132,23 @@ impl Forwarding {
         call.is_some_and(|call| self.forward(call, incoming))
     }
 
-    /// Sends a message from an address of another node's home.
-    pub(crate) fn send_via_holder(&self, flow: &Flow, bytes: &Bytes) -> bool {
-        // A floating home's address belongs to its holder; any other belongs to the node that forwarded a message from
-        // it.
-        let last_sender = || lock(&self.nodes_by_address).get(&flow.local).copied();
-        let named = self.site.config.home_with(flow.local.ip());
-        let Some(holder) = self
-            .site
-            .cluster
-            .holder_at(flow.local, named)
-            .or_else(last_sender)
-        else {
-            return false;
-        };
-        self.send_via(holder, flow, bytes)
+    /// The node that has the local address of a flow, and the flow as that node knows it.
+    pub(crate) fn sender_of(&self, flow: Flow) -> Option<(NodeId, Flow)> {
+        if let Some((holder, socket)) = self.sockets.find(flow.transport, flow.local) {
+            return Some((
+                holder,
+                Flow {
+                    local: socket.bound,
+                    ..flow
+                },
+            ));
+        }
+        // A node of an earlier release does not report its own sockets.
+        let node = *lock(&self.nodes_by_address).get(&flow.local)?;
+        self.site
+            .config
+            .is_own(flow.local.ip())
+            .then_some((node, flow))
     }
 
     /// The connection over which the peer of a flow has registered, and its node, if nothing else reaches that peer.
@@ -154,11 +178,20 @@ impl Forwarding {
     /// Returns a message that could not be sent to the node that holds its call, if that is another.
     pub(crate) fn return_unsent(&self, call: CallId, flow: &Flow, message: &[u8]) {
         let cluster = &self.site.cluster;
-        let holder = cluster.holder_of(call).or_else(|| self.origin_of(call));
-        if let Some(holder) = holder
+        if let Some(holder) = self.node_of(call)
             && cluster.read(|state| state.version().shares_connections())
         {
             cluster.forward(holder, frame(UNSENT, flow, message));
+        }
+    }
+
+    /// Notifies the call of another node that a connection of it is closed.
+    pub(crate) fn report_closed(&self, call: CallId, flow: &Flow) {
+        let cluster = &self.site.cluster;
+        if let Some(holder) = self.node_of(call)
+            && cluster.read(|state| state.version().shares_sockets())
+        {
+            cluster.forward(holder, frame(CLOSED, flow, &call.0.to_be_bytes()));
         }
     }
 
@@ -175,16 +208,21 @@ impl Forwarding {
         // A frame names no connection.
         let flow = match self.registered_connection(&flow) {
             Some((_, registered)) if registered.local == flow.local => registered,
-            _ => flow,
+            _ if kind == SEND || flow.is_internal() => flow,
+            _ => Flow {
+                local: self.sockets.shared(from, flow),
+                ..flow
+            },
         };
-        if kind == UNSENT {
-            return Some(Forwarded::Unsent(flow, message));
-        }
-        if kind == SEND {
-            return Some(Forwarded::Send(flow, message));
-        }
-        lock(&self.nodes_by_address).insert(flow.local, from);
-        Some(Forwarded::Received(flow, message))
+        Some(match kind {
+            SEND => Forwarded::Send(flow, message),
+            UNSENT => Forwarded::Unsent(flow, message),
+            CLOSED => Forwarded::Closed(flow, CallId(u64::from_be_bytes(*message.first_chunk()?))),
+            _ => {
+                lock(&self.nodes_by_address).insert(flow.local, from);
+                Forwarded::Received(flow, message)
+            }
+        })
     }
 }
 
@@ -244,7 +282,7 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
         remote: read_address(remote)?,
         connection: 0,
     };
-    [RECEIVED, SEND, UNSENT]
+    [RECEIVED, SEND, UNSENT, CLOSED]
         .contains(kind)
         .then_some((*kind, flow, message))
 }

@@ -40,6 +40,8 @@ pub(crate) struct TransportLayer {
     /// Messages for streams that wait for a lease or for their address.
     held: Mutex<HeldSends>,
     unanswered: Mutex<Unanswered>,
+    /// The unanswered requests that another node was to write to a connection.
+    forwarded: Mutex<Unanswered>,
     /// Whether a home's address comes to this machine only after its calls.
     moves_addresses: bool,
     /// Receives the messages between calls of the cluster.
@@ -85,6 +87,7 @@ impl TransportLayer {
             site: site.clone(),
             held: Mutex::default(),
             unanswered: Mutex::default(),
+            forwarded: Mutex::default(),
             loopback: OnceLock::new(),
             moves_addresses: site.world.addresses.is_some(),
         }
@@ -113,7 +116,8 @@ impl TransportLayer {
                 lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
             Transport::Tcp | Transport::Tls if self.homes.at(flow.local).is_none() => {
-                self.forwarding.send_via_holder(&flow, &bytes);
+                self.note_forwarded(flow, &bytes);
+                self.send_via_holder(flow, bytes);
             }
             Transport::Tcp | Transport::Tls => {
                 self.send_held();
@@ -124,8 +128,67 @@ impl TransportLayer {
 
     /// Sends a datagram by the outbox of a thread.
     pub(crate) fn send_datagram(&self, outbox: &Outbox, flow: Flow, bytes: Bytes) {
-        if !outbox.push(flow.local, flow.remote, bytes.clone()) {
-            self.forwarding.send_via_holder(&flow, &bytes);
+        if !outbox.push(flow.local, flow.remote, bytes.clone())
+            && self.lease.may_send_from(flow.local)
+        {
+            self.send_via_holder(flow, bytes);
+        }
+    }
+
+    /// Sends a message from an address at which no socket of this node is bound.
+    fn send_via_holder(&self, flow: Flow, bytes: Bytes) {
+        match self.forwarding.sender_of(flow) {
+            Some((node, bound)) if node != self.site.cluster.node() => {
+                self.forwarding.send_via(node, &bound, &bytes);
+            }
+            // The address stands for a wildcard of this node.
+            Some((_, bound)) if bound != flow => self.send(bound, bytes),
+            // The home is lost, or its sockets are not bound yet.
+            _ => {}
+        }
+    }
+
+    /// Sends a message for a call of another node, unless it repeats a request that an open connection has taken.
+    pub(crate) fn send_forwarded(&self, flow: Flow, message: &Message<'_>, bytes: Bytes) {
+        let written = match self.sender_of(message) {
+            Some(sender) if flow.is_reliable() && message.is_request() => {
+                lock(&self.unanswered).flow_of(sender, message)
+            }
+            _ => None,
+        };
+        if written.is_none_or(|written| !self.streams.is_open(written.connection)) {
+            self.send(flow, bytes);
+        }
+    }
+
+    /// Keeps a request that another node is to write to a connection, until its response.
+    fn note_forwarded(&self, flow: Flow, bytes: &[u8]) {
+        let Ok(message) = Message::parse(bytes, Framing::Stream) else {
+            return;
+        };
+        let mut forwarded = lock(&self.forwarded);
+        if let Some(sender) = route::response(&message)
+            && forwarded.flow_of(sender, &message) != Some(flow)
+        {
+            forwarded.insert(
+                self.site.now(),
+                self.site.config.times.give_up(),
+                sender,
+                flow,
+                &message,
+            );
+        }
+    }
+
+    /// Repeats those requests. The other node may have died with them, and no transaction retransmits over a stream.
+    pub(crate) fn repeat_forwarded(&self, is_live: impl Fn(CallId) -> bool) {
+        if lock(&self.forwarded).is_empty() || !self.site.cluster.may_send() {
+            return;
+        }
+        let overdue =
+            lock(&self.forwarded).overdue(self.site.now(), self.site.config.times.t1, is_live);
+        for (flow, bytes) in overdue {
+            self.send(flow, bytes);
         }
     }
 
@@ -162,17 +225,20 @@ impl TransportLayer {
             && let Some(sender) = self.sender_of(message)
         {
             let timeout = self.site.config.times.give_up();
+            lock(&self.forwarded).remove(sender, message);
             lock(&self.unanswered).insert(self.site.now(), timeout, sender, flow, message);
         }
     }
 
     /// Forgets a request, given its response or the request itself.
     pub(crate) fn forget_request(&self, message: &Message<'_>) {
-        let mut unanswered = lock(&self.unanswered);
-        if !unanswered.is_empty()
-            && let Some(sender) = self.sender_of(message)
-        {
-            unanswered.remove(sender, message);
+        for requests in [&self.unanswered, &self.forwarded] {
+            let mut requests = lock(requests);
+            if !requests.is_empty()
+                && let Some(sender) = self.sender_of(message)
+            {
+                requests.remove(sender, message);
+            }
         }
     }
 
@@ -227,6 +293,8 @@ impl TransportLayer {
     /// Forgets the requests whose transactions have timed out.
     pub(crate) fn expire(&self) {
         lock(&self.unanswered).expire(self.site.now());
+        lock(&self.forwarded).expire(self.site.now());
+        self.forwarding.expire();
     }
 
     /// Protects the connection of a received message from eviction, if that message belongs to an emergency call.
@@ -258,7 +326,14 @@ impl TransportLayer {
                 return self.streams.send(peer(registered), bytes);
             }
             if self.forwarding.send_via(node, &registered, &bytes) {
-                return;
+                // Nothing listens at the source of a registration.
+                return self.note_forwarded(
+                    Flow {
+                        connection: Flow::INBOUND,
+                        ..flow
+                    },
+                    &bytes,
+                );
             }
         }
         let elsewhere = |bytes: &[u8]| match Message::parse(bytes, Framing::Stream) {
@@ -296,6 +371,9 @@ impl TransportLayer {
     /// or be committed by this node alone.
     pub(crate) fn send_unleased(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
+            _ if !flow.is_internal() && self.homes.at(flow.local).is_none() => {
+                self.send_via_holder(flow, bytes)
+            }
             _ if !self.lease.answers_at(flow.local.ip()) => self.send(flow, bytes),
             Transport::Udp => {
                 self.outbox.send_unleased(flow.local, flow.remote, bytes);

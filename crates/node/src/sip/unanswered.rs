@@ -35,6 +35,8 @@ struct Request {
     call_id: Vec<u8>,
     /// Its position among all requests.
     number: u64,
+    /// When it was last sent.
+    sent_at: Instant,
     /// The time after which a copy is of no use.
     expires: Instant,
     /// The number of connections that it was lost with.
@@ -82,6 +84,7 @@ impl Unanswered {
             bytes: Bytes::copy_from_slice(request.bytes()),
             call_id: request.call_id().unwrap_or_default().to_vec(),
             number: self.written,
+            sent_at: now,
             expires: now + lifetime,
             losses,
         };
@@ -93,6 +96,31 @@ impl Unanswered {
         if let Some(key) = Key::of(sender, message) {
             self.take(&key);
         }
+    }
+
+    /// The flow of a request that is known already.
+    pub(crate) fn flow_of(&self, sender: CallId, request: &Message<'_>) -> Option<Flow> {
+        Some(self.requests.get(&Key::of(sender, request)?)?.flow)
+    }
+
+    /// The requests of live senders that were last sent `interval` ago, in order. They count as sent now.
+    pub(crate) fn overdue(
+        &mut self,
+        now: Instant,
+        interval: Duration,
+        is_live: impl Fn(CallId) -> bool,
+    ) -> Vec<(Flow, Bytes)> {
+        let mut overdue = BTreeMap::new();
+        for (key, request) in &mut self.requests {
+            if now.since(request.sent_at) >= interval
+                && now < request.expires
+                && is_live(key.sender)
+            {
+                request.sent_at = now;
+                overdue.insert(request.number, (request.flow, request.bytes.clone()));
+            }
+        }
+        overdue.into_values().collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -1,7 +1,6 @@
 //! A node's access to the replicated state: opening it, proposing to it and reading it.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use call::{
@@ -246,26 +245,6 @@ impl Replica {
                 .summary(call)
                 .is_some_and(|summary| !state.holds(self.node(), summary.home, summary.epoch))
         })
-    }
-
-    /// The other node that holds the home of an address. `named`: the home that has it as a further interface.
-    pub(crate) fn holder_at(
-        &self,
-        local: SocketAddr,
-        named: Option<&trunk::Name>,
-    ) -> Option<NodeId> {
-        let holder = self.cluster.read(|state| {
-            let is_there = |home: &FloatingHome| {
-                Some(&home.name) == named
-                    || (home.address == local.ip()
-                        && home.sip.iter().any(|(_, port)| *port == local.port()))
-            };
-            let (_, home) = state
-                .homes()
-                .find(|(_, home)| home.floating().is_some_and(is_there))?;
-            home.holder
-        });
-        holder.filter(|holder| *holder != self.cluster.node())
     }
 
     /// The home that this node should give up, and whether it is its own address: then others adopt the calls.

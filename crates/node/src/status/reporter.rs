@@ -12,6 +12,7 @@ use machine::Instant;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
+use crate::sip::socket_directory::SocketDirectory;
 use crate::site::Site;
 use crate::site::networks::Published;
 use crate::status::addresses::{self, ADDRESSES};
@@ -43,8 +44,8 @@ const DEPART: u8 = 2;
 const CONTROL: u8 = 16;
 /// The interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which a node repeats its addresses.
-const ADDRESSES_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval at which a node repeats its addresses. The calls of other nodes need them, and a frame can be lost.
+const ADDRESSES_INTERVAL: Duration = Duration::from_secs(5);
 /// The window for commit times; a report covers one to two of these.
 const COMMIT_WINDOW: Duration = Duration::from_secs(10);
 
@@ -125,7 +126,7 @@ impl Reporter {
                     .get(&node)
                     .is_none_or(|at| now.since(*at) >= ADDRESSES_INTERVAL);
                 if is_new || is_due {
-                    let frame = addresses::write(&published);
+                    let frame = addresses::write(&published, &self.sockets().of_node(own));
                     if self.site.cluster.send_query(node, frame) {
                         informed.insert(node, now);
                     }
@@ -134,6 +135,10 @@ impl Reporter {
             let due = now.next_tick(REPORT_INTERVAL);
             self.site.world.spawn.sleep_until(due).await;
         }
+    }
+
+    fn sockets(&self) -> &SocketDirectory {
+        &self.home_controller.switch.forwarding.sockets
     }
 
     fn own_report(&self, up: Duration) -> Report {
@@ -293,6 +298,7 @@ impl Reporter {
                 }
             }
             Some((&ADDRESSES, rest)) => {
+                self.sockets().insert(from, addresses::read_sockets(rest));
                 lock(&self.reports)
                     .addresses
                     .insert(from, addresses::read(rest));

@@ -3,3 +3,4 @@
 mod connections;
 mod former_holders;
 pub(crate) mod home_controller;
+pub(crate) mod moved_sources;

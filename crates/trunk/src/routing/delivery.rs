@@ -332,6 +332,7 @@ impl<'a> Expansion<'a> {
             is_failover,
             registered: Some(Registration {
                 route: found.route,
+                local: found.local,
                 user: user.to_owned(),
             }),
             redirected: None,
@@ -340,6 +341,7 @@ impl<'a> Expansion<'a> {
             service: None,
             headers: None,
             restricted: None,
+            from_former_source: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
             self.push(owner, target.clone(), is_down);
@@ -406,6 +408,7 @@ impl<'a> Expansion<'a> {
             service,
             headers: None,
             restricted: None,
+            from_former_source: None,
         };
         self.push(owner, target, false);
     }

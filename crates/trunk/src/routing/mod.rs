@@ -551,5 +551,6 @@ pub(crate) fn at(
         service: None,
         headers: None,
         restricted: None,
+        from_former_source: None,
     }
 }

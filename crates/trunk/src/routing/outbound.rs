@@ -289,6 +289,7 @@ mod tests {
             let registered = Some(crate::Registration {
                 route: Vec::new(),
                 user: "+31201234567".into(),
+                local: None,
             });
             let target = outbound.address(Target {
                 uri: contact.into(),

@@ -4,6 +4,7 @@ use crate::billing::rating::Rating;
 use crate::model::resources::Resources;
 use crate::model::service::ServiceUrl;
 use crate::routing::forward::Forward;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
@@ -90,6 +91,9 @@ pub struct Target {
     /// Present if a tenant has named it, so that the owner of its address decides. Since version 15.
     #[serde(index = 70, skip_serializing_if = "Option::is_none")]
     pub restricted: Option<()>,
+    /// Present if it repeats the target before it, from the address that release 0.5 would use. Since version 17.
+    #[serde(index = 71, skip_serializing_if = "Option::is_none")]
+    pub from_former_source: Option<()>,
 }
 
 impl Target {
@@ -175,4 +179,7 @@ pub struct Registration {
     /// user. For a gateway: the name of the registered account, whose credentials are used.
     #[serde(index = 2)]
     pub user: String,
+    /// Our end of the registration's flow, from which the target is called (RFC 5626 §7). Since version 17.
+    #[serde(index = 3, skip_serializing_if = "Option::is_none")]
+    pub local: Option<SocketAddr>,
 }

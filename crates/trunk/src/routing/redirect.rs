@@ -285,6 +285,7 @@ impl Redirect {
             service: None,
             headers: None,
             restricted: None,
+            from_former_source: None,
             uri: contact.uri,
         }
     }
@@ -397,6 +398,7 @@ mod tests {
             service: None,
             headers: None,
             restricted: None,
+            from_former_source: None,
         }
     }
 

@@ -1,11 +1,13 @@
 //! The current registrations, as routing reads them.
 
 use std::fmt::Debug;
+use std::net::SocketAddr;
 
+use crate::Hop;
 use crate::model::target::{Host, SipTarget};
 use crate::routing::plan::Registration;
 use crate::value::name::Name;
-use crate::value::party::Transport;
+use crate::value::party::{Party, Transport};
 
 /// The registrations of trunks' accounts with us, and ours with carriers.
 pub trait Registrations: Debug + Send + Sync {
@@ -15,6 +17,9 @@ pub trait Registrations: Debug + Send + Sync {
 
     /// Our registration at a gateway's target, if there is one now.
     fn at_gateway(&self, gateway: &Name, target: &SipTarget) -> Option<Registration>;
+
+    /// Our ends of the flows on which a party's host is registered with us, or we with it. The home's own come first.
+    fn local_ends(&self, party: &Party, host: Hop) -> Vec<SocketAddr>;
 }
 
 /// The binding of a registered account.
@@ -33,13 +38,14 @@ pub struct Registered {
     /// Whether host and port are the source of its REGISTER. They are unreachable once that NAT mapping or connection
     /// is gone.
     pub is_source: bool,
+    /// Our address at which it has registered, if calls can be sent from there.
+    pub local: Option<SocketAddr>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fixture::{Set, gateway, name, trunk};
-    use crate::value::party::Party;
 
     /// One account of ours is registered with the second of a carrier's targets.
     #[derive(Debug)]
@@ -50,11 +56,16 @@ mod tests {
             Vec::new()
         }
 
+        fn local_ends(&self, _: &Party, _: Hop) -> Vec<SocketAddr> {
+            Vec::new()
+        }
+
         fn at_gateway(&self, _: &Name, target: &SipTarget) -> Option<Registration> {
             let route = vec!["<sip:edge.example;lr>".to_owned()];
             (target.to_string() == "sip:192.0.2.12").then(|| Registration {
                 route,
                 user: "acct-1".to_owned(),
+                local: None,
             })
         }
     }

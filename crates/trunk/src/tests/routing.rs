@@ -640,6 +640,10 @@ impl Registrations for Bound {
             .collect()
     }
 
+    fn local_ends(&self, _: &crate::Party, _: crate::Hop) -> Vec<std::net::SocketAddr> {
+        Vec::new()
+    }
+
     fn at_gateway(&self, _: &Name, _: &SipTarget) -> Option<crate::Registration> {
         None
     }
@@ -781,6 +785,7 @@ fn fr31_an_ipv6_target_is_skipped_where_ipv6_is_off() {
 fn at_desk(last: u8, route: &[&str]) -> Registered {
     Registered {
         is_source: false,
+        local: None,
         uri: format!("sip:desk@192.168.1.{last}"),
         host: Host::Ip([203, 0, 113, last].into()),
         port: Some(40_000),

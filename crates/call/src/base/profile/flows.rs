@@ -1,5 +1,7 @@
 //! The flows of a call's messages: the local address, the transport and the next hop.
 
+use std::net::SocketAddr;
+
 use dialog::DialogState;
 use record::{CallRecord, Flow, LegState, Side};
 use sip::{Message, Uri};
@@ -44,6 +46,11 @@ impl CallProfile {
         })
     }
 
+    /// The address of this home that stands for it in the record, given the caller's flow.
+    pub fn home_address(&self, caller: Flow) -> SocketAddr {
+        self.flow_here(caller).unwrap_or(caller).local
+    }
+
     /// Whether a flow leaves from an address that a hook is still moving to this machine.
     pub fn awaits_address(&self, flow: Flow) -> bool {
         self.context
@@ -54,10 +61,10 @@ impl CallProfile {
     }
 
     /// The last known flow of a restored leg, without its connection, which belonged to another process.
-    pub fn leg_flow(&self, leg: &LegState) -> Flow {
+    pub fn leg_flow(&self, side: Side, leg: &LegState) -> Flow {
         Flow {
             connection: 0,
-            ..self.flow_here(leg.flow).unwrap_or(leg.flow)
+            ..self.flow_of(side, leg.flow).unwrap_or(leg.flow)
         }
     }
 

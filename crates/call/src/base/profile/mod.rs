@@ -2,13 +2,14 @@
 
 mod flows;
 pub(crate) mod policy;
+mod sources;
 
 use std::sync::Arc;
 
 use dialog::DialogState;
 use machine::WallTime;
 use machine::museum::planted;
-use record::{AddedLeg, Admit, CallId, CallRecord, Flow, Side, TrunkOwner};
+use record::{AddedLeg, Admit, CallId, CallRecord, Flow, NodeId, Side, TrunkOwner};
 use sip::Message;
 use transaction::Times;
 use trunk::settings::Settings;
@@ -61,6 +62,10 @@ pub(crate) struct CallProfile {
     is_emergency: bool,
     /// Whether the API has placed the call.
     is_placed: bool,
+    /// The node whose API has placed the call, or the one that has led to it, at another node's virtual IP.
+    placed_by: Option<NodeId>,
+    /// Whether the callee is called from its former source.
+    uses_former_source: bool,
     /// The day of its INVITE, counted from 1970.
     day: u16,
 }
@@ -99,6 +104,8 @@ impl CallProfile {
             is_chosen: false,
             is_emergency: false,
             is_placed: false,
+            placed_by: None,
+            uses_former_source: false,
             day: 0,
         }
     }
@@ -133,6 +140,7 @@ impl CallProfile {
         }
         if let Some(target) = record.target() {
             profile.note_forwarders(target);
+            profile.uses_former_source = target.from_former_source.is_some();
         }
         profile.retain_deleted_parties();
         profile.hide_handed_over_trunks();
@@ -328,6 +336,7 @@ impl CallProfile {
         self.release_retained(Side::Egress);
         self.is_forwarded_outside = target.forwarded.is_some() && target.party.trunk().is_none();
         self.note_forwarders(target);
+        self.uses_former_source = target.from_former_source.is_some();
     }
 
     fn note_forwarders(&mut self, target: &Target) {
@@ -468,6 +477,7 @@ impl CallProfile {
             admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
         self.is_emergency = admit.emergency;
         self.is_placed = admit.key.is_placed();
+        self.placed_by = admit.placed_by;
         self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);
         self.connected.egress = [digest(&admit.plan.called), 0];

@@ -129,7 +129,7 @@ impl Dialer {
         caller: Flow,
         has_sdp: bool,
     ) -> Option<(Leg, Leg)> {
-        let flow = cx.flow_here(flow)?;
+        let flow = cx.flow_back(flow)?;
         let (mut ingress, egress) = early.take_winner(index)?;
         ingress.responded(cx.now(), Method::Invite, 200, has_sdp);
         Some((

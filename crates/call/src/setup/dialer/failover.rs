@@ -12,6 +12,7 @@ use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
+use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::screening::is_trusted_redirect;
 use crate::setup::dialer::{AttemptState, Dialer, hunt};
 use crate::wire::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
@@ -52,7 +53,7 @@ impl Dialer {
         &mut self,
         cx: &mut CallContext,
         media: &mut Media,
-        (status, response): (u16, Option<Box<OwnedMessage>>),
+        mut failure: Failure,
         has_rung: bool,
         keeps_status: bool,
     ) -> Option<FailureResponse> {
@@ -63,13 +64,12 @@ impl Dialer {
         if self
             .target()
             .is_some_and(|target| target.lookup().is_some())
-            && status != 404
+            && failure.status != 404
         {
             cx.note(CdrEvent::LookupFailed);
         }
-        let view = response.as_deref().map(OwnedMessage::view);
         let ended = AttemptEnd {
-            status,
+            status: failure.status,
             at: cx.wall(),
         };
         let mut next = Attempt::plain(number, target, ended);
@@ -80,9 +80,13 @@ impl Dialer {
         }
         if self.hunt.is_some_and(|hunt| hunt.is_over(cx.now())) {
             next.from_target = u16::MAX;
-        } else if !self.retries(cx, media, view.as_ref())
-            && !self.tries_next_host(status, view.is_some(), has_rung)
+        } else if !self.retries(cx, media, failure.view().as_ref())
+            && !self.tries_next_host(failure.status, failure.response.is_some(), has_rung)
+            && !self.tries_former_source(cx, media, &failure, has_rung, &mut next)
         {
+            failure = self.deciding_failure(failure, has_rung);
+            let status = failure.status;
+            let view = failure.view();
             if status / 100 == 3
                 && let Some(response) = &view
             {
@@ -113,6 +117,7 @@ impl Dialer {
             );
             return None;
         }
+        let Failure { status, response } = failure;
         let failure = match response {
             Some(response) if matches!(status, 401 | 407) => FailureResponse::Local(
                 cx.challenge_refusal(cx.party_of(Side::Egress), &response.view()),
@@ -123,7 +128,7 @@ impl Dialer {
                 ..reject::unreached(status)
             }),
         };
-        if failure.status() != status || keeps_status {
+        if failure.status() != ended.status || keeps_status {
             cx.lazy(Change::Attempt(next));
         }
         Some(failure)

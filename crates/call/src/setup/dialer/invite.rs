@@ -122,7 +122,8 @@ impl Dialer {
         }
         let context = cx.context();
         let leads_nowhere = hops.is_empty() && barred.is_none();
-        hops.retain(|hop| context.address(hop.transport, hop.address).is_some());
+        let target = self.target()?;
+        hops.retain(|hop| cx.local_for(target, *hop).is_some());
         // Hosts under Retry-After go last, as do silent ones. The order stays fixed while the call is at this target.
         if hosts.passed == 0 {
             let is_contact = self.is_at_contact();
@@ -173,13 +174,14 @@ impl Dialer {
             .targets
             .get(usize::from(attempt.target)..)?
             .split_first()?;
+        let host = hops.drain(..1).next()?;
         let Hop {
             transport,
             address: remote,
-        } = hops.drain(..1).next()?;
-        let local = cx
-            .context()
-            .address_towards(&target.party, transport, remote)?;
+        } = host;
+        let Some(local) = cx.local_for(target, host) else {
+            return Some(DialerEvent::Failed(503));
+        };
         let flow = Flow {
             transport,
             local,

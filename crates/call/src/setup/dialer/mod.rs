@@ -2,6 +2,7 @@
 
 mod early;
 mod failover;
+pub(crate) mod former_source;
 mod host_failover;
 mod http_lookup;
 pub(crate) mod hunt;
@@ -28,6 +29,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
 use crate::dialogs::invite::ClientInvite;
 use crate::media::Media;
+use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::dialer::hunt::Hunt;
 use crate::setup::lookup::Lookup;
@@ -65,6 +67,8 @@ pub(crate) struct Dialer {
     /// The current target's challenge, which its INVITE answers.
     challenge: Option<Box<Challenged>>,
     hosts: HostFailover,
+    /// While a target is tried from its former source: how it has failed before.
+    first_failure: Option<Failure>,
     /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
     located: Option<Box<[Hop]>>,
     /// Hosts of the current target that were overloaded or silent when it was first tried. They are tried last.
@@ -146,6 +150,7 @@ impl Dialer {
             session_expires: None,
             challenge: None,
             hosts: HostFailover::default(),
+            first_failure: None,
             located: None,
             deprioritized: SmallVec::new(),
             resolving: 0,
@@ -201,6 +206,7 @@ impl Dialer {
         self.session_expires = record.session_expires;
         self.challenge = record.challenge.clone();
         self.hosts = HostFailover::of(record);
+        self.first_failure = Failure::before_former_source(record);
         self.has_progressed = record.ringing_at.is_some();
     }
 
@@ -446,6 +452,10 @@ impl Dialer {
         else {
             return None;
         };
+        // The CANCEL must leave even if the INVITE's address is lost.
+        if let Some(flow) = cx.flow_back(invite.flow()) {
+            *invite.flow_mut() = flow;
+        }
         let response = match &state {
             AttemptState::Held(response, _) | AttemptState::Response(response) => {
                 Some(response.view())

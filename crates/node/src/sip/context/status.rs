@@ -2,22 +2,27 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use call::HomeStatus;
+use call::{Context, HomeStatus, Interface, NodeId};
 use cluster::Cluster;
 use env::Clock;
 use machine::Instant;
-use trunk::{Features, Name};
+use trunk::{Features, Name, Transport};
 
 use crate::lock;
 use crate::runtime::pool::Pool;
+use crate::sip::socket_directory::{SipSocket, SocketDirectory};
+use crate::site::home::Homes;
 use crate::site::home_ports::HomePorts;
 
 /// A home's connections, ports and address at this node.
 pub(crate) struct HeldHome {
     pub(crate) cluster: Cluster,
+    pub(crate) sockets: Arc<SocketDirectory>,
+    /// They contain this one.
+    pub(crate) homes: Weak<Homes>,
     pub(crate) streams: transport::Streams,
     pub(crate) network: Arc<dyn env::Network>,
     pub(crate) relay: Arc<dyn env::Relay>,
@@ -88,6 +93,30 @@ impl HomeStatus for HeldHome {
 
     fn awaits_address(&self) -> Option<Duration> {
         *lock(&self.awaited)
+    }
+
+    fn shared_interface(&self, transport: Transport, local: SocketAddr) -> Option<Interface> {
+        Some(self.sockets.usable(transport, local)?.interface)
+    }
+
+    fn sockets_of(&self, node: NodeId, transport: Transport) -> Vec<SocketAddr> {
+        let sockets = self.sockets.of_node(node);
+        sockets
+            .iter()
+            .filter(|socket| socket.transport == transport)
+            .map(SipSocket::shared)
+            .collect()
+    }
+
+    fn own_home(&self) -> Option<Arc<Context>> {
+        let node = Some(self.cluster.node());
+        let id = self.cluster.read(|state| {
+            let (id, _) = state
+                .homes()
+                .find(|(_, home)| home.holder == node && home.floating().is_none())?;
+            Some(id)
+        })?;
+        Some(self.homes.upgrade()?.get(id)?.context())
     }
 }
 

@@ -281,14 +281,15 @@ impl HomeController {
         awaited: Arc<Mutex<Option<Duration>>>,
         former: FormerHolder,
     ) -> Context {
+        let mut homes = self.homes.all().into_iter();
+        let own = homes.find(|home| home.name.as_str() == self.site.config.name);
         // While a hook has not yet moved the address, the home's calls can use this node's own.
         let fallback = if config.has_hook {
-            let mut homes = self.homes.all().into_iter();
-            let own = homes.find(|home| home.name.as_str() == self.site.config.name);
             own.map(|own| own.context())
         } else {
             None
         };
+        let directory = &self.switch.forwarding.sockets;
         let may_be_kept = !config.has_hook && config.name.as_str() != self.site.config.name;
         let cluster = self.site.cluster.cluster();
         Context {
@@ -297,6 +298,7 @@ impl HomeController {
             resources: self.source_names.resources(),
             seal: self.seal.clone(),
             registrations: Arc::new(HomeRegistrations {
+                sockets: directory.clone(),
                 cluster: cluster.clone(),
                 home: held.home,
                 streams: self.transport.streams.clone(),
@@ -317,6 +319,8 @@ impl HomeController {
                 cluster: cluster.clone(),
             }),
             status: Arc::new(HeldHome {
+                sockets: directory.clone(),
+                homes: Arc::downgrade(&self.homes),
                 cluster: cluster.clone(),
                 streams: self.transport.streams.clone(),
                 network: self.site.world.network.clone(),

@@ -1,0 +1,102 @@
+//! Routes what other nodes forward: messages for the calls of this node, and those to be sent from its addresses.
+
+use bytes::Bytes;
+use call::{Flow, Input, NodeId, route};
+use sip::{Framing, Message, Method};
+use transport::SourceStatus;
+
+use crate::calls::actor::call::Msg;
+use crate::routing::switch::{Switch, sender_of};
+use crate::sip::forwarding::Forwarded;
+use crate::sip::incoming::Incoming;
+
+impl Switch {
+    /// Handles a frame that another node has forwarded.
+    pub(crate) fn forwarded(&self, from: NodeId, bytes: &[u8]) {
+        match self.forwarding.receive(from, bytes) {
+            Some(Forwarded::Send(flow, bytes)) => self.send_for_node(from, flow, &bytes),
+            Some(Forwarded::Unsent(flow, bytes)) => {
+                if let Some(message) = parse(flow, &bytes)
+                    && let Some(call) = sender_of(&message)
+                {
+                    self.transport.forget_request(&message);
+                    self.calls.send(call, Msg::input(Input::Unreachable(flow)));
+                }
+            }
+            Some(Forwarded::Closed(flow, call)) => {
+                self.calls.send(call, Msg::input(Input::Disconnected(flow)));
+            }
+            Some(Forwarded::Received(flow, bytes)) => self.receive_forwarded(flow, &bytes),
+            Some(Forwarded::Ended(call, side, at)) => {
+                self.calls.send(call, Msg::input(Input::HungUp(side, at)));
+            }
+            None => {}
+        }
+    }
+
+    fn send_for_node(&self, node: NodeId, flow: Flow, bytes: &Bytes) {
+        // If the home has moved, the sender's next copy goes to its new holder.
+        if self.homes.at(flow.local).is_none() {
+            return;
+        }
+        let Some(message) = parse(flow, bytes) else {
+            return;
+        };
+        if let Some(call) = sender_of(&message) {
+            self.forwarding.note_sender(call, node);
+        }
+        self.transport.send_forwarded(flow, &message, bytes.clone());
+    }
+
+    /// Handles a message for a local call that another node received.
+    fn receive_forwarded(&self, flow: Flow, bytes: &[u8]) {
+        let Some((message, home)) = parse(flow, bytes).zip(self.homes.all().pop()) else {
+            return;
+        };
+        self.transport.forget_request(&message);
+        let named = if message.is_request() {
+            route::request(&message)
+        } else {
+            route::response(&message)
+        };
+        let call = named
+            .or_else(|| call::replaced_call(&message).filter(|call| self.calls.has(*call)))
+            .or_else(|| {
+                self.calls
+                    .by_key(&route::invite_key(&self.site.secret, &message)?)
+            });
+        let Some(call) = call else { return };
+        let is_in_dialog = named.is_some() && message.is_request();
+        let incoming = Incoming {
+            message,
+            flow,
+            home: &home,
+            context: &home.context(),
+        };
+        if self.calls.has(call) {
+            if !is_in_dialog || self.accepts_in_dialog(&incoming) {
+                incoming.deliver(&self.calls, call);
+            }
+            return;
+        }
+        // A live call is about to be restored, and gets the retransmission.
+        if self.site.cluster.is_live(call)
+            || self.responder.replay(&incoming) == SourceStatus::Known
+        {
+            return;
+        }
+        if is_in_dialog && incoming.message.method() != Some(Method::Ack) && !flow.is_internal() {
+            // RFC 3261 §12.2.2: no such dialog.
+            self.responder.refuse_with_status(&incoming, 481);
+        }
+    }
+}
+
+fn parse(flow: Flow, bytes: &[u8]) -> Option<Message<'_>> {
+    let framing = if flow.is_reliable() {
+        Framing::Stream
+    } else {
+        Framing::Datagram
+    };
+    Message::parse(bytes, framing).ok()
+}

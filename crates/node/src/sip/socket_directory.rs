@@ -1,0 +1,152 @@
+//! The SIP sockets of all homes of the cluster, so that a call can send from those of another.
+//!
+//! Those of floating homes follow from the replicated state and the node file. Each node reports those at its own addresses.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use call::{Flow, HomeId, Interface, NodeId};
+use cluster::{FloatingHome, HomeKind};
+use trunk::Transport;
+
+use crate::site::Site;
+use crate::site::lease::Lease;
+use crate::{HomeConfig, lock};
+
+/// The sockets of all homes, and their holders.
+pub(crate) struct SocketDirectory {
+    site: Arc<Site>,
+    lease: Arc<Lease>,
+    fixed: Mutex<BTreeMap<NodeId, Sockets>>,
+    /// A cache, with the description from which each entry was made.
+    floating: Mutex<BTreeMap<HomeId, (FloatingHome, Sockets)>>,
+}
+
+type Sockets = Arc<[SipSocket]>;
+
+/// A SIP socket of a home.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SipSocket {
+    pub(crate) transport: Transport,
+    pub(crate) bound: SocketAddr,
+    pub(crate) interface: Interface,
+}
+
+impl SocketDirectory {
+    pub(crate) fn new(site: Arc<Site>, lease: Arc<Lease>) -> SocketDirectory {
+        let directory = SocketDirectory {
+            site,
+            lease,
+            fixed: Mutex::default(),
+            floating: Mutex::default(),
+        };
+        if let Ok(own) = directory.site.config.own_home() {
+            directory.insert(directory.site.cluster.node(), SipSocket::all_of(&own));
+        }
+        directory
+    }
+
+    /// Notes the sockets at a node's own addresses.
+    pub(crate) fn insert(&self, node: NodeId, sockets: Vec<SipSocket>) {
+        lock(&self.fixed).insert(node, sockets.into());
+    }
+
+    /// The sockets at a node's own addresses; none until it has reported them.
+    pub(crate) fn of_node(&self, node: NodeId) -> Sockets {
+        lock(&self.fixed).get(&node).cloned().unwrap_or_default()
+    }
+
+    /// The sockets of a home, held or not.
+    pub(crate) fn of_home(&self, id: HomeId, kind: &HomeKind) -> Sockets {
+        let home = match kind {
+            HomeKind::Fixed { of } => return self.of_node(*of),
+            HomeKind::Floating(home) => home,
+        };
+        let mut cache = lock(&self.floating);
+        if let Some((known, sockets)) = cache.get(&id)
+            && known == home
+        {
+            return sockets.clone();
+        }
+        let sockets: Sockets = SipSocket::all_of(&self.site.config.floating_home(home)).into();
+        cache.insert(id, (home.clone(), sockets.clone()));
+        sockets
+    }
+
+    /// The socket with a [shared address](SipSocket::shared), and its node, if its home is held.
+    pub(crate) fn find(
+        &self,
+        transport: Transport,
+        local: SocketAddr,
+    ) -> Option<(NodeId, SipSocket)> {
+        self.site.cluster.read(|state| {
+            state.homes().find_map(|(id, home)| {
+                let holder = home.holder?;
+                let sockets = self.of_home(id, &home.kind);
+                let socket = sockets
+                    .iter()
+                    .find(|socket| socket.is_at(transport, local))?;
+                Some((holder, socket.clone()))
+            })
+        })
+    }
+
+    /// The same, if the calls of this node can send from it now.
+    pub(crate) fn usable(&self, transport: Transport, local: SocketAddr) -> Option<SipSocket> {
+        if !self
+            .site
+            .cluster
+            .read(|state| state.version().shares_sockets())
+        {
+            return None;
+        }
+        let (holder, socket) = self.find(transport, local)?;
+        // Without a majority, only this node's own addresses and kept ones send.
+        let can_send = !self.lease.is_cut_off()
+            || (holder == self.site.cluster.node() && self.lease.answers_at(socket.bound.ip()));
+        can_send.then_some(socket)
+    }
+
+    /// The shared address for the local end of a node's flow.
+    pub(crate) fn shared(&self, node: NodeId, flow: Flow) -> SocketAddr {
+        if !flow.local.ip().is_unspecified() {
+            return flow.local;
+        }
+        let sockets = self.of_node(node);
+        let socket = sockets.iter().find(|socket| socket.bound == flow.local);
+        socket.map_or(flow.local, SipSocket::shared)
+    }
+}
+
+impl SipSocket {
+    fn all_of(home: &HomeConfig) -> Vec<SipSocket> {
+        let socket = |&(transport, bound): &(Transport, SocketAddr)| {
+            let interface = home
+                .interfaces
+                .iter()
+                .find(|interface| interface.bound == bound.ip())?;
+            Some(SipSocket {
+                transport,
+                bound,
+                interface: interface.clone(),
+            })
+        };
+        home.listen.iter().filter_map(socket).collect()
+    }
+
+    /// The address that names it in the calls of other homes. Every node may have the same wildcard, so its media address
+    /// stands for that.
+    pub(crate) fn shared(&self) -> SocketAddr {
+        let media = self.interface.public_media();
+        if self.bound.ip().is_unspecified() && media.is_ipv4() == self.bound.is_ipv4() {
+            return SocketAddr::new(media, self.bound.port());
+        }
+        self.bound
+    }
+
+    /// Whether it has this shared address.
+    pub(crate) fn is_at(&self, transport: Transport, local: SocketAddr) -> bool {
+        self.transport == transport && self.shared() == local && !local.ip().is_unspecified()
+    }
+}

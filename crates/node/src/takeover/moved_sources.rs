@@ -1,0 +1,120 @@
+//! Notifies the calls of this node when another home, through which one of their legs passes, changes hands or is lost.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use call::{CallRecord, Epoch, HomeId, Input, NodeId, Phase, Side};
+use cluster::{HomeKind, State};
+use machine::museum::planted;
+use trunk::{Target, Transport};
+
+use crate::calls::actor::call::Msg;
+use crate::routing::switch::Switch;
+use crate::sip::socket_directory::SipSocket;
+
+/// The epoch and holder of each home at the last check.
+#[derive(Default)]
+pub(crate) struct MovedSources(BTreeMap<HomeId, (Epoch, Option<NodeId>)>);
+
+/// A home whose holder has gone.
+struct MovedHome {
+    id: HomeId,
+    kind: HomeKind,
+    is_lost: bool,
+    sockets: Arc<[SipSocket]>,
+}
+
+impl MovedSources {
+    /// Compares the homes with those of the last check.
+    pub(crate) fn check(&mut self, switch: &Switch) {
+        let cluster = &switch.site.cluster;
+        let moved = cluster.read(|state| self.update(state, switch));
+        if moved.is_empty() {
+            return;
+        }
+        if planted("moved-source-unnoticed") {
+            return;
+        }
+        for home in switch.homes.all() {
+            for record in cluster.records(home.id) {
+                for side in Side::BOTH {
+                    if cluster.read(|state| {
+                        moved
+                            .iter()
+                            .any(|moved| moved.concerns(state, &record, side))
+                    }) {
+                        switch
+                            .calls
+                            .send(record.id, Msg::input(Input::SourceMoved(side)));
+                    }
+                }
+            }
+        }
+    }
+
+    fn update(&mut self, state: &State, switch: &Switch) -> Vec<MovedHome> {
+        let mut moved = Vec::new();
+        for (id, home) in state.homes() {
+            let present = (home.epoch, home.holder);
+            if let Some(before @ (_, Some(_))) = self.0.insert(id, present)
+                && before != present
+            {
+                moved.push(MovedHome {
+                    id,
+                    kind: home.kind.clone(),
+                    is_lost: home.holder.is_none(),
+                    sockets: switch.forwarding.sockets.of_home(id, &home.kind),
+                });
+            }
+        }
+        moved
+    }
+}
+
+impl MovedHome {
+    fn concerns(&self, state: &State, record: &CallRecord, side: Side) -> bool {
+        // The calls of the home itself are restored, and check their peers then.
+        if record.home == self.id || self.has_socket(record.admit.ingress.local) {
+            return false;
+        }
+        match &record.phase {
+            Phase::Answered { confirm, .. } if !confirm.leg(side).flow.is_of_application() => {
+                let flow = confirm.leg(side).flow;
+                // A datagram needs nothing but the address.
+                (self.has_socket(flow.local) && (flow.is_reliable() || self.is_lost))
+                    || self.had_connection(state, flow.transport, flow.remote)
+            }
+            _ if side == Side::Ingress => false,
+            _ => record
+                .target()
+                .is_some_and(|target| self.calls(state, record, target)),
+        }
+    }
+
+    /// Whether the INVITE to a target has left from it.
+    fn calls(&self, state: &State, record: &CallRecord, target: &Target) -> bool {
+        if target.from_former_source.is_some() {
+            return matches!(self.kind, HomeKind::Fixed { of } if Some(of) == record.admit.placed_by);
+        }
+        if let Some(local) = target
+            .registered
+            .as_ref()
+            .and_then(|registered| registered.local)
+        {
+            return self.has_socket(local);
+        }
+        let remote = target.host.ip().zip(target.port);
+        remote.is_some_and(|remote| self.had_connection(state, target.transport, remote.into()))
+    }
+
+    fn has_socket(&self, local: SocketAddr) -> bool {
+        self.sockets.iter().any(|socket| socket.shared() == local)
+    }
+
+    /// Whether a device has registered there that only its own connection reaches.
+    fn had_connection(&self, state: &State, transport: Transport, remote: SocketAddr) -> bool {
+        let binding = state.binding_connected_from(transport, remote);
+        binding.is_some_and(|binding| binding.place.home == self.id)
+    }
+}
