@@ -26,6 +26,9 @@ pub struct Redirects {
     pub share: u8,
     /// Whether a trunk of its own forwards calls that are sent to strangers, through the gateways.
     pub forwards: bool,
+    /// Whether each 302 has an Identity, which gateways copy.
+    #[serde(default)]
+    pub signs: bool,
 }
 
 /// The class of a Contact under these worlds' settings, computed independently of the node.
@@ -49,6 +52,7 @@ impl Redirects {
             max_hops: 1 + below(3),
             share: 30 + below(60),
             forwards: below(3) == 0,
+            signs: below(2) == 0,
         })
     }
 
@@ -70,6 +74,7 @@ impl Redirects {
                 Untrusted::Reject
             },
             reauthorize_as: self.forwards.then(forwarder),
+            copy_headers: Vec::from_iter(self.signs.then(|| "Identity".to_owned())),
             ..Redirect::default()
         }
     }
@@ -103,7 +108,7 @@ pub fn widen(plan: &mut Plan) {
 
 /// Gives the callees their redirect Contacts.
 pub fn assign_contacts(plan: &mut Plan) {
-    let Some(Redirects { share, .. }) = plan.variety.redirects else {
+    let Some(Redirects { share, signs, .. }) = plan.variety.redirects else {
         return;
     };
     let gateways = plan.gateways();
@@ -114,6 +119,11 @@ pub fn assign_contacts(plan: &mut Plan) {
         // Chains are longer than one now and then.
         mix.redirect = f64::from(share) / if index < gateways { 100.0 } else { 300.0 };
         mix.contacts = lists;
+        if signs {
+            for list in &mut mix.contacts {
+                list.push_str(&format!("\r\nIdentity: {IDENTITY}"));
+            }
+        }
     }
 }
 
@@ -175,6 +185,7 @@ fn contacts(plan: &Plan, own_index: usize) -> Vec<String> {
         under(&mixed(near), "0.5"),
         // These are not trusted.
         untrusted(&stranger, "1"),
+        format!("<tel:{other_user}>;q=1"),
         format!("{}, {}", callee(near, "", "0.1"), untrusted(&other, "1")),
         format!(
             "{}, {}",
@@ -247,6 +258,8 @@ fn lookalike_name(callee: usize) -> String {
     format!("a.{}", name_of(callee))
 }
 
+/// The Identity of a server that signs.
+pub(crate) const IDENTITY: &str = "e30.e30.c2ln;ppt=shaken";
 /// Separates this random stream from those of the plan and its variety.
 const SALT: u64 = 0x3020_0B5E_55ED_0A3E;
 /// The forwarding trunk's call limit: low enough to be reached sometimes.
@@ -294,6 +307,7 @@ mod tests {
             for uri in list
                 .split(", ")
                 .filter_map(|one| one.strip_prefix('<')?.split('>').next())
+                .filter(|uri| uri.starts_with("sip:"))
             {
                 let host = uri
                     .split(['@', ';'])

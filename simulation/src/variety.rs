@@ -118,6 +118,16 @@ impl Variety {
         self.manners = choice.manners(seed);
     }
 
+    /// Leaves out the settings that an earlier release can't store.
+    pub const fn restrict_to_old_program(&mut self) {
+        if let Some(accounts) = &mut self.accounts {
+            accounts.at_desk = false;
+        }
+        if let Some(redirects) = &mut self.redirects {
+            redirects.signs = false;
+        }
+    }
+
     /// The plainest sort.
     pub fn plain() -> Variety {
         Variety {
@@ -250,6 +260,7 @@ impl fmt::Display for Variety {
             max_hops,
             share,
             forwards,
+            ..
         }) = self.redirects
         {
             write!(

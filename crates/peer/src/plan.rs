@@ -111,7 +111,7 @@ pub struct Mix {
     /// The fraction of calls that the callee redirects with 302.
     pub redirect: f64,
     /// Contact lists, of which each redirected call draws one. `{user}` is replaced by the called user, `{turn}` by the
-    /// call's number of redirects, including this one.
+    /// call's number of redirects, including this one. Further header lines may follow a list, each after a CRLF.
     pub contacts: Vec<String>,
     /// The fraction of callees that challenge by 407: half of them the INVITE, half of them the BYE.
     pub challenges: f64,

@@ -62,6 +62,9 @@ pub struct Accounts {
     pub at_callees: bool,
     /// Whether a PBX registers with us.
     pub desk: bool,
+    /// Whether its trunk has credentials for its challenges.
+    #[serde(default)]
+    pub at_desk: bool,
 }
 
 impl Accounts {
@@ -101,6 +104,7 @@ impl Accounts {
             challenges,
             at_callees,
             desk,
+            at_desk: desk && rng.below(2) == 0,
         }
     }
 
@@ -215,6 +219,7 @@ pub fn resources(plan: &Plan, accounts: &Accounts) -> Vec<Resource> {
         let mut desk = Trunk::new(Name::new("desk").expect("a name"));
         let network = format!("{}/32", plan::callee(index).ip());
         desk.accounts = vec![given(DESK)];
+        desk.credentials = accounts.at_desk.then(|| Box::new(given(&at_callee(index))));
         desk.settings.access.networks = vec![network.parse().expect("a network")];
         desk.settings.access.auth = vec![AuthMethod::Digest];
         desk.settings.delivery.targets = vec![TargetSpec::Account(1)];

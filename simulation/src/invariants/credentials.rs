@@ -1,4 +1,4 @@
-//! I-35: an account's digest credentials go only to its gateway's targets, for their realm. A password is never sent.
+//! I-35: an account's digest credentials go only to the targets of its gateway or trunk, for their realm. A password is never sent.
 //! A trusted Contact to which a gateway has redirected a call is a target of that gateway, for that call.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,9 @@ impl NoLeak {
             owners.extend(
                 callees.map(|index| (accounts::at_callee(index), plan::callee(index).ip())),
             );
+        }
+        if let Some(index) = plan.desk().filter(|_| accounts.at_desk) {
+            owners.insert(accounts::at_callee(index), plan::callee(index).ip());
         }
         NoLeak {
             owners,

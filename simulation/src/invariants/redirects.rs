@@ -28,6 +28,8 @@ pub struct Redirected {
     max_hops: u8,
     /// Whether calls to untrusted Contacts are forwarded, so that the next attempt need not be a Contact of the 3xx.
     forwards: bool,
+    /// Whether the INVITE to a Contact must have the Identity of its 302.
+    signs: bool,
     /// The gateways' targets, without scheme and user.
     gateways: BTreeSet<String>,
     /// The calls to the PBX that registers. They go to its Contact, and it redirects none.
@@ -217,7 +219,7 @@ impl Chain {
     fn forwarder_of(&self, uri: &str) -> Option<&Attempt> {
         let has_number = |contact: &String| {
             classify(contact) == ContactClass::Untrusted
-                && contact.split('@').next() == uri.split('@').next()
+                && contact.split([':', '@']).nth(1) == uri.split([':', '@']).nth(1)
         };
         self.attempts
             .iter()
@@ -283,6 +285,10 @@ impl Redirected {
                 .variety
                 .redirects
                 .is_some_and(|redirects| redirects.forwards),
+            signs: plan
+                .variety
+                .redirects
+                .is_some_and(|redirects| redirects.signs),
             gateways: gateways.collect(),
             calls: BTreeMap::new(),
             parties: BTreeMap::new(),
@@ -357,6 +363,12 @@ impl Redirected {
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
+            if self.signs
+                && uri != to_uri
+                && header(sent.bytes, "Identity") != Some(redirects::IDENTITY)
+            {
+                return Some(format!("it is sent on to {uri} without its Identity"));
+            }
             let chain = self.calls.entry(number).or_default();
             // Ringing is committed after the 18x is sent to the caller, and may be lost with its node.
             let sender_knows_ringing = chain

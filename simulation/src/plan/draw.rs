@@ -84,6 +84,7 @@ impl Plan {
         plan.old = old;
         if old {
             plan.deployment = plan.deployment.for_old_program();
+            plan.variety.restrict_to_old_program();
         }
         plan.add_registered_pbx();
         redirects::assign_contacts(&mut plan);

@@ -190,9 +190,14 @@ fn create_peers(plan: &Plan, world: &mut World) -> Vec<Peer> {
     });
     let callees = plan.callees.iter().enumerate().map(|(index, mix)| {
         let tcp = plan.variety.is_callee_over_tcp(index) && plan.desk() != Some(index);
-        // Only gateways have accounts with which a node can answer a challenge.
+        // A callee checks credentials only if its gateway or trunk has them.
         let challenges = plan.variety.manners.has(Manner::Challenge) && index < plan.gateways();
-        let guard = challenges.then(|| accounts::guard(index));
+        let is_guarded_desk = plan.desk() == Some(index)
+            && plan
+                .variety
+                .accounts
+                .is_some_and(|accounts| accounts.at_desk);
+        let guard = (challenges || is_guarded_desk).then(|| accounts::guard(index));
         (plan::callee(index), tcp, mix, Vec::new(), guard)
     });
     let peers = callers.chain(callees).map(|(at, tcp, mix, calls, guard)| {
