@@ -25,10 +25,13 @@ impl NodeHandle {
             tracing::warn!("the homes could not be moved; is there a majority of the nodes?");
         }
         parts.site.readiness.drain();
-        while parts.home_controller.lingers() {
+        let deadline = parts.site.now() + limit;
+        while parts.home_controller.lingers()
+            || (parts.site.now() < deadline && parts.home_controller.waits_for_remote_ringing())
+        {
             parts.site.sleep(DRAIN_POLL).await;
         }
-        if self.wait_for_calls(limit).await {
+        if self.wait_for_calls(deadline.since(parts.site.now())).await {
             return;
         }
         let cluster = &parts.site.cluster;

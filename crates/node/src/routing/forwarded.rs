@@ -43,7 +43,7 @@ impl Switch {
             return;
         };
         if let Some(call) = sender_of(&message) {
-            self.forwarding.note_sender(call, node);
+            self.forwarding.note_sender(call, node, flow, &message);
         }
         self.transport.send_forwarded(flow, &message, bytes.clone());
     }

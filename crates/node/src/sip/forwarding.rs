@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use call::{CallId, Flow, InviteKey, NodeId, Side};
 use machine::WallTime;
+use sip::Message;
 use trace::{ADDRESS, push_address, read_address};
 use trunk::Transport;
 
@@ -95,8 +96,24 @@ impl Forwarding {
     }
 
     /// Notes that a call of another node sends from here.
-    pub(crate) fn note_sender(&self, call: CallId, node: NodeId) {
-        lock(&self.remote_calls).insert(call, node);
+    pub(crate) fn note_sender(
+        &self,
+        call: CallId,
+        node: NodeId,
+        flow: Flow,
+        message: &Message<'_>,
+    ) {
+        let mut calls = lock(&self.remote_calls);
+        calls.insert(call, node);
+        calls.note_message(call, flow, message);
+    }
+
+    /// Whether a call of another node rings along one of these flows.
+    pub(crate) fn has_ringing(&self, is_selected: impl Fn(Flow) -> bool) -> bool {
+        let ringing: Vec<_> = lock(&self.remote_calls).ringing().collect();
+        ringing
+            .into_iter()
+            .any(|(call, flow)| is_selected(flow) && self.site.cluster.is_live(call))
     }
 
     /// The living node from which a call has recently sent through this one.

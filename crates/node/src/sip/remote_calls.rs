@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::{CallId, NodeId};
+use call::{CallId, Flow, NodeId};
 use machine::Instant;
+use sip::{Message, Method};
 
 /// The node of each such call, in two generations.
 #[derive(Debug, Default)]
@@ -15,11 +16,31 @@ pub(crate) struct RemoteCalls {
     young: BTreeMap<CallId, NodeId>,
     old: BTreeMap<CallId, NodeId>,
     aged_at: Instant,
+    /// The flows of their initial INVITEs that have had no ACK or CANCEL yet.
+    ringing: BTreeMap<CallId, Flow>,
 }
 
 impl RemoteCalls {
     pub(crate) fn insert(&mut self, call: CallId, node: NodeId) {
         self.young.insert(call, node);
+    }
+
+    /// Notes a message that a call sends along a flow.
+    pub(crate) fn note_message(&mut self, call: CallId, flow: Flow, message: &Message<'_>) {
+        match message.method() {
+            Some(Method::Invite) if message.to_tag().is_ok_and(|tag| tag.is_none()) => {
+                self.ringing.insert(call, flow);
+            }
+            Some(Method::Ack | Method::Cancel) => {
+                self.ringing.remove(&call);
+            }
+            _ => {}
+        }
+    }
+
+    /// The calls that may be ringing, with their flows.
+    pub(crate) fn ringing(&self) -> impl Iterator<Item = (CallId, Flow)> {
+        self.ringing.iter().map(|(call, flow)| (*call, *flow))
     }
 
     pub(crate) fn node_of(&self, call: CallId) -> Option<NodeId> {
@@ -34,6 +55,7 @@ impl RemoteCalls {
         if now.since(self.aged_at) >= lifetime {
             self.aged_at = now;
             self.old = std::mem::take(&mut self.young);
+            self.ringing.retain(|call, _| self.old.contains_key(call));
         }
     }
 }

@@ -44,7 +44,7 @@ impl HomeController {
             return false;
         };
         let must_wait = if is_own {
-            !self.may_close(id)
+            !self.may_close(id) || self.waits_for_remote_ringing()
         } else {
             self.waits_for_ringing(id)
         };
@@ -100,10 +100,25 @@ impl HomeController {
         {
             return false;
         }
+        let forwarding = &self.switch.forwarding;
+        if forwarding.has_ringing(|flow| flow.is_reliable() && home.listens_at(flow.local)) {
+            return true;
+        }
         let connections = lock(&self.switch.connection_calls);
         connections
             .at(|local| home.listens_at(local))
             .any(|call| self.calls.is_in_setup(call))
+    }
+
+    /// Whether this node keeps its own address for the calls of other nodes that ring from there. The wait is limited,
+    /// because new ones come for as long as a peer is registered at that address.
+    pub(crate) fn waits_for_remote_ringing(&self) -> bool {
+        !self.site.health.is_disconnected()
+            && self
+                .switch
+                .forwarding
+                .has_ringing(|flow| self.site.config.is_own(flow.local.ip()))
+            && self.site.now() < self.limit_ringing_wait(RINGING_MAX)
     }
 
     /// Limits the wait for ringing calls to `limit` from now. Returns its deadline.
