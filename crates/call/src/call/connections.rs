@@ -154,7 +154,10 @@ impl Call {
         let Some(known) = self.flow_mut(side).copied() else {
             return false;
         };
-        known.has_same_ends(lost) && !self.cx.context().status.is_open(known.connection)
+        // The connection of a registration may end at another home.
+        let is_registration = lost.connection == Flow::INBOUND && known.remote == lost.remote;
+        (known.has_same_ends(lost) || is_registration)
+            && !self.cx.context().status.is_open(known.connection)
     }
 
     /// Checks the peers on streams of a ringing call that is restored.

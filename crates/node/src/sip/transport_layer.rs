@@ -149,7 +149,12 @@ impl TransportLayer {
     }
 
     /// Sends a message for a call of another node, unless it repeats a request that an open connection has taken.
-    pub(crate) fn send_forwarded(&self, flow: Flow, message: &Message<'_>, bytes: Bytes) {
+    pub(crate) fn send_forwarded(&self, mut flow: Flow, message: &Message<'_>, bytes: Bytes) {
+        if flow.is_reliable() && !message.is_request() {
+            // A response takes the connection of its request (RFC 3261 §18.2.2), which a frame does not name.
+            let open = self.streams.between(flow.local, flow.remote);
+            flow.connection = open.first().copied().unwrap_or(flow.connection);
+        }
         let written = match self.sender_of(message) {
             Some(sender) if flow.is_reliable() && message.is_request() => {
                 lock(&self.unanswered).flow_of(sender, message)
@@ -163,6 +168,14 @@ impl TransportLayer {
 
     /// Keeps a request that another node is to write to a connection, until its response.
     fn note_forwarded(&self, flow: Flow, bytes: &[u8]) {
+        // A node of an earlier release would write each copy.
+        if !self
+            .site
+            .cluster
+            .read(|state| state.version().shares_sockets())
+        {
+            return;
+        }
         let Ok(message) = Message::parse(bytes, Framing::Stream) else {
             return;
         };
@@ -315,9 +328,12 @@ impl TransportLayer {
         if !takes_inbound || self.streams.reaches(peer(flow), message) {
             return None;
         }
+        // Two nodes can have the same local address, such as a wildcard.
         self.forwarding
             .registered_connection(&flow)
-            .filter(|(_, registered)| registered.local != flow.local)
+            .filter(|(node, registered)| {
+                *node != self.site.cluster.node() || registered.local != flow.local
+            })
     }
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
