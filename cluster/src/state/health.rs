@@ -218,6 +218,15 @@ impl State {
         unexpired.map(|(trunk, _)| trunk).max()
     }
 
+    /// Our address at which an account with this target has last registered at a home.
+    pub fn local_bound_at(&self, target: &SipTarget, home: HomeId) -> Option<std::net::SocketAddr> {
+        let bindings = self.bindings.at(target).map(|(_, binding)| binding);
+        let newest = bindings
+            .filter(|binding| binding.place.home == home)
+            .max_by_key(|binding| binding.refreshed())?;
+        Some(newest.place.flow.local)
+    }
+
     /// The targets at which the accounts of a trunk may be probed.
     pub fn bound_targets(&self, trunk: &trunk::Name) -> impl Iterator<Item = SipTarget> {
         self.bindings

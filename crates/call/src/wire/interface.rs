@@ -108,7 +108,7 @@ impl Context {
 
     /// Whether a party's host may be sent requests from a local address of any home. The party's `access.interface` and
     /// its region come before a registration.
-    pub(crate) fn may_serve(&self, party: &Party, host: Hop, local: SocketAddr) -> bool {
+    pub fn may_serve(&self, party: &Party, host: Hop, local: SocketAddr) -> bool {
         let shared;
         let interface = if self.has_socket(host.transport, local) {
             self.interface_at(local.ip())

@@ -357,6 +357,28 @@ impl Services {
         }
     }
 
+    /// The flow of a probe. A registered account's NAT may admit only the socket at which it has registered.
+    fn probe_flow(
+        &self,
+        context: &call::Context,
+        party: &Party,
+        target: &SipTarget,
+        flow: Flow,
+    ) -> Flow {
+        let host = Hop {
+            transport: flow.transport,
+            address: flow.remote,
+        };
+        match self
+            .site
+            .cluster
+            .read(|state| state.local_bound_at(target, context.home))
+        {
+            Some(local) if context.may_serve(party, host, local) => Flow { local, ..flow },
+            _ => towards(context, party, flow),
+        }
+    }
+
     /// Sends OPTIONS to a target. Each timeout so far selects the next host, unless one has our binding.
     async fn options(
         &self,
@@ -397,7 +419,7 @@ impl Services {
         let Some(flow) = flows.get(timeouts % flows.len().max(1)).copied() else {
             return Ok(None);
         };
-        let flow = party.map_or(flow, |party| towards(&context, party, flow));
+        let flow = party.map_or(flow, |party| self.probe_flow(&context, party, target, flow));
         let id = self.site.random.unique_id();
         // Each OPTIONS has its own Call-ID (RFC 3261 §11.1).
         let request = ClientRequest {

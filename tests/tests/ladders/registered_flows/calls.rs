@@ -102,6 +102,17 @@ fn a_pbx_that_registers_at_a_second_port_is_called_from_there() {
 }
 
 #[test]
+fn a_pbx_that_registers_at_a_second_port_is_probed_from_there() {
+    let ladder = Homes::Floating.cluster();
+    ladder.set("trunk pbx", "probe.interval = '5s'");
+    let registered = SocketAddr::new(Homes::Floating.addresses()[0].ip(), 5160);
+    let pbx = pbx(&ladder).behind_nat().to(registered).registered();
+    ladder.wait(seconds(12));
+    let refused = pbx.not_admitted();
+    assert!(refused.is_empty(), "{refused:?}");
+}
+
+#[test]
 fn the_target_of_a_transfer_is_called_from_its_registration() {
     with_each_peer(&Homes::BOTH, |site| {
         let [transferor, transferee] = site.answered(site.elsewhere());
