@@ -34,7 +34,16 @@ impl CallProfile {
         if planted("leg-ignores-registration") {
             return None;
         }
-        let local = target.registered.as_ref()?.local?;
+        let local = match &target.registered {
+            Some(registered) => registered.local?,
+            // A peer may redirect a call to itself.
+            None if target.redirected.is_some() => *self
+                .context
+                .registrations
+                .local_ends(&target.party, host)
+                .first()?,
+            None => return None,
+        };
         (target.from_former_source.is_none() && self.context.may_serve(&target.party, host, local))
             .then_some(local)
     }
@@ -47,7 +56,9 @@ impl CallProfile {
             .is_some_and(|registered| registered.local.is_some());
         // Such a device is reached over its own connection from any address.
         let is_connected = target.is_account() && flow.is_reliable();
-        let may_differ = has_local || (self.placed_by.is_some() && !is_connected);
+        let may_differ = has_local
+            || self.registered_local(target, host_of(flow)).is_some()
+            || (self.placed_by.is_some() && !is_connected);
         may_differ
             && target.from_former_source.is_none()
             && self
