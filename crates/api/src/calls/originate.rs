@@ -142,7 +142,13 @@ async fn await_admission(node: &NodeHandle, placing: &Placing) -> Result<Placeme
     let mut key = None;
     for poll in 0..POLLS_MAX {
         if poll % POLLS_PER_RESEND == 0 {
-            key = node.place(placing).or(key);
+            // The holder of a virtual IP may be overloaded or out of reach.
+            let placed = if poll < POLLS_MAX / 2 {
+                node.place(placing)
+            } else {
+                node.place_here(placing)
+            };
+            key = placed.or(key);
         }
         if let Some(placement) =
             key.and_then(|key| node.cluster().read(|state| state.placement(&key)))

@@ -378,6 +378,11 @@ impl NodeHandle {
         self.parts.switch.place(placing)
     }
 
+    /// As [`place`](Self::place), but never at another node's virtual IP.
+    pub fn place_here(&self, placing: &call::Placing) -> Option<call::InviteKey> {
+        self.parts.switch.place_here(placing)
+    }
+
     /// The key that signs a trunk's look-ups.
     pub fn lookup_key(&self, trunk: &trunk::Trunk) -> String {
         let resources = self.cluster().read(|state| state.resources().clone());

@@ -13,11 +13,24 @@ use crate::sip::socket_directory::SipSocket;
 impl Switch {
     /// Begins a call that the API places, and gives the key of its INVITE.
     pub(crate) fn place(&self, placing: &Placing) -> Option<InviteKey> {
+        self.place_with(placing, |context| self.virtual_ip_for(placing, context))
+    }
+
+    /// The same, at a home of this node in any case.
+    pub(crate) fn place_here(&self, placing: &Placing) -> Option<InviteKey> {
+        self.place_with(placing, |_| None)
+    }
+
+    fn place_with(
+        &self,
+        placing: &Placing,
+        virtual_ip: impl FnOnce(&Context) -> Option<(NodeId, SipSocket)>,
+    ) -> Option<InviteKey> {
         let homes = self.homes.all().into_iter();
         let home = homes.min_by_key(|home| self.site.config.is_own(home.media))?;
         let context = home.context();
         let elsewhere = if self.site.config.is_own(home.media) {
-            self.virtual_ip_for(placing, &context)
+            virtual_ip(&context)
         } else {
             None
         };
