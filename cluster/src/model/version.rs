@@ -164,6 +164,8 @@ gates! {
         names_dropped_media,
         /// Whether a call can use the SIP sockets of another home.
         shares_sockets,
+        /// Whether peers without session timers are checked by OPTIONS.
+        checks_dialogs,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }
@@ -194,6 +196,7 @@ impl Version {
             passes_channels: self.passes_channels(),
             records_foreign_streams: self.records_foreign_streams(),
             names_dropped_media: self.names_dropped_media(),
+            checks_dialogs: self.checks_dialogs(),
             carries_tenant_ids: self.carries_tenant_ids(),
             matching: self.matching(),
         }

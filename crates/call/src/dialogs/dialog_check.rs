@@ -42,7 +42,7 @@ impl Dialogs {
             if self.legs.get(side).is_some()
                 && cx.timers().get(CallTimer::DialogCheck(side)).is_none()
             {
-                schedule(cx, side);
+                self.schedule_check(cx, side);
             }
         }
     }
@@ -55,7 +55,7 @@ impl Dialogs {
         if leg.check.state == CheckState::Denied {
             leg.check.state = CheckState::Idle;
         }
-        schedule(cx, side);
+        self.schedule_check(cx, side);
     }
 
     /// A leg's timer has fired. `is_suspended`: the peers may not know where to send yet.
@@ -103,10 +103,17 @@ impl Dialogs {
         let (Some(dialog), Some(settings)) = (self.dialog(side), cx.settings(side)) else {
             return false;
         };
-        if !cx.is_answered() || cx.is_emergency() {
+        if !cx.is_answered()
+            || cx.is_emergency()
+            || dialog.is_ended()
+            || !cx.context().features().checks_dialogs
+        {
             return false;
         }
-        if dialog.is_ended() || dialog.state().session.is_some() {
+        if self.has_lost_contact(cx, side) {
+            return true;
+        }
+        if dialog.state().session.is_some() {
             return false;
         }
         match settings.timers.dialog_check {
@@ -153,19 +160,33 @@ impl Dialogs {
             _ => false,
         }
     }
-}
 
-fn schedule(cx: &mut CallContext, side: Side) {
-    // A leg to another call of ours has no settings.
-    if let Some(settings) = cx.settings(side)
-        && settings.timers.dialog_check != DialogCheck::Off
-        && !cx.has_ended()
-    {
-        let interval = Duration::from_secs(settings.timers.session_expires.into()) / 2;
-        cx.set_timer(CallTimer::DialogCheck(side), interval);
+    fn schedule_check(&self, cx: &mut CallContext, side: Side) {
+        // A leg to another call of ours has no settings.
+        if let Some(settings) = cx.settings(side)
+            && settings.timers.dialog_check != DialogCheck::Off
+            && !cx.has_ended()
+        {
+            let interval = if self.has_lost_contact(cx, side) {
+                LOST_CONTACT_INTERVAL
+            } else {
+                Duration::from_secs(settings.timers.session_expires.into()) / 2
+            };
+            cx.set_timer(CallTimer::DialogCheck(side), interval);
+        }
+    }
+
+    /// Whether a peer that depends on a registration has kept a Contact of ours that is lost, so that its BYE can't arrive.
+    fn has_lost_contact(&self, cx: &CallContext, side: Side) -> bool {
+        self.legs
+            .get(side)
+            .is_some_and(|leg| leg.has_refused_offer && leg.is_contact_lost(cx))
+            && cx.registering_party(side).is_some()
     }
 }
 
+/// The interval for a peer whose BYE can't arrive.
+const LOST_CONTACT_INTERVAL: Duration = Duration::from_secs(10);
 /// The time without RTP or RTCP after which a peer counts as silent. With half of the shortest session interval and
 /// `GRACE`, it stays below that interval.
 const SILENCE_MIN: Duration = Duration::from_secs(30);

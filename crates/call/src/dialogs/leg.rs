@@ -153,6 +153,14 @@ impl Leg {
         self.has_refused_offer
     }
 
+    /// Whether no node has the address by which its peer knows us.
+    pub(super) fn is_contact_lost(&self, profile: &CallProfile) -> bool {
+        !self.flow.is_internal()
+            && !profile
+                .context()
+                .can_send_from(self.flow.transport, self.known_at)
+    }
+
     pub const fn flow(&self) -> Flow {
         self.flow
     }

@@ -11,13 +11,14 @@ use dialog::NotNow;
 use machine::Instant;
 use record::{CdrEvent, Change, Side};
 use sip::{Message, Method};
+use trunk::Party;
 
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::Event;
 use crate::base::sides::Sides;
 use crate::dialogs::exchange::{Exchange, Kind};
-use crate::dialogs::leg::{Fallback, Leg};
+use crate::dialogs::leg::Fallback;
 use crate::dialogs::{Dialogs, Queued};
 use crate::media::Media;
 
@@ -103,10 +104,11 @@ impl Dialogs {
     /// Gives a peer a new Contact if the one that it has was at another node's own address, which is lost. Returns whether
     /// it was.
     pub fn replace_lost_contact(&mut self, cx: &mut CallContext, side: Side) -> bool {
-        let is_lost = |leg: &Leg| {
-            !leg.flow.is_internal() && !cx.context().can_send_from(leg.flow.transport, leg.known_at)
-        };
-        if !self.legs.get(side).is_some_and(is_lost) {
+        if !self
+            .legs
+            .get(side)
+            .is_some_and(|leg| leg.is_contact_lost(cx))
+        {
             return false;
         }
         self.begin_move(cx, side);
@@ -253,7 +255,15 @@ impl Dialogs {
             .ok()
             .flatten()
             .map_or(RETRY, |seconds| Duration::from_secs(seconds.into()));
-        if is_temporary(refusal.status().unwrap_or(500)) && cx.now() + wait < until {
+        let status = refusal.status().unwrap_or(500);
+        // A carrier may admit our new address once we have registered from there.
+        let awaits_registration = status == 403
+            && matches!(cx.registering_party(side), Some(Party::Gateway { .. }))
+            && self
+                .legs
+                .get(side)
+                .is_some_and(|leg| leg.is_contact_lost(cx));
+        if (is_temporary(status) || awaits_registration) && cx.now() + wait < until {
             self.rehome_later(cx, side, wait);
         } else {
             self.not_moved(cx, side);
@@ -306,6 +316,7 @@ impl Dialogs {
             return cx.note(CdrEvent::TransferNotRenegotiated);
         };
         rehoming.cause = Cause::FailedMove;
+        self.postpone_dialog_check(cx, side);
         cx.note(CdrEvent::NotRehomed);
         cx.report(Event::NotRehomed(side));
     }

@@ -29,6 +29,8 @@ pub struct Features {
     pub records_foreign_streams: bool,
     /// A CDR names the sources of dropped media.
     pub names_dropped_media: bool,
+    /// `timers.dialog_check` can be stored, so that the check can be turned off.
+    pub checks_dialogs: bool,
     /// An attempt has the owners of the trunks that it adds.
     pub carries_tenant_ids: bool,
     /// How the rate of a call is chosen.
@@ -50,6 +52,7 @@ impl Features {
         passes_channels: true,
         records_foreign_streams: true,
         names_dropped_media: true,
+        checks_dialogs: true,
         carries_tenant_ids: true,
         matching: Matching::ByForm,
     };

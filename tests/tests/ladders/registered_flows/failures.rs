@@ -64,6 +64,19 @@ ladders! {
     registration_node_drains: RegistrationNodeDrains,
 }
 
+#[test]
+fn a_peer_that_keeps_a_lost_contact_is_checked_until_it_has_left() {
+    let ladder = Homes::Fixed.cluster();
+    ladder.set("gateway carrier", "media.reinvite = 'never'");
+    let site = Site::new(&ladder, Homes::Fixed, Strict::Carrier);
+    site.peer.answers_by_itself(&["OPTIONS"]);
+    let [caller, callee] = site.answered(site.elsewhere());
+    Fault::RegistrationNodeDies.inject(&site);
+    callee.within(15).receives("OPTIONS").responds(200);
+    callee.within(15).receives("OPTIONS").responds(481);
+    caller.within(5).receives("BYE").responds(200);
+}
+
 fn answered_calls_continue(site: &Site<'_>, fault: Fault) {
     let [first, second, third] = [(); 3].map(|()| site.answered(site.elsewhere()));
     fault.inject(site);

@@ -153,7 +153,7 @@ impl CallProfile {
     }
 
     /// The party of a side, if it registers with us or we with it.
-    fn registering_party(&self, side: Side) -> Option<&Party> {
+    pub fn registering_party(&self, side: Side) -> Option<&Party> {
         self.party_of(side).filter(|party| match party {
             Party::Trunk { account, .. } => account.is_some(),
             Party::Gateway { name } => self.gateway(name).is_some_and(|gateway| gateway.register),
