@@ -105,3 +105,13 @@ fn each_leg_of_a_placed_call_is_tried_again_from_the_node_that_was_asked() {
         }
     }
 }
+
+#[test]
+fn the_first_failure_counts_if_the_second_source_is_not_admitted() {
+    let ladder = Homes::Floating.cluster();
+    let site = Site::new(&ladder, Homes::Floating, Strict::PbxBehindNat);
+    let caller = site.desk.to(site.elsewhere()).calls(site.number);
+    site.peer.is_called().responds(403);
+    caller.within(6).receives(403);
+    assert!(!site.peer.not_admitted().is_empty());
+}
