@@ -4,7 +4,7 @@ use trunk::Pattern;
 
 use crate::cell::{self, is_in, quoted};
 use crate::error::{FileError, ReadError, RowError};
-use crate::options::BlocklistOptions;
+use crate::options::{BlocklistOptions, Layout};
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::{Table, Vocabulary, letter};
@@ -28,7 +28,11 @@ pub fn read_blocklist(
         refine,
         join: None,
     };
-    let table = match Table::find(bytes, options.layout(), &vocabulary, reading, reserve) {
+    let layout = Layout {
+        has_row_per_line,
+        ..options.layout()
+    };
+    let table = match Table::find(bytes, layout, &vocabulary, reading, reserve) {
         Err(ReadError::EmptyFile) => return Ok(Vec::new()),
         other => other?,
     };
@@ -71,6 +75,39 @@ pub fn read_blocklist(
     entries.sort_unstable();
     entries.dedup();
     Ok(entries)
+}
+
+/// Whether each line below the titles begins with an entry or `#`. A lone quote in a remark then does not join lines.
+fn has_row_per_line(text: &str) -> bool {
+    if !text.contains('"') {
+        return false;
+    }
+    let lines = text
+        .split(['\n', '\r'])
+        .filter(|line| parts(line).any(|part| !part.is_empty()));
+    let titles = lines.clone().take_while(|line| !has_entry_first(line));
+    // A heading or cell of several lines opens its quote in one of them, and closes it in another.
+    let lone_quotes = titles
+        .filter(|line| line.matches('"').count() % 2 == 1)
+        .count();
+    let mut rows = lines.skip_while(|line| !has_entry_first(line)).peekable();
+    let lone_quotes_max = usize::from(rows.peek().is_some());
+    lone_quotes <= lone_quotes_max && rows.all(has_entry_first)
+}
+
+/// Whether a line begins with an entry, and is unlikely to continue a quoted remark.
+fn has_entry_first(line: &str) -> bool {
+    let text = first_part(line);
+    let digits = text.bytes().filter(u8::is_ascii_digit).count();
+    let written = line
+        .split([',', ';', '\t', '|', '#'])
+        .next()
+        .unwrap_or_default();
+    let closes_quote = written.trim_end().ends_with('"') && written.matches('"').count() == 1;
+    cell::is_numeric(text)
+        && (digits >= 5 || text.ends_with('*'))
+        && !is_date(text)
+        && !closes_quote
 }
 
 /// `may_be_a_list`: no heading says what the next cell is, so it may be a further entry.

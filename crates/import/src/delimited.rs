@@ -35,6 +35,7 @@ pub(crate) fn read(
     {
         return Err(FileError::NotText);
     }
+    let by_lines = (layout.has_row_per_line)(&text);
     let separator = match (
         layout.separator,
         start
@@ -51,10 +52,10 @@ pub(crate) fn read(
             }
         },
         (None, Some(declared)) if SEPARATORS.contains(&declared) => declared,
-        (None, _) => detect_separator(start, count_headings),
+        (None, _) => detect_separator(start, by_lines, count_headings),
     };
     budget.reserve(SHEET_BYTES + text.len())?;
-    let (text, outcome) = normalize(&text, separator);
+    let (text, outcome) = normalize(&text, separator, by_lines);
     outcome?;
     let between = if separator == b'\t' {
         "tabs".to_owned()
@@ -139,11 +140,11 @@ fn has_pound_signs(bytes: &[u8]) -> bool {
 }
 
 /// The separator that gives the most known headings, and then the most rows of one width.
-fn detect_separator(start: &str, count_headings: HeadingCount<'_>) -> u8 {
+fn detect_separator(start: &str, by_lines: bool, count_headings: HeadingCount<'_>) -> u8 {
     let score = |separator: &u8| {
         let sheet = parse_rows(
             Sheet::default(),
-            &normalize(start, *separator).0,
+            &normalize(start, *separator, by_lines).0,
             *separator,
             &mut Budget::new(&|_| Ok(())),
         );
@@ -166,15 +167,16 @@ fn most_rows_of_one_width(widths: impl Iterator<Item = usize>) -> Option<usize> 
 
 /// The text with `\n` as its only line end, and without spaces before an opening quote. With it, whether the parser can
 /// read it: that reads each row whole, and all rows behind an unclosed quote as one cell.
-fn normalize(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
-    let mut out = Vec::with_capacity(text.len());
+/// `by_lines`: the end of a line closes a quote.
+fn normalize(text: &str, separator: u8, by_lines: bool) -> (Vec<u8>, Result<(), FileError>) {
+    let mut out = Vec::with_capacity(text.len() + 1);
     let mut line = 1;
     let mut opened = None;
     let mut unclosed = None;
     // The start of the present cell in `out`, while it has only spaces.
     let mut blank_from = Some(0);
     let mut row_from = 0;
-    let mut bytes = text.bytes().peekable();
+    let mut bytes = text.bytes().chain(by_lines.then_some(b'\n')).peekable();
     while let Some(byte) = bytes.next() {
         let byte = match byte {
             b'\r' if bytes.peek() == Some(&b'\n') => continue,
@@ -182,6 +184,10 @@ fn normalize(text: &str, separator: u8) -> (Vec<u8>, Result<(), FileError>) {
             other => other,
         };
         line += usize::from(byte == b'\n');
+        if by_lines && byte == b'\n' && opened.is_some() {
+            out.push(b'"');
+            opened = None;
+        }
         match (byte, opened, blank_from) {
             (b'"', Some(_), _) if bytes.next_if_eq(&b'"').is_some() => out.push(b'"'),
             (b'"', Some(first), _) => {

@@ -95,6 +95,8 @@ pub(crate) struct Layout<'a> {
     pub(crate) sheet: Option<&'a str>,
     pub(crate) separator: Option<&'a str>,
     pub(crate) encoding: Option<&'a str>,
+    /// Whether each line of a text is a row, even if it leaves a quote open.
+    pub(crate) has_row_per_line: fn(&str) -> bool,
 }
 
 impl RateOptions {
@@ -104,6 +106,7 @@ impl RateOptions {
             sheet: self.sheet.as_deref(),
             separator: self.separator.as_deref(),
             encoding: self.encoding.as_deref(),
+            has_row_per_line: |_| false,
         }
     }
 }
@@ -115,6 +118,7 @@ impl NumberOptions {
             sheet: self.sheet.as_deref(),
             separator: self.separator.as_deref(),
             encoding: self.encoding.as_deref(),
+            has_row_per_line: |_| false,
         }
     }
 }
@@ -126,6 +130,7 @@ impl BlocklistOptions {
             sheet: self.sheet.as_deref(),
             separator: self.separator.as_deref(),
             encoding: self.encoding.as_deref(),
+            has_row_per_line: |_| false,
         }
     }
 }

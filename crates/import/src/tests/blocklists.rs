@@ -107,3 +107,19 @@ fn telephone_numbers_in_the_first_column_are_the_entries() {
         "+12025550142"
     );
 }
+
+#[test]
+fn a_lone_quote_in_a_comment_or_remark_joins_no_entries() {
+    for file in [
+        "# from the portal, \"spam\n+31611111111\n+31622222222\n",
+        "+31611111111,\"your computer\r\n+31622222222,has a virus\"\r\n",
+        "Number;Why\n\"+31611111111\";\"a; b\"\n+31622222222;\"silent",
+        "# one, \"two\n+31611111111\n# three\"\n+31622222222\n",
+        // These remarks do have several lines.
+        "+31611111111,\"calls\nat night\"\n+31622222222,silent\n",
+        "+31611111111,\"last on\n2026-11-13, twice\"\n+31622222222,silent\n",
+        "+31611111111,\"poses as\n+31633333333\"\n+31622222222,silent\n",
+    ] {
+        assert_eq!(read(file, None), "+31611111111 +31622222222", "{file}");
+    }
+}
