@@ -8,6 +8,7 @@ pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + u
     let [first, next] = tariff.increments;
     // A spreadsheet would make a date of `1/1`.
     let common = [tariff.currency.clone(), format!("{first}+{next}")];
+    let name = text(tariff.name.as_str());
     let rates = tariff.rates.clone();
     let pages = tariff.rates.pages(PAGE).map(move |page| {
         let mut writer = csv::Writer::from_writer(Vec::new());
@@ -17,7 +18,7 @@ pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + u
                 cells(rate)
                     .iter()
                     .chain(&common)
-                    .chain([&flag(rate.imported)]),
+                    .chain([&flag(rate.imported), &name]),
             );
         }
         writer
@@ -91,5 +92,5 @@ fn text(text: &str) -> String {
 }
 
 const HEADER: &str = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\
-    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,imported_block\n";
+    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,imported_block,exported_tariff\n";
 const PAGE: usize = 256;

@@ -9,7 +9,7 @@ use trunk::{Imports, Name, Rate, RateHistory, Rates, SmolStr, Tariff};
 use utoipa::ToSchema;
 
 use crate::blocks::{Blocks, is_hand_made};
-use crate::deck::{Deck, Entry, EntryKind, origins};
+use crate::deck::{Deck, Entry, EntryKind, Export, origins};
 use crate::error::MergeError;
 use crate::options::RateOptions;
 use crate::{export, money};
@@ -87,13 +87,7 @@ pub fn merge(
         ..Tariff::default()
     });
     let before = std::mem::take(&mut tariff.rates);
-    let keeps_blocks = !options.unblock && !deck.is_export;
-    let merger = Merger::new(
-        deck,
-        Blocks::of(if keeps_blocks { old } else { None }, now),
-        options.amend,
-        now,
-    );
+    let merger = Merger::new(old, deck, options, now);
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
     for rate in before.counted() {
@@ -126,7 +120,8 @@ pub fn merge(
         .filter_map(|entry| merger.rate(entry, &before))
     {
         // An export of release 0.3 does not say which of its blocks are hand-made.
-        if deck.is_export && !options.unblock && before.same(&rate).is_some_and(is_hand_made) {
+        if deck.export.is_some() && !options.unblock && before.same(&rate).is_some_and(is_hand_made)
+        {
             rate.imported = false;
         }
         for rate in merger.outside_blocks(rate, &mut changes, &mut kept_blocks) {
@@ -143,6 +138,11 @@ pub fn merge(
         changes
             .warnings
             .push(kept_blocks_warning(&kept_blocks, changes.withheld));
+    }
+    if old.is_some() {
+        changes
+            .warnings
+            .extend(export_warning(deck, options, changes.kept));
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -172,6 +172,23 @@ pub fn merge(
     changes.rates = tariff.rates.len();
     changes.first_scheduled = merger.first_scheduled().map(export::time);
     Ok((tariff, changes))
+}
+
+/// Explains how an export is taken that may not be the tariff's own. `kept` counts the old rates that stay.
+fn export_warning(deck: &Deck, options: &RateOptions, kept: usize) -> Option<String> {
+    if options.unblock {
+        return None;
+    }
+    match deck.export? {
+        Export::Unnamed => Some(
+            "this export names no tariff in a column `exported_tariff`, so it counts as this tariff's own and can lift \
+             hand-made blocks: check them, or export it again".to_owned(),
+        ),
+        Export::Other if kept > 0 && !options.amend => Some(format!(
+            "the export of another tariff is read as a deck, so {kept} old rate(s) stay: --unblock replaces all"
+        )),
+        Export::Own | Export::Other => None,
+    }
 }
 
 /// Names the blocks that stay although the deck would replace or remove them.
@@ -230,6 +247,8 @@ struct Merger<'a> {
     /// When the deck begins; `None`: at once.
     start: Option<WallTime>,
     amends: bool,
+    /// Whether the file stands for the whole tariff, with its hand-made blocks and both directions.
+    replaces_all_kinds: bool,
     now: WallTime,
 }
 
@@ -243,7 +262,19 @@ enum Outcome {
 }
 
 impl<'a> Merger<'a> {
-    fn new(deck: &'a Deck, blocks: Blocks<'a>, amends: bool, now: WallTime) -> Merger<'a> {
+    fn new(
+        old: Option<&'a Tariff>,
+        deck: &'a Deck,
+        options: &RateOptions,
+        now: WallTime,
+    ) -> Merger<'a> {
+        let replaces_all_kinds = match deck.export {
+            Some(Export::Own | Export::Unnamed) => true,
+            Some(Export::Other) => options.unblock,
+            None => false,
+        };
+        let keeps_blocks = !options.unblock && !replaces_all_kinds;
+        let blocks = Blocks::of(if keeps_blocks { old } else { None }, now);
         let mut listed: BTreeMap<(bool, &str), Vec<&Entry>> = BTreeMap::new();
         for entry in &deck.entries {
             let key = (entry.rate.incoming, entry.rate.prefix.as_str());
@@ -266,7 +297,8 @@ impl<'a> Merger<'a> {
             listed,
             dialled_directions,
             start,
-            amends,
+            amends: options.amend,
+            replaces_all_kinds,
             now,
         }
     }
@@ -341,7 +373,7 @@ impl<'a> Merger<'a> {
 
     /// Whether a replacing deck stands for all rates of this one's direction and form of prefix.
     fn replaces_kind_of(&self, old: &Rate) -> bool {
-        if self.deck.is_export {
+        if self.replaces_all_kinds {
             true
         } else if is_dialled_form(&old.prefix) {
             self.dialled_directions.contains(&old.incoming)

@@ -207,7 +207,7 @@ const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bish
     difference diff status internal pvt";
 
 /// Each role, its headings, and its headings of lower priority. They are in lower case, without accents, spaces and noise.
-const HEADINGS: [(&str, &str, &str); 33] = [
+const HEADINGS: [(&str, &str, &str); 34] = [
     (
         "prefix",
         "prefix prefixes code codes dialcode dialcodes dialingcode dialingcodes diallingcode diallingcodes dialprefix \
@@ -379,4 +379,5 @@ const HEADINGS: [(&str, &str, &str); 33] = [
     ("exact_prefix", "", ""),
     ("tariff_increments", "", ""),
     ("imported_block", "", ""),
+    ("exported_tariff", "", ""),
 ];

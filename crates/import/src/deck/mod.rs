@@ -52,10 +52,20 @@ pub struct Deck {
     pub(crate) effective: Option<WallTime>,
     /// The prefixes of bad rows.
     pub(crate) skipped: BTreeSet<SmolStr>,
-    /// Whether it has the columns of an export, and so can state every kind of rate.
-    pub(crate) is_export: bool,
+    /// `None` for a carrier's deck. An export can state every kind of rate.
+    pub(crate) export: Option<Export>,
     /// The options that the tariff keeps for the next deck.
     pub(crate) options: Option<DeckOptions>,
+}
+
+/// The tariff that an export was made of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Export {
+    /// The one that it is imported into.
+    Own,
+    Other,
+    /// The file does not name it, like those of releases before 0.6.
+    Unnamed,
 }
 
 /// The tariff that a deck is imported into, and the time of the import.
@@ -145,6 +155,7 @@ pub fn read_deck(
     if reading.rows == 0 {
         return Err(ReadError::NoRates);
     }
+    deck.export = Export::of(&table, &given.tariff);
     duplicates::resolve(&mut deck.entries, keep, reading);
     assumptions.check_notes_against_options(&findings, &mut settled)?;
     deck.options = kept;
@@ -160,7 +171,7 @@ pub fn read_deck(
     if let Some(currency) = currency
         && is_whole
         && given.unit.is_none()
-        && !deck.is_export
+        && deck.export.is_none()
     {
         median::check(&deck, &currency, target)?;
     }
@@ -184,6 +195,24 @@ impl Deck {
         for entry in &mut self.entries {
             entry.rate.imported = false;
         }
+    }
+}
+
+impl Export {
+    fn of(table: &Table, target: &str) -> Option<Export> {
+        if !is_export(table) {
+            return None;
+        }
+        let column = table.column("exported_tariff");
+        // Rows that were added by hand have no name.
+        let mut names = table.body().map(|row| row.get(column));
+        Some(if names.clone().all(str::is_empty) {
+            Export::Unnamed
+        } else if names.all(|name| name.is_empty() || name == target) {
+            Export::Own
+        } else {
+            Export::Other
+        })
     }
 }
 

@@ -98,10 +98,7 @@ impl<'a> RowReader<'a> {
             size: 0,
             reserve,
             reserved: Ok(()),
-            deck: Deck {
-                is_export: super::is_export(table),
-                ..Deck::default()
-            },
+            deck: Deck::default(),
             columns,
         })
     }

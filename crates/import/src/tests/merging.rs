@@ -250,6 +250,7 @@ fn a_deck_leaves_the_rates_of_short_numbers_unless_it_has_some() {
 /// A tariff with each kind of rate that a carrier's deck leaves, and its export.
 fn exported_hand_made_rates() -> (Tariff, String) {
     let mut old = tariff("31;1\n");
+    old.name = trunk::Name::new("t").unwrap();
     old.rates.extend([
         block("+53"),
         Rate {
@@ -266,11 +267,11 @@ fn exported_hand_made_rates() -> (Tariff, String) {
     (old, file)
 }
 
-/// An export without the column `imported_block`.
+/// An export without the columns `imported_block` and `exported_tariff`.
 fn as_of_release_0_3(export: &str) -> String {
     export
         .lines()
-        .map(|line| line.rsplit_once(',').unwrap().0)
+        .map(|line| line.rsplitn(3, ',').last().unwrap())
         .collect::<Vec<_>>()
         .join("\n")
 }
@@ -427,4 +428,36 @@ fn an_export_begins_with_the_columns_of_release_0_3() {
             .collect::<String>()
             .starts_with(released)
     );
+}
+
+#[test]
+fn the_export_of_another_tariff_lifts_a_block_only_with_unblock_or_without_its_name() {
+    let (old, _) = exported_hand_made_rates();
+    let mut master = tariff("31;1\n53;2\n");
+    master.name = trunk::Name::new("master").unwrap();
+    let export: String = crate::tariff_to_csv(&master).collect();
+    for amend in [false, true] {
+        let options = RateOptions { amend, ..options() };
+        let (new, changes) = import(Some(&old), export.as_bytes(), &options, NOW).unwrap();
+        assert_eq!((new.rates.len(), changes.withheld), (4, 1));
+        assert!(listed(&new).contains("+53 blocked"));
+        assert!(changes.warnings[0].starts_with("calls to +53 stay blocked"));
+    }
+
+    let unblock = RateOptions {
+        unblock: true,
+        ..options()
+    };
+    let (new, _) = import(Some(&old), export.as_bytes(), &unblock, NOW).unwrap();
+    assert_eq!(listed(&new), "+31 1; +53 2");
+
+    let pasted = export.replacen(",master", ",t", 1);
+    assert_ne!(pasted, export);
+    let (new, _) = import(Some(&old), pasted.as_bytes(), &options(), NOW).unwrap();
+    assert!(listed(&new).contains("+53 blocked"));
+
+    let unnamed = as_of_release_0_3(&export);
+    let (new, changes) = import(Some(&old), unnamed.as_bytes(), &options(), NOW).unwrap();
+    assert_eq!(listed(&new), "+31 1; +53 2");
+    assert!(changes.warnings[0].starts_with("this export names no tariff"));
 }
