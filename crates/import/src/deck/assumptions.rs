@@ -125,6 +125,25 @@ impl Assumptions<'_> {
         reading.assume("unit", &format!("{amount} {period}"), source);
     }
 
+    /// Whether the table itself names both the money and the time of its prices, as `EUR/min` does.
+    pub(super) fn is_unit_stated(&self, findings: &Findings) -> bool {
+        let table = self.table;
+        let heading = table.heading(table.column("per_minute"));
+        let names_money =
+            findings.has_cents || findings.currency.is_some() || money::currency(heading).is_some();
+        let names_time = unit::names_minutes(heading)
+            || findings.has_other_periods
+            || table.column("unit").is_some();
+        names_money && names_time && !self.converts_by_option()
+    }
+
+    fn converts_by_option(&self) -> bool {
+        self.options
+            .unit
+            .as_deref()
+            .is_some_and(|unit| !unit.eq_ignore_ascii_case("whole"))
+    }
+
     /// Reports the increments. Stops if some rates get the tariff's, and a note names others.
     pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) -> Result<(), ReadError> {
         let roles = ["increments", "first_increment", "next_increment"];

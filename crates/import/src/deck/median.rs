@@ -1,52 +1,143 @@
 //! The check of a deck's unit by its median price, against the tariff's present rates or else the usual prices.
 
+use std::ops::RangeInclusive;
+
 use trunk::{NationalPlan, Rate, UnitPrice};
 
 use super::{Deck, Target};
-use crate::cell::is_in;
+use crate::cell::{self, is_in};
 use crate::error::ReadError;
 use crate::merge::predecessor;
+use crate::reading::Reading;
 
-/// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected.
-pub(super) fn check(deck: &Deck, currency: &str, target: Target<'_>) -> Result<(), ReadError> {
-    let is_charged = |rate: &Rate| !rate.blocked && rate.per_minute.0 > 0;
-    let rates = deck
-        .entries
-        .iter()
-        .filter(|entry| !entry.is_removal())
-        .map(|entry| &entry.rate);
-    let rates = rates.filter(|rate| is_charged(rate));
+/// The prices of a deck, beside those of the same prefixes in the tariff.
+pub(super) struct Medians<'a> {
+    deck: &'a Deck,
+    currency: &'a str,
+    /// The number of the deck's rates with a price.
+    count: usize,
+    /// The medians of those that have a price in the tariff too: in the deck, and there.
+    new_and_old: Option<(u64, u64)>,
+}
 
-    let mut new_prices = Vec::new();
-    let mut old_prices = Vec::new();
-    if let Some(tariff) = target.tariff.filter(|tariff| tariff.currency == currency) {
-        for rate in rates.clone() {
-            if let Some(old) =
-                predecessor(&tariff.rates, rate, target.now).filter(|old| is_charged(old))
-            {
-                new_prices.push(rate.per_minute.0);
-                old_prices.push(old.per_minute.0);
+impl<'a> Medians<'a> {
+    pub(super) fn of(deck: &'a Deck, currency: &'a str, target: Target<'_>) -> Medians<'a> {
+        let mut new_prices = Vec::new();
+        let mut old_prices = Vec::new();
+        if let Some(tariff) = target.tariff.filter(|tariff| tariff.currency == currency) {
+            for rate in charged_rates(deck) {
+                if let Some(old) =
+                    predecessor(&tariff.rates, rate, target.now).filter(|old| is_charged(old))
+                {
+                    new_prices.push(rate.per_minute.0);
+                    old_prices.push(old.per_minute.0);
+                }
             }
         }
-    }
-    if let (Some(new), Some(old)) = (median(new_prices), median(old_prices)) {
-        if new / FACTOR < old && old / FACTOR < new {
-            return Ok(());
-        }
-        return Err(unusual_median(
-            new,
+        Medians {
+            deck,
             currency,
-            &format!(
-                "that of the same prefixes in the tariff is {}",
-                UnitPrice(old)
-            ),
-        ));
+            count: charged_rates(deck).count(),
+            new_and_old: median(new_prices).zip(median(old_prices)),
+        }
     }
 
+    /// Whether the deck looks like a successor of the tariff's last one.
+    pub(super) fn agree(&self) -> bool {
+        self.new_and_old
+            .is_some_and(|(new, old)| ratio(new, old) < AGREEING_FACTOR)
+    }
+
+    /// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected. It only warns if a wrong
+    /// unit is not the likely cause.
+    pub(super) fn check(
+        &self,
+        amends: bool,
+        states_unit: bool,
+        reading: &mut Reading,
+    ) -> Result<(), ReadError> {
+        let Err(doubt) = self.compare() else {
+            return Ok(());
+        };
+        // A heading can be wrong too, and many prices are not that far off together.
+        let is_short = self.count < RATES_MIN;
+        let is_credible = match self.new_and_old {
+            _ if states_unit && is_short => true,
+            Some((new, old)) if UNIT_FACTORS.contains(&ratio(new, old)) => false,
+            Some(_) => self.count == 1 || (amends && is_short),
+            None => self.may_be_premium(amends),
+        };
+        if !is_credible {
+            return Err(doubt);
+        }
+        reading.warn(&format!(
+            "the prices are taken as written, although {doubt}"
+        ));
+        Ok(())
+    }
+
+    fn compare(&self) -> Result<(), ReadError> {
+        match self.new_and_old {
+            Some((new, old)) if ratio(new, old) < FACTOR => Ok(()),
+            Some((new, old)) => Err(unusual_median(
+                new,
+                self.currency,
+                &format!(
+                    "that of the same prefixes in the tariff is {}",
+                    UnitPrice(old)
+                ),
+            )),
+            None => compare_with_usual(self.deck, self.currency),
+        }
+    }
+
+    /// Whether most rates may be those of premium numbers, by their prices and destinations.
+    fn may_be_premium(&self, amends: bool) -> bool {
+        let scale = units_in_a_euro(self.currency).unwrap_or(1);
+        let is_short_amendment = amends && self.count < RATES_MIN;
+        let premium = charged_rates(self.deck)
+            .filter(|rate| PREMIUM_PRICES.contains(&(rate.per_minute.0 / scale)))
+            .filter(|rate| {
+                is_premium(rate) || (is_short_amendment && !is_cheap_destination(&rate.prefix))
+            });
+        premium.count() * 2 > self.count
+    }
+}
+
+fn charged_rates(deck: &Deck) -> impl Iterator<Item = &Rate> + Clone {
+    deck.entries
+        .iter()
+        .filter(|entry| !entry.is_removal() && is_charged(&entry.rate))
+        .map(|entry| &entry.rate)
+}
+
+fn is_charged(rate: &Rate) -> bool {
+    !rate.blocked && rate.per_minute.0 > 0
+}
+
+/// The higher of two prices above zero, divided by the lower.
+fn ratio(first: u64, second: u64) -> u64 {
+    first.max(second) / first.min(second)
+}
+
+/// Whether its name or a well-known range marks it as that of a premium or directory service.
+fn is_premium(rate: &Rate) -> bool {
+    const NAMES: &str = "premium prs iprn special service services directory audiotext satellite";
+    const RANGES: &str = "+1900 +3118 +3190 +3290 +33118 +3389 +34118 +3480 +3490 +35315 +3989 +4118 +4190 +43118 +439 \
+        +44118 +4487 +449 +46900 +46939 +46944 +4782 +4870 +49118 +49137 +49900 +6119";
+    RANGES
+        .split_ascii_whitespace()
+        .any(|range| rate.prefix.starts_with(range))
+        || cell::words(&rate.destination)
+            .iter()
+            .any(|word| is_in(NAMES, word))
+}
+
+fn compare_with_usual(deck: &Deck, currency: &str) -> Result<(), ReadError> {
     let Some(scale) = units_in_a_euro(currency) else {
         return Ok(());
     };
-    let ordinary = rates.filter(|rate| !rate.incoming && is_ordinary(&rate.prefix));
+    let ordinary = charged_rates(deck).filter(|rate| !rate.incoming && is_ordinary(&rate.prefix));
     let count = ordinary.clone().count();
     let sample = ordinary.clone().step_by(count / SAMPLE_RATES + 1);
     let american = sample
@@ -139,6 +230,13 @@ fn units_in_a_euro(currency: &str) -> Option<u64> {
 }
 
 const FACTOR: u64 = 20;
+const AGREEING_FACTOR: u64 = 3;
+/// The factors that suggest cents (100) or prices of a second (60).
+const UNIT_FACTORS: RangeInclusive<u64> = 50..=200;
+/// The median of fewer rates shows little about a unit.
+const RATES_MIN: usize = 10;
+/// In billionths of a euro.
+const PREMIUM_PRICES: RangeInclusive<u64> = 100_000_000..=15_000_000_000;
 /// The usual medians in billionths of a euro: from a deck of fixed lines to one of all countries.
 const USUAL: [u64; 2] = [4_000_000, 100_000_000];
 /// The same for NPA-NXX decks.

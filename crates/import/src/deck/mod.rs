@@ -34,6 +34,7 @@ use crate::{Progress, Reserve, cell, money};
 use assumptions::Assumptions;
 use destinations::Destinations;
 use duplicates::Keep;
+use median::Medians;
 use notes::Notes;
 use prices::PriceReader;
 use rows::RowReader;
@@ -123,7 +124,7 @@ pub fn read_deck(
     ];
     let keep = options::choice("--duplicates", options.duplicates.as_deref(), &keeps)?;
     let mut settled = Settled::new(stored);
-    unused::check(target.now, &table, given, &options, &mut settled, reading)?;
+    let weak_doubts = unused::check(target, &table, given, &options, &mut settled, reading)?;
 
     let destinations = Destinations::new(&table, &options)?;
     let keys = destinations.columns();
@@ -166,14 +167,23 @@ pub fn read_deck(
     assumptions.unit(&findings, reading);
     let currency = assumptions.currency(&mut deck, &findings, reading)?;
     assumptions.increments(&deck, reading)?;
+    let medians = currency
+        .as_deref()
+        .map(|currency| Medians::of(&deck, currency, target));
+    for doubt in weak_doubts {
+        if !medians.as_ref().is_some_and(Medians::agree) {
+            return Err(doubt);
+        }
+        unused::warn(&doubt, reading);
+    }
     // Bad rows are reported first. The median is checked also if the tariff has kept a unit.
     let is_whole = reading.bad_rows == 0 || options.skip_bad_rows;
-    if let Some(currency) = currency
+    if let Some(medians) = medians
         && is_whole
         && given.unit.is_none()
         && deck.export.is_none()
     {
-        median::check(&deck, &currency, target)?;
+        medians.check(given.amend, assumptions.is_unit_stated(&findings), reading)?;
     }
     Ok(deck)
 }

@@ -7,7 +7,7 @@ use machine::WallTime;
 use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
-use super::{increments, start_dates};
+use super::{Target, increments, start_dates};
 use crate::cell::{self, is_in};
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
@@ -16,14 +16,17 @@ use crate::table::{Table, letter};
 use crate::{date, money};
 
 /// Checks all unused columns, and names the first that needs a decision. `options` are `given` and the kept ones.
+/// Returns the doubts that only a column's values raise. Prices that agree with the tariff's make warnings of those.
 pub(super) fn check(
-    now: WallTime,
+    target: Target<'_>,
     table: &Table,
     given: &RateOptions,
     options: &RateOptions,
     settled: &mut Settled,
     reading: &mut Reading,
-) -> Result<(), ReadError> {
+) -> Result<Vec<ReadError>, ReadError> {
+    let has_rates = target.tariff.is_some_and(|tariff| !tariff.rates.is_empty());
+    let mut weak_doubts = Vec::new();
     // A cell beyond a CSV file's header makes its row bad.
     let width = table.csv_width().unwrap_or(usize::MAX);
     for at in table.unused().into_iter().filter(|at| *at < width) {
@@ -31,7 +34,8 @@ pub(super) fn check(
         if column.values.is_empty() {
             continue;
         }
-        if let Some((what, roles)) = column.possible_content(now, given, options, settled, reading)
+        if let Some((what, roles)) =
+            column.possible_content(target.now, given, options, settled, reading)
         {
             let letter = letter(at);
             let choices: Vec<String> = roles
@@ -47,11 +51,21 @@ pub(super) fn check(
                     choices.join(", ")
                 ),
             };
-            return Err(ReadError::UnusedColumn {
+            let doubt = ReadError::UnusedColumn {
                 column: table.describe(at),
                 what,
                 choices,
-            });
+            };
+            if column.has_dates(target.now) || column.has_values_of_terms() {
+                return Err(doubt);
+            }
+            if column.describes_the_route() {
+                warn(&doubt, reading);
+            } else if has_rates && !column.has_heading_of_terms() {
+                weak_doubts.push(doubt);
+            } else {
+                return Err(doubt);
+            }
         }
     }
     for at in table.all("status").filter(|at| !table.is_given(*at)) {
@@ -65,7 +79,12 @@ pub(super) fn check(
             });
         }
     }
-    Ok(())
+    Ok(weak_doubts)
+}
+
+/// Reports a doubtful column at which the import does not stop.
+pub(super) fn warn(doubt: &ReadError, reading: &mut Reading) {
+    reading.warn(&format!("a column is not used, although {doubt}"));
 }
 
 struct Column<'a> {
@@ -155,6 +174,43 @@ impl<'a> Column<'a> {
             ));
         }
         None
+    }
+
+    /// Whether it has rules, states or pairs of increments, and not just numbers or flags.
+    fn has_values_of_terms(&self) -> bool {
+        let is_pair = |text: &str| text.contains(['/', '+', '-', ':']);
+        self.possible_rules().is_some()
+            || self
+                .distinct_values()
+                .any(|text| is_state(text) && cell::parse_bool(text).is_err())
+            || (self.may_hold_increments() && self.distinct_values().any(is_pair))
+    }
+
+    /// Whether its heading is that of a route's quality, capacity or features.
+    fn describes_the_route(&self) -> bool {
+        let is_known =
+            |word: &String| is_in(ROUTE_PROPERTIES, word) || is_in(ROUTE_QUALIFIERS, word);
+        self.has_word(ROUTE_PROPERTIES) && self.words.iter().all(is_known)
+    }
+
+    /// Whether its heading is missing, or suggests fees, states, increments or another price to charge.
+    fn has_heading_of_terms(&self) -> bool {
+        let lists = [FEES, INCREMENTS, NEGATIVE_STATES, POSITIVE_STATES, TERMS];
+        if self.words.is_empty() || lists.iter().any(|list| self.has_word(list)) {
+            return true;
+        }
+        let heading = self.words.concat();
+        let has_stem = |stems: &str| {
+            stems
+                .split_ascii_whitespace()
+                .any(|stem| heading.contains(stem))
+        };
+        let is_price = self.has_word(PRICES)
+            || self.has_word("min minute")
+            || has_stem(PRICE_STEMS)
+            || money::currency(self.table.heading(self.at)).is_some()
+            || (self.has_word(KINDS_OF_NUMBERS) && self.may_hold_prices());
+        has_stem(TERM_STEMS) || (is_price && !self.has_word(DERIVED_PRICES))
     }
 
     /// Numbers such as `20270108` count only if one is still to come: they may be identifiers.
@@ -374,12 +430,6 @@ impl<'a> Column<'a> {
     }
 
     fn may_hold_states(&self) -> bool {
-        let is_state = |text: &str| {
-            matches!(
-                status::of_whole_text(text),
-                Status::Blocked | Status::Removed
-            )
-        };
         if self.distinct_values().any(is_state) {
             return true;
         }
@@ -422,6 +472,13 @@ impl<'a> Column<'a> {
     }
 }
 
+fn is_state(text: &str) -> bool {
+    matches!(
+        status::of_whole_text(text),
+        Status::Blocked | Status::Removed
+    )
+}
+
 const VALUES_MAX: usize = 500;
 const SETTLED_VALUES_MAX: usize = 12;
 /// Words in the headings of former values. Only such a column is not checked at all.
@@ -446,3 +503,18 @@ const NEGATIVE_STATES: &str =
 const POSITIVE_STATES: &str = "allowed available open active enabled offered";
 const KINDS_OF_NUMBERS: &str = "wireless wireline landline line mobile fixed geographic premium tollfree special cli ani fax \
     sms eu eea new";
+/// Words for a route's quality, capacity and features. `38` is that of `T.38`.
+const ROUTE_PROPERTIES: &str =
+    "mos ner aloc quality jitter latency channels ports concurrent cps 38 t38 dtmf srtp tls";
+const ROUTE_QUALIFIERS: &str =
+    "t fax max min avg average score call calls ms sec support supported enabled available";
+/// Further words in the headings of what may change a call's price or permission.
+const TERMS: &str = "extra additional discount first initial init next subsequent new future night day evening weekend \
+    eea flagfall status state removed unit units free";
+/// The same as parts of compound words.
+const TERM_STEMS: &str = "peak setup connect conex connex establec surcharge fee gebuhr gebuehr zuschlag toeslag verbindung \
+    start takt incr interval block blok bloq sperr aktiv activ actif actief";
+const PRICE_STEMS: &str = "rate price cost charge preis entgelt kosten tarif tarief prijs";
+/// Words in the headings of prices that are given only for information.
+const DERIVED_PRICES: &str =
+    "vat tax gst gross brutto bruto mwst ust btw ttc tva iva retail rrp recommended suggested list";

@@ -363,3 +363,80 @@ fn a_domestic_deck_in_cents_or_pence_is_not_read_as_whole_units() {
         rates_with("Code,Rate (£ p/min)\n44,0.02\n", &pounds).contains("in pence or in pounds")
     );
 }
+
+fn last_deck() -> Tariff {
+    import(None, b"Prefix,Rate\n31,0.01\n3712,0.019\n", &options(), NOW)
+        .unwrap()
+        .0
+}
+
+/// Whether a doubtful file is imported. It must then have a warning.
+fn passes(old: Option<&Tariff>, file: &str, amend: bool) -> bool {
+    let options = RateOptions { amend, ..options() };
+    let is_imported = import(old, file.as_bytes(), &options, NOW).is_ok();
+    let warnings = reading(old, file, &options).warnings;
+    let has_warning = warnings.iter().any(|warning| warning.contains("although"));
+    assert_eq!(is_imported, has_warning, "{file}");
+    is_imported
+}
+
+#[test]
+fn a_column_that_is_doubtful_only_by_its_values_does_not_stop_a_later_deck() {
+    let old = last_deck();
+    // The results are for a new tariff, and for the one with the last deck.
+    for (heading, [first, second], expected) in [
+        ("MOS", ["4.1", "3.9"], [true, true]),
+        ("T.38", ["yes", "no"], [true, true]),
+        ("Max channels", ["30", "60"], [true, true]),
+        ("Rate incl. VAT", ["0.0121", "0.0242"], [false, true]),
+        ("Direct", ["yes", "no"], [false, true]),
+        ("Setup incl. VAT", ["0.05", "0.06"], [false, false]),
+        ("Weekend", ["0.005", "0.01"], [false, false]),
+        ("Open", ["yes", "no"], [false, false]),
+        ("First", ["30", "60"], [false, false]),
+        ("Quality", ["good", "blocked"], [false, false]),
+    ] {
+        let file = format!("Prefix,Rate,{heading}\n31,0.01,{first}\n3712,0.02,{second}\n");
+        assert_eq!(
+            [None, Some(&old)].map(|old| passes(old, &file, false)),
+            expected,
+            "{heading}"
+        );
+    }
+    assert!(!passes(
+        Some(&old),
+        "Prefix,Rate,Gold\n31,0.05,0.01\n3712,0.09,0.02\n",
+        false
+    ));
+}
+
+#[test]
+fn an_unusual_median_only_warns_if_a_wrong_unit_is_unlikely() {
+    let old = last_deck();
+    for (file, amend, expected) in [
+        ("Prefix,Rate\n3712,0.45\n", true, true),
+        ("Prefix,Rate\n3712,1.9\n", true, false),
+        ("Prefix,Rate (EUR/min)\n3712,1.9\n", true, true),
+        ("Prefix,Rate\n49900,2.99\n44909,3.6\n", false, true),
+        ("Prefix,Rate\n49900,299\n44909,360\n", false, false),
+        ("Prefix,Rate\n247,2.5\n690,3\n", true, true),
+        ("Prefix,Rate\n49,2.5\n33,3\n", true, false),
+    ] {
+        assert_eq!(passes(Some(&old), file, amend), expected, "{file}");
+    }
+    let (old, _) = import(None, b"Prefix,Rate\n3110-3129,0.01\n", &options(), NOW).unwrap();
+    assert!(!passes(
+        Some(&old),
+        "Prefix,Rate (EUR/min)\n3110-3129,1\n",
+        false
+    ));
+}
+
+#[test]
+fn a_stated_unit_does_not_excuse_the_median_of_a_whole_deck() {
+    let (old, _) = import(None, b"Prefix,Rate\n3110-3129,0.01\n", &options(), NOW).unwrap();
+    for (old, price) in [(Some(&old), "0.3"), (Some(&old), "3"), (None, "18")] {
+        let file = format!("Prefix,Rate (EUR/min)\n3110-3129,{price}\n");
+        assert!(!passes(old, &file, false), "{price}");
+    }
+}
