@@ -570,6 +570,25 @@ fn nothing_is_written_to_an_empty_mount_point() {
 }
 
 #[test]
+fn a_directory_that_a_job_has_emptied_is_still_written() {
+    for restarts in [false, true] {
+        let disk = TempDir::new().unwrap();
+        let mut node = Node::single(&disk, 100);
+        fs::remove_dir_all(node.root.join(".banyan")).unwrap();
+        assert_eq!(node.store.length(NAME).unwrap(), None);
+        if restarts {
+            node = Node::single(&disk, 100);
+        }
+        let call = node.open(NAME, 0);
+        node.record(&*call, 0..2);
+        node.hang_up(call);
+        node.run_for(5);
+        assert_eq!(node.file(), [1, 2]);
+        assert_eq!(node.problems(), "");
+    }
+}
+
+#[test]
 fn a_node_that_has_started_without_the_shared_directory_fails_its_recordings() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::start(&disk, 1, "unmounted/store", &[2], 100);

@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use machine::WallTime;
 use tempfile::NamedTempFile;
@@ -13,6 +14,7 @@ use super::{GET_BYTES_MAX, Object, Store, walk};
 use crate::names::{PARTS, PROBES, TEMPORARY_SUFFIX};
 
 /// A directory. It is written only while it has the folder `.banyan`, which an empty mount point lacks.
+/// If a job has removed that folder from the very directory that had it, it is created again.
 pub struct Directory {
     root: PathBuf,
     /// A local file with the path of the directory that this node has used last.
@@ -31,8 +33,52 @@ impl Directory {
         }
     }
 
-    fn is_mounted(&self) -> io::Result<bool> {
+    fn has_marker(&self) -> io::Result<bool> {
         self.root.join(PROBES).try_exists()
+    }
+
+    fn create_marker(&self) -> io::Result<()> {
+        fs::create_dir_all(self.root.join(PROBES))?;
+        // Nodes may run as different users of one group. Another of them may own the folder already.
+        let _ = fs::set_permissions(self.root.join(PROBES), Permissions::from_mode(0o2775));
+        Ok(())
+    }
+
+    /// The device and inode at the path. Both can be reused, so the time of creation is added where it is known.
+    fn identity(&self) -> Option<String> {
+        let metadata = fs::metadata(&self.root).ok()?;
+        let created = metadata.created().unwrap_or(UNIX_EPOCH);
+        let created_ns = created
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_nanos();
+        Some(format!(
+            "{} {} {created_ns}",
+            metadata.dev(),
+            metadata.ino()
+        ))
+    }
+
+    fn identity_file(&self) -> PathBuf {
+        self.last_used.with_extension("identity")
+    }
+
+    /// Whether the path leads to the directory in which this node has last seen `.banyan`.
+    fn is_same_directory(&self) -> bool {
+        fs::read_to_string(self.identity_file()).is_ok_and(|last| Some(last) == self.identity())
+    }
+
+    fn save_identity(&self) -> io::Result<()> {
+        // It is read twice, so that a mount or unmount in between can't save that of the mount point.
+        if !self.is_same_directory()
+            && let Some(identity) = self.identity()
+            && self.has_marker()?
+            && self.identity().as_ref() == Some(&identity)
+        {
+            // A full local disk must not stop the uploads that free it. The next probe tries again.
+            let _ = fs::write(self.identity_file(), identity);
+        }
+        Ok(())
     }
 
     /// Whether this node has used the directory before.
@@ -43,7 +89,7 @@ impl Directory {
 
     /// An empty mount point must not look as if the recordings had been deleted.
     fn check_still_mounted(&self) -> io::Result<()> {
-        if !self.is_mounted()? && self.was_used()? {
+        if !self.has_marker()? && !self.is_same_directory() && self.was_used()? {
             return Err(self.not_mounted());
         }
         Ok(())
@@ -65,8 +111,11 @@ impl Directory {
         body: &mut dyn Read,
         rename: fn(NamedTempFile, &Path) -> io::Result<File>,
     ) -> io::Result<()> {
-        if !self.is_mounted()? {
-            return Err(self.not_mounted());
+        if !self.has_marker()? {
+            if !self.is_same_directory() {
+                return Err(self.not_mounted());
+            }
+            self.create_marker()?;
         }
         let path = self.root.join(name);
         let folder = path.parent().unwrap_or(&self.root);
@@ -178,21 +227,19 @@ impl Store for Directory {
 
     fn prepare(&self) -> io::Result<()> {
         let was_used = self.was_used()?;
-        if !self.is_mounted()? {
+        if !self.has_marker()? {
             let lacks_parent = std::path::absolute(&self.root)?
                 .parent()
                 .is_some_and(|parent| !parent.exists());
-            if was_used || self.is_shared && lacks_parent {
+            if (was_used && !self.is_same_directory()) || (self.is_shared && lacks_parent) {
                 return Err(self.not_mounted());
             }
-            fs::create_dir_all(self.root.join(PROBES))?;
-            // Nodes may run as different users of one group. Another of them may own the folder already.
-            let _ = fs::set_permissions(self.root.join(PROBES), Permissions::from_mode(0o2775));
+            self.create_marker()?;
         }
         if !was_used {
             fs::write(&self.last_used, self.root.as_os_str().as_encoded_bytes())?;
         }
-        Ok(())
+        self.save_identity()
     }
 }
 
