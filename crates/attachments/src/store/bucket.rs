@@ -26,6 +26,10 @@ pub struct Bucket {
     pub(super) client: AmazonS3,
     /// The same, for servers that lack DeleteObjects.
     single_deletes: AmazonS3,
+    /// The same without checksums, unless the settings decide about them.
+    without_checksums: Option<AmazonS3>,
+    /// Whether uploads use `without_checksums`.
+    lacks_checksums: AtomicBool,
     /// Empty, or ends with `/`.
     prefix: String,
     /// Whether the server has rejected `If-None-Match` in a write.
@@ -44,8 +48,8 @@ pub struct BucketSettings<'a> {
     pub credentials: Credentials<'a>,
     /// `AES256`, or the id of a KMS key.
     pub encryption: Option<&'a str>,
-    /// Whether uploads have `x-amz-checksum-sha256`.
-    pub sends_checksum: bool,
+    /// Whether uploads have `x-amz-checksum-sha256`; `None`: unless the server rejects it.
+    pub sends_checksum: Option<bool>,
 }
 
 /// Why the settings of a bucket can't be used.
@@ -92,9 +96,6 @@ impl Bucket {
             .with_retry(retry)
             .with_http_connector(BlockingClient::new(authorities));
         builder = settings.credentials.configure(builder)?;
-        if settings.sends_checksum {
-            builder = builder.with_checksum_algorithm(Checksum::SHA256);
-        }
         builder = match settings.encryption {
             None => builder,
             Some("AES256") => builder.with_config("aws_server_side_encryption".parse()?, "AES256"),
@@ -106,14 +107,18 @@ impl Bucket {
         } else {
             format!("{prefix}/")
         };
+        let plain = builder.clone().build()?;
+        builder = builder.with_credentials(plain.credentials().clone());
+        if settings.sends_checksum != Some(false) {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         let client = builder.clone().build()?;
-        let single_deletes = builder
-            .with_credentials(client.credentials().clone())
-            .with_disable_bulk_delete(true)
-            .build()?;
+        let single_deletes = builder.with_disable_bulk_delete(true).build()?;
         Ok(Bucket {
             client,
             single_deletes,
+            without_checksums: settings.sends_checksum.is_none().then_some(plain),
+            lacks_checksums: AtomicBool::new(false),
             prefix,
             lacks_conditions: AtomicBool::new(false),
         })
@@ -128,6 +133,51 @@ impl Bucket {
         path.as_ref().strip_prefix(&self.prefix).unwrap_or_default()
     }
 
+    /// Sends a request with or without a checksum, as last worked. If the server rejects that, it tries the other way.
+    fn upload<T>(&self, send: impl Fn(&AmazonS3) -> io::Result<T>) -> io::Result<T> {
+        let Some(plain) = &self.without_checksums else {
+            return send(&self.client);
+        };
+        let lacks_checksums = self.lacks_checksums.load(Ordering::Relaxed);
+        let (first, second) = if lacks_checksums {
+            (plain, &self.client)
+        } else {
+            (&self.client, plain)
+        };
+        match send(first) {
+            Err(error) if is_unsupported(&error) => {
+                let sent = send(second)?;
+                self.set_lacks_checksums(!lacks_checksums);
+                Ok(sent)
+            }
+            result => result,
+        }
+    }
+
+    fn set_lacks_checksums(&self, lacks_checksums: bool) {
+        let before = self
+            .lacks_checksums
+            .swap(lacks_checksums, Ordering::Relaxed);
+        if lacks_checksums && !before {
+            tracing::warn!(
+                "the S3 server rejects uploads with a checksum, so they are sent without; see recording.s3_checksum"
+            );
+        }
+    }
+
+    /// Uploads a short object unless it exists, as far as the server can tell.
+    fn put_new(&self, client: &AmazonS3, path: &Path, payload: &PutPayload) -> io::Result<()> {
+        if !self.lacks_conditions.load(Ordering::Relaxed) {
+            match block_on(client.put_opts(path, payload.clone(), PutMode::Create.into())) {
+                Err(error) if is_unsupported(&error) => {}
+                result => return result.map(drop),
+            }
+        }
+        block_on(client.put(path, payload.clone()))?;
+        self.lacks_conditions.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
     /// Uploads a long object. `may_complete` is asked before the object appears.
     fn put_in_parts(
         &self,
@@ -136,11 +186,17 @@ impl Bucket {
         length: u64,
         may_complete: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut upload = block_on(self.client.put_multipart(&self.path(name)?))?;
+        let path = self.path(name)?;
+        let mut upload = self.upload(|client| block_on(client.put_multipart(&path)))?;
+        let lacks_checksums = self.lacks_checksums.load(Ordering::Relaxed);
         let result = send_parts(&mut *upload, body, length)
             .and_then(|()| may_complete())
             .and_then(|()| block_on(upload.complete()));
-        if result.is_err() {
+        if let Err(error) = &result {
+            if self.without_checksums.is_some() && is_unsupported(error) {
+                // The body can't be read again, so the queue's next attempt tries the other way.
+                self.set_lacks_checksums(!lacks_checksums);
+            }
             // If this fails too, only a lifecycle rule of the bucket frees the space.
             let _ = block_on(upload.abort());
         }
@@ -153,11 +209,10 @@ impl Store for Bucket {
         if length > UPLOAD_PART_BYTES {
             return self.put_in_parts(name, body, length, || Ok(()));
         }
-        block_on(
-            self.client
-                .put(&self.path(name)?, read_exactly(body, length)?.into()),
-        )
-        .map(drop)
+        let path = self.path(name)?;
+        let payload = PutPayload::from(read_exactly(body, length)?);
+        self.upload(|client| block_on(client.put(&path, payload.clone())))
+            .map(drop)
     }
 
     fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
@@ -170,18 +225,7 @@ impl Store for Bucket {
         }
         let path = self.path(name)?;
         let payload = PutPayload::from(read_exactly(body, length)?);
-        if !self.lacks_conditions.load(Ordering::Relaxed) {
-            match block_on(
-                self.client
-                    .put_opts(&path, payload.clone(), PutMode::Create.into()),
-            ) {
-                Err(error) if is_unsupported(&error) => {}
-                result => return result.map(drop),
-            }
-        }
-        block_on(self.client.put(&path, payload))?;
-        self.lacks_conditions.store(true, Ordering::Relaxed);
-        Ok(())
+        self.upload(|client| self.put_new(client, &path, &payload))
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
@@ -319,7 +363,16 @@ fn send_parts(
 /// its message.
 fn is_unsupported(error: &io::Error) -> bool {
     let text = error.to_string();
-    text.contains("400 Bad Request") || text.contains("501 Not Implemented")
+    // S3 also responds with 400 to a damaged or slow upload, and to expired credentials.
+    let is_transient = [
+        "BadDigest",
+        "IncompleteBody",
+        "RequestTimeout",
+        "ExpiredToken",
+    ]
+    .iter()
+    .any(|code| text.contains(code));
+    (text.contains("400 Bad Request") && !is_transient) || text.contains("501 Not Implemented")
 }
 
 fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {

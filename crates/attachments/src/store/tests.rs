@@ -96,7 +96,7 @@ fn settings<'a>(url: &'a str, keys: &'a NamedTempFile) -> BucketSettings<'a> {
         prefix: "",
         credentials,
         encryption: None,
-        sends_checksum: true,
+        sends_checksum: None,
     }
 }
 
@@ -246,6 +246,50 @@ fn a_server_without_conditional_writes_is_asked_for_them_once() {
             1
         );
     }
+}
+
+fn reject_checksums(head: &str) -> (u16, &'static str) {
+    match head {
+        _ if head.contains("x-amz-checksum-sha256") => (501, ""),
+        _ if head.contains("?uploads") => (200, "<Result><UploadId>7</UploadId></Result>"),
+        _ if head.starts_with("post") => (200, "<Result><ETag>1</ETag></Result>"),
+        _ => (200, ""),
+    }
+}
+
+#[test]
+fn a_server_that_rejects_checksums_gets_none_unless_the_setting_demands_them() {
+    let server = Server::start(reject_checksums);
+    let bucket = server.bucket("");
+    bucket.create("first", &mut &b"data"[..], 4).unwrap();
+    assert!(server.last_head().contains("if-none-match"));
+    let before = server.requests().len();
+    bucket.put("second", &mut &b"data"[..], 4).unwrap();
+    assert_eq!(server.requests()[before..], ["put /calls/second"]);
+
+    let url = format!("http://{}/calls", server.address);
+    let demanding = BucketSettings {
+        sends_checksum: Some(true),
+        ..settings(&url, &server.keys)
+    };
+    let bucket = Bucket::new(&demanding, &[]).unwrap();
+    assert!(bucket.put("third", &mut &b"data"[..], 4).is_err());
+}
+
+#[test]
+fn a_long_file_whose_checksums_are_rejected_is_stored_at_the_next_attempt() {
+    let server = Server::start(reject_checksums);
+    let bucket = server.bucket("");
+    let put = || bucket.put("long", &mut std::io::repeat(1), UPLOAD_PART_BYTES + 1);
+    assert!(put().is_err());
+    put().unwrap();
+}
+
+#[test]
+fn a_damaged_upload_is_not_repeated_without_its_checksum() {
+    let server = Server::start(|_| (400, "<Error><Code>BadDigest</Code></Error>"));
+    assert!(server.bucket("").put("name", &mut &b"data"[..], 4).is_err());
+    assert_eq!(server.requests(), ["put /calls/name"]);
 }
 
 #[test]

@@ -22,8 +22,8 @@ pub struct RecordingSection {
     pub s3_prefix: Option<String>,
     /// `AES256`, or the id of a KMS key.
     pub s3_encryption: Option<String>,
-    /// Whether uploads have a SHA-256 checksum.
-    pub s3_checksum: bool,
+    /// Whether uploads have a SHA-256 checksum; `None`: unless the server rejects it.
+    pub s3_checksum: Option<bool>,
     /// The most that the spool may hold.
     pub spool_mib: u32,
     /// After how many days recordings are deleted; 0: never.
@@ -41,7 +41,9 @@ impl RecordingSection {
         v.field("s3_role", &mut self.s3_role);
         v.text("s3_prefix", &mut self.s3_prefix, rules::non_empty);
         v.text("s3_encryption", &mut self.s3_encryption, rules::non_empty);
-        v.field("s3_checksum", &mut self.s3_checksum);
+        // The default is `true`, but only a written value forbids uploads without a checksum.
+        v.field("s3_checksum", &mut self.s3_checksum.unwrap_or(true));
+        v.alias("s3_checksum", &mut self.s3_checksum);
         v.number("spool_mib", &mut self.spool_mib, 1..=100_000_000);
         v.number("keep_days", &mut self.keep_days, 0..=36_500);
         v.texts("playback", &mut self.playback, rules::non_empty);
@@ -75,7 +77,7 @@ impl Default for RecordingSection {
             s3_role: false,
             s3_prefix: None,
             s3_encryption: None,
-            s3_checksum: true,
+            s3_checksum: None,
             spool_mib: 20_480,
             keep_days: 0,
             playback: Vec::new(),
