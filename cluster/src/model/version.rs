@@ -166,6 +166,8 @@ gates! {
         shares_sockets,
         /// Whether peers without session timers are checked by OPTIONS.
         checks_dialogs,
+        /// Whether a tariff can keep separate options for amendments.
+        keeps_amendment_options,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

@@ -161,7 +161,8 @@ pub fn merge(
         .map(|old| RateHistory::after_import(old, &tariff, now))
         .unwrap_or_default();
     let imports = Imports {
-        options: deck.options.clone(),
+        options: deck.options.decks.clone(),
+        amendment_options: deck.options.amendments.clone(),
         history,
     };
     // `None` would keep what the stored tariff has.

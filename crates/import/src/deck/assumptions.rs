@@ -4,7 +4,7 @@ use super::notes::{self, NotedCurrency, Notes};
 use super::prices::Findings;
 use super::settled::Settled;
 use super::{Deck, Target, increments, is_code, unit};
-use crate::cell::quoted;
+use crate::cell::{clipped, quoted};
 use crate::error::{OptionError, ReadError};
 use crate::money;
 use crate::options::RateOptions;
@@ -257,6 +257,70 @@ impl Assumptions<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Names the kept options that change the rates of a file which does not ask for them. Release 0.5 has also kept those
+    /// of amendments for whole decks.
+    pub(super) fn warn_of_kept_options(
+        &self,
+        deck: &Deck,
+        findings: &Findings,
+        reading: &mut Reading,
+    ) {
+        let Assumptions {
+            table,
+            given,
+            options,
+            ..
+        } = *self;
+        let mut warn = |name: &str, given: Option<&str>, used: Option<&str>| {
+            if let (None, Some(value)) = (given, used) {
+                reading.warn(&format!(
+                    "the saved option --{name} {} changes these rates: give it again to confirm it, or drop it with --forget-options",
+                    clipped(value)
+                ));
+            }
+        };
+        let of_tariff = self.target.tariff.map(|tariff| tariff.increments);
+        if self
+            .increments_from_option()
+            .is_some_and(|pair| Some(pair) != of_tariff)
+        {
+            warn(
+                "increments",
+                given.increments.as_deref(),
+                options.increments.as_deref(),
+            );
+        }
+        if self.converts_by_option() && findings.unit_source.is_none() {
+            warn("unit", given.unit.as_deref(), options.unit.as_deref());
+        }
+        let may_be_international = |text: &str| !text.starts_with(['0', '+']);
+        if options.country_code.as_deref() != Some("none")
+            && table
+                .column("prefix")
+                .is_some_and(|at| table.most_values_are(at, may_be_international))
+        {
+            warn(
+                "country-code",
+                given.country_code.as_deref(),
+                options.country_code.as_deref(),
+            );
+        }
+        let has_dates = deck.entries.iter().any(|entry| {
+            entry
+                .rate
+                .effective_from
+                .or(entry.rate.effective_until)
+                .is_some()
+        });
+        if has_dates && notes::check_zone(self.notes.titles()).is_ok() {
+            warn(
+                "time-zone",
+                given.time_zone.as_deref(),
+                options.time_zone.as_deref(),
+            );
+        }
     }
 
     /// The increments of the option, if some rows get them.

@@ -1,34 +1,114 @@
 //! The options that stay with a tariff. They apply to later decks with the same headings, and to no other file.
+//! Those of an amendment apply only to later amendments.
 
-use trunk::DeckOptions;
+use trunk::{DeckOptions, Tariff};
 
-use super::{headings, settled};
+use super::headings;
+use super::settled::{self, Settled};
 use crate::error::{OptionError, ReadError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
 use crate::{Reserve, cell};
 
+/// The options that a tariff keeps.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Kept {
+    pub(crate) decks: Option<DeckOptions>,
+    /// An amendment tries these first.
+    pub(crate) amendments: Option<DeckOptions>,
+}
+
+impl Kept {
+    pub(super) fn of(tariff: Option<&Tariff>, given: &RateOptions) -> Kept {
+        match tariff {
+            Some(tariff) if !given.forget_options => Kept {
+                decks: tariff.deck_options().cloned(),
+                amendments: tariff.amendment_options().cloned(),
+            },
+            _ => Kept::default(),
+        }
+    }
+
+    /// Saves the `options` with which a table was read. They are `given` and the kept ones.
+    pub(super) fn save(
+        &mut self,
+        table: &Table,
+        given: &RateOptions,
+        options: &RateOptions,
+        settled: Settled,
+        reading: &Reading,
+    ) -> Result<(), OptionError> {
+        let Some(mut new) = to_keep(table, options) else {
+            return Ok(());
+        };
+        settled.store(&mut new);
+        // Amendments often have a further column, such as one of dates.
+        let amendments = self.amendments.as_mut().filter(|kept| {
+            has_layout(reading, kept) || new.headings.iter().all(|key| kept.headings.contains(key))
+        });
+        if !given.amend {
+            if let Some(amendments) = amendments {
+                replace_given(amendments, given, &new)?;
+            }
+            self.decks = Some(new);
+        } else if amendments.is_some_and(|kept| has_layout(reading, kept))
+            || self.decks.as_ref() != Some(&new)
+        {
+            self.amendments = Some(new);
+        }
+        Ok(())
+    }
+
+    /// Names the options of amendments that a whole deck of their layout is read without.
+    pub(super) fn warn_of_unused(
+        &self,
+        table: &Table,
+        options: &RateOptions,
+        reading: &mut Reading,
+    ) {
+        let Some(amendments) = &self.amendments else {
+            return;
+        };
+        if options.amend || super::is_export(table) || !has_layout(reading, amendments) {
+            return;
+        }
+        let used = to_keep(table, options).unwrap_or_default();
+        let mut unused = amendments.values.clone();
+        unused.retain(|value| !used.values.contains(value));
+        let flags = as_flags(&unused);
+        if !flags.is_empty() {
+            reading.warn(&format!(
+                "the options of an earlier amendment are not used for a whole deck: {flags}"
+            ));
+        }
+    }
+}
+
 /// A deck's table, with the options that apply to it.
 pub(super) struct Found {
     pub(super) table: Table,
     /// The given options, and the kept ones that they do not override.
     pub(super) options: RateOptions,
-    /// The options that the tariff keeps afterwards.
-    pub(super) kept: Option<DeckOptions>,
+    /// The doubts that the kept ones have settled.
+    pub(super) settled: Settled,
 }
 
 /// Finds the table by the given options and those that the tariff has kept.
 pub(super) fn find_table(
     bytes: &[u8],
     given: &RateOptions,
-    kept: Option<&DeckOptions>,
+    kept: &Kept,
     reading: &mut Reading,
     reserve: Reserve<'_>,
 ) -> Result<Found, ReadError> {
-    let kept = if given.forget_options { None } else { kept };
+    let amendments = if given.amend {
+        kept.amendments.as_ref()
+    } else {
+        None
+    };
     let vocabulary = headings::vocabulary();
-    if let Some(kept) = kept {
+    for kept in amendments.into_iter().chain(&kept.decks) {
         // The name of a sheet or an archive's member often has the deck's date in it.
         let has_sheet =
             given.sheet.is_none() && kept.values.iter().any(|(name, _)| name == "sheet");
@@ -42,19 +122,17 @@ pub(super) fn find_table(
                 if !used.is_empty() {
                     reading.assume("options", &as_flags(&used), "the tariff's last import");
                 }
-                let table = table?;
-                let kept = to_keep(&table, &options);
                 return Ok(Found {
-                    table,
+                    table: table?,
                     options,
-                    kept,
+                    settled: Settled::new(Some(kept)),
                 });
             }
         }
         *reading = Reading::default();
     }
     let table = Table::find(bytes, given.layout(), &vocabulary, reading, reserve);
-    if let Some(kept) = kept
+    if let Some(kept) = amendments.or(kept.decks.as_ref())
         && !table.as_ref().is_ok_and(super::is_export)
     {
         let flags = as_flags(&kept.values);
@@ -62,13 +140,48 @@ pub(super) fn find_table(
             "the tariff's last options are not used, as this file has other columns: {flags}"
         ));
     }
-    let table = table?;
-    let kept = to_keep(&table, given).or_else(|| kept.cloned());
     Ok(Found {
-        table,
+        table: table?,
         options: given.clone(),
-        kept,
+        settled: Settled::new(None),
     })
+}
+
+/// Lets the options that were given for a whole deck replace those of earlier amendments. `deck` has them in stored form.
+fn replace_given(
+    amendments: &mut DeckOptions,
+    given: &RateOptions,
+    deck: &DeckOptions,
+) -> Result<(), OptionError> {
+    let (mut options, _) = with_kept_options(given, amendments, "")?;
+    let mut values = persistent_values(&mut options);
+    let columns = if given.columns.as_deref().is_none_or(str::is_empty) {
+        &*amendments
+    } else {
+        deck
+    };
+    values.extend(
+        columns
+            .values
+            .iter()
+            .filter(|(name, _)| name == "column")
+            .cloned(),
+    );
+    for value in amendments.values.iter().chain(&deck.values) {
+        if value.0 == settled::NAME && !values.contains(value) {
+            values.push(value.clone());
+        }
+    }
+    let headings = columns.headings.clone();
+    *amendments = DeckOptions { values, headings };
+    Ok(())
+}
+
+fn persistent_values(options: &mut RateOptions) -> Vec<(String, String)> {
+    persistent_options(options)
+        .into_iter()
+        .filter_map(|(name, option)| Some((name.to_owned(), option.clone()?)))
+        .collect()
 }
 
 /// The options that describe a carrier's files, and not one import.
@@ -149,12 +262,7 @@ fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
     if super::is_export(table) {
         return None;
     }
-    let mut values = Vec::new();
-    for (name, option) in persistent_options(&mut options.clone()) {
-        if let Some(value) = option.take() {
-            values.push((name.to_owned(), value));
-        }
-    }
+    let mut values = persistent_values(&mut options.clone());
     let mut headings = Vec::new();
     for at in 0..table.width() {
         let heading = table.heading(at);

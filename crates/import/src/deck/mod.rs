@@ -23,7 +23,7 @@ mod unused;
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{DeckOptions, Rate, SmolStr, Tariff};
+use trunk::{Rate, SmolStr, Tariff};
 
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
@@ -34,11 +34,11 @@ use crate::{Progress, Reserve, cell, money};
 use assumptions::Assumptions;
 use destinations::Destinations;
 use duplicates::Keep;
+use kept::Kept;
 use median::Medians;
 use notes::Notes;
 use prices::PriceReader;
 use rows::RowReader;
-use settled::Settled;
 use unit::Units;
 
 /// The rates of a file. No two of them are for the same prefix, origin and start.
@@ -56,7 +56,7 @@ pub struct Deck {
     /// `None` for a carrier's deck. An export can state every kind of rate.
     pub(crate) export: Option<Export>,
     /// The options that the tariff keeps for the next deck.
-    pub(crate) options: Option<DeckOptions>,
+    pub(crate) options: Kept,
 }
 
 /// The tariff that an export was made of.
@@ -110,12 +110,13 @@ pub fn read_deck(
     progress: Progress<'_>,
     reserve: Reserve<'_>,
 ) -> Result<Deck, ReadError> {
-    let stored = target.tariff.and_then(Tariff::deck_options);
+    let mut kept = Kept::of(target.tariff, given);
     let kept::Found {
         table,
         options,
-        kept,
-    } = kept::find_table(bytes, given, stored, reading, reserve)?;
+        mut settled,
+    } = kept::find_table(bytes, given, &kept, reading, reserve)?;
+    kept.warn_of_unused(&table, &options, reading);
     let keeps = [
         ("first", Keep::First),
         ("last", Keep::Last),
@@ -123,7 +124,6 @@ pub fn read_deck(
         ("lowest", Keep::Lowest),
     ];
     let keep = options::choice("--duplicates", options.duplicates.as_deref(), &keeps)?;
-    let mut settled = Settled::new(stored);
     let weak_doubts = unused::check(target, &table, given, &options, &mut settled, reading)?;
 
     let destinations = Destinations::new(&table, &options)?;
@@ -159,10 +159,9 @@ pub fn read_deck(
     deck.export = Export::of(&table, &given.tariff);
     duplicates::resolve(&mut deck.entries, keep, reading);
     assumptions.check_notes_against_options(&findings, &mut settled)?;
+    kept.save(&table, given, &options, settled, reading)?;
     deck.options = kept;
-    if let Some(kept) = &mut deck.options {
-        settled.store(kept);
-    }
+    assumptions.warn_of_kept_options(&deck, &findings, reading);
 
     assumptions.unit(&findings, reading);
     let currency = assumptions.currency(&mut deck, &findings, reading)?;

@@ -192,3 +192,57 @@ fn a_kept_unit_or_time_zone_does_not_settle_a_new_note() {
     assert!(next(&old, &format!("Prices in cents\n{file}"), &options()).contains("mentions cents"));
     assert!(next(&old, &file.replace("CET", "EST"), &options()).contains("names a time zone"));
 }
+
+#[test]
+fn the_options_of_an_amendment_apply_only_to_later_amendments() {
+    const DECK: &str = "Prefix,Rate\n31,0.06\n";
+    const MEXICO: &str = "Prefix,Rate\n52,0.03\n";
+    let with = |amend, increments: Option<&str>| RateOptions {
+        amend,
+        increments: increments.and_then(some),
+        ..options()
+    };
+    for (increments, dutch) in [(None, "+31 0.06"), (Some("30/6"), "+31 0.06 30/6")] {
+        let old = imported(None, DECK, &with(false, increments));
+        assert_eq!(imported(Some(&old), DECK, &with(true, None)), old);
+
+        let amended = imported(Some(&old), MEXICO, &with(true, Some("60/60")));
+        let warnings = reading(Some(&amended), DECK, &options()).warnings;
+        assert!(warnings[0].ends_with("for a whole deck: --increments 60/60"));
+        let replaced = imported(Some(&amended), DECK, &options());
+        assert_eq!(listed(&replaced), dutch);
+        assert_eq!(
+            next(&replaced, MEXICO, &with(true, None)),
+            format!("{dutch}; +52 0.03 60/60")
+        );
+
+        let new_terms = imported(Some(&amended), DECK, &with(false, Some("6/6")));
+        assert_eq!(
+            next(&new_terms, MEXICO, &with(true, None)),
+            "+31 0.06 6/6; +52 0.03 6/6"
+        );
+    }
+}
+
+#[test]
+fn a_kept_option_that_changes_a_readable_file_is_named() {
+    let file = "Prefix,Rate,Effective\n31,2,2027-01-08\n";
+    let given = RateOptions {
+        increments: some("60/60"),
+        unit: some("cents"),
+        country_code: some("49"),
+        time_zone: some("UTC+1"),
+        ..options()
+    };
+    let old = imported(None, file, &given);
+    let warnings = |options| reading(Some(&old), file, &options).warnings.join("\n");
+    for flag in [
+        "--increments 60/60",
+        "--unit cents",
+        "--country-code 49",
+        "--time-zone UTC+1",
+    ] {
+        assert!(warnings(options()).contains(flag), "{flag}");
+    }
+    assert!(!warnings(given).contains("saved option"));
+}

@@ -113,13 +113,7 @@ async fn run(
             .await?;
         let (mut tariff, mut summary) = merged
             .map_err(|error| Refusal::Content(error.to_string(), Box::new(reading.clone())))?;
-        let version = node.cluster().read(|state| state.apply_version());
-        if tariff.key_newer_than(version).as_deref() == Some("imports") {
-            tariff.imports = None;
-            summary.warnings.push(
-                "options and former rates are not kept until every node is upgraded".to_owned(),
-            );
-        }
+        summary.warnings.extend(drop_unstorable(&node, &mut tariff));
         let set = vec![Resource::Tariff(tariff)];
         let outcome = if options.dry_run {
             let node = node.clone();
@@ -155,6 +149,24 @@ async fn run(
         "concurrent changes of this tariff keep interfering, and nothing was imported: try again",
     )
     .into())
+}
+
+/// Removes what the cluster's version can't store yet, and returns a warning about it.
+fn drop_unstorable(node: &NodeHandle, tariff: &mut Tariff) -> Option<String> {
+    let cluster = node.cluster();
+    let version = cluster.read(|state| state.apply_version());
+    let dropped = if tariff.key_newer_than(version).as_deref() == Some("imports") {
+        tariff.imports = None;
+        "options and former rates"
+    } else if cluster.read(|state| state.version().keeps_amendment_options()) {
+        return None;
+    } else {
+        tariff.imports.as_mut()?.amendment_options.take()?;
+        "the options of an amendment"
+    };
+    Some(format!(
+        "{dropped} are not kept until every node is upgraded"
+    ))
 }
 
 /// Reads the deck, and reserves the memory to merge it with the stored tariff.

@@ -43,8 +43,8 @@ impl Tariffs {
         )? {
             let history = history(client, tariff.name.as_str())?;
             tariff.imports = Some(Box::new(trunk::Imports {
-                options: None,
                 history,
+                ..trunk::Imports::default()
             }));
             stored.insert(tariff.name.to_string(), tariff);
         }

@@ -14,6 +14,9 @@ pub struct Imports {
     /// The former rates.
     #[serde(index = 2)]
     pub history: RateHistory,
+    /// The options for amendments, if one had others than `options`.
+    #[serde(index = 3, skip_serializing_if = "Option::is_none")]
+    pub amendment_options: Option<DeckOptions>,
 }
 
 /// The options of an import that also apply to later decks of the same layout.
@@ -33,8 +36,13 @@ impl Tariff {
         self.imports.as_deref().map(|imports| &imports.history)
     }
 
-    /// The options that its last import has left for the next.
+    /// The options that its last whole deck has left for the next.
     pub fn deck_options(&self) -> Option<&DeckOptions> {
         self.imports.as_deref()?.options.as_ref()
+    }
+
+    /// The options that amendments have left for later amendments.
+    pub fn amendment_options(&self) -> Option<&DeckOptions> {
+        self.imports.as_deref()?.amendment_options.as_ref()
     }
 }
