@@ -279,7 +279,7 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  banyan rate --since 2026-11-01\n  banyan rate --since 2026-11-01 --until 2026-12-01 \
         --file tariffs-2027.toml -o csv\n\nNothing is changed. Each call is priced by the tariff that its record names, \
-        with the rates that were in force when it was answered."
+        with the rates that were in force when it was answered, unless an option chooses others."
     )]
     Rate(RateArgs),
     /// Add money to the balance of a tenant, or take some back

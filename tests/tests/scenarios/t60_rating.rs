@@ -74,7 +74,14 @@ fn later_decks_leave_the_past_alone(trio: &Trio) {
             node.banyan([&["import", "rates", "deck.csv", "--tariff", "nl"], more].concat());
         assert_eq!(output.status.code(), Some(0), "{output:?}");
     };
+    assert!(!rated(trio, &[]).1.contains("--current-rates"));
     import("Prefix,Rate\n31,0.08\n", &[]);
+    assert!(rated(trio, &[]).1.contains("--current-rates"));
+    let (differing, printed) = rated(trio, &["--current-rates"]);
+    assert!(
+        differing.len() == 20 && printed.ends_with("EUR: 2.2 recorded, 1.6 by these tariffs\n"),
+        "{printed}"
+    );
     import("Prefix,Rate\n32,0.09\n", &[]);
     let (differing, printed) = rated(trio, &[]);
     assert!(

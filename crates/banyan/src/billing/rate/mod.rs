@@ -1,4 +1,4 @@
-//! `rate`: what old calls cost by the rates that were in force then, or by those of a file.
+//! `rate`: what old calls cost by the rates that were in force then, by today's, or by those of a file.
 
 mod tariffs;
 
@@ -9,7 +9,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use trunk::Money;
 
-use self::tariffs::Tariffs;
+use self::tariffs::{Basis, Tariffs};
 use crate::billing::usage;
 use crate::calls::cdrs;
 use crate::cli::Format;
@@ -35,6 +35,9 @@ pub struct RateArgs {
     /// Price every call by this tariff
     #[arg(long, value_name = "NAME")]
     pub tariff: Option<String>,
+    /// Price every call by today's rates, in the tariff that its trunk has now
+    #[arg(long)]
+    pub current_rates: bool,
     /// Resource files whose tariffs replace the cluster's of the same names
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
@@ -52,6 +55,12 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     // Counted first, so that a call that ends meanwhile does not look deleted.
     let made = usage::record_count(client, &filter);
     let mut found = 0;
+    let current = Basis::Current(env::Clock::wall(&node::SystemClock::start()));
+    let basis = if args.current_rates {
+        current
+    } else {
+        Basis::Past
+    };
     cdrs::each_record(client, &filter, &mut |record| {
         found += 1;
         // The called trunk's view of a call that another trunk pays for.
@@ -61,7 +70,10 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
             return true;
         }
         let recorded = recorded(&record);
-        let now = tariffs.charge(&record);
+        let now = tariffs.charge(&record, basis);
+        if tariffs.charge(&record, current).text() != now.text() {
+            totals.differing_today += 1;
+        }
         totals.add(&recorded, &now);
         if recorded.text() != now.text() {
             differing.push(difference(&record, &recorded, &now));
@@ -112,6 +124,8 @@ impl Charge {
 struct Totals {
     records: u64,
     differing: u64,
+    /// The records that `--current-rates` would price otherwise than this run.
+    differing_today: u64,
     /// The records that have both prices: the recorded ones, and those by the tariffs.
     recorded: Sums,
     now: Sums,
@@ -188,6 +202,12 @@ impl Totals {
                     amounts.collect::<String>()
                 ));
             }
+        }
+        if self.differing_today > 0 {
+            lines.push(format!(
+                "{} record(s) have another price by today's rates: --current-rates shows it",
+                self.differing_today
+            ));
         }
         lines
     }

@@ -21,6 +21,15 @@ pub(super) struct Tariffs {
     chosen: Option<String>,
 }
 
+/// The rates by which a call is priced.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Basis {
+    /// Those of its answer's time, in the tariff that its record names, or else in its trunk's.
+    Past,
+    /// Those of this time, in its trunk's tariff, or else in the one that its record names.
+    Current(WallTime),
+}
+
 /// A tariff now and in the past.
 struct Versions {
     present: Tariff,
@@ -80,15 +89,17 @@ impl Tariffs {
         })
     }
 
-    /// The price of a record's call, by the tariff that the record names. One that names none gets that of its trunk.
-    pub(super) fn charge(&self, record: &Value) -> Charge {
+    /// The price of a record's call.
+    pub(super) fn charge(&self, record: &Value, basis: Basis) -> Charge {
         let recorded = text_of(record, "tariff");
-        let of_trunk = || {
-            self.of_trunks
-                .get(text_of(record, "trunk")?)
-                .map(String::as_str)
+        let of_trunk = text_of(record, "trunk")
+            .and_then(|trunk| self.of_trunks.get(trunk))
+            .map(String::as_str);
+        let name = match basis {
+            Basis::Past => recorded.or(of_trunk),
+            Basis::Current(_) => of_trunk.or(recorded),
         };
-        let Some(name) = self.chosen.as_deref().or(recorded).or_else(of_trunk) else {
+        let Some(name) = self.chosen.as_deref().or(name) else {
             return Charge::Nothing;
         };
         let Some(call) = answered_call(record) else {
@@ -101,9 +112,14 @@ impl Tariffs {
         {
             return Charge::Nothing;
         }
-        match self.by_name.get(name) {
-            Some(versions) => versions.charge(call),
-            None => Charge::Unknown("the tariff is deleted"),
+        match (self.by_name.get(name), basis) {
+            (Some(versions), Basis::Past) => versions.charge(call),
+            (Some(versions), Basis::Current(now)) => {
+                // This machine's clock may be behind the cluster's.
+                let at = now.max(call.at);
+                charge(&versions.present, Rated { at, ..call })
+            }
+            (None, _) => Charge::Unknown("the tariff is deleted"),
         }
     }
 }
