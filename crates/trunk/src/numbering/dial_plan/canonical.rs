@@ -48,12 +48,16 @@ pub(super) fn split_caller_id_code(dialled: &str) -> (&str, &str) {
         .unwrap_or(("", dialled))
 }
 
-/// Reads digits without a plus. Behind an international prefix they may have any length, since many networks ignore
-/// surplus digits.
+/// Reads digits without a plus.
 pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading> {
-    if let Some(reading) = plan.and_then(|plan| plan.read(number)) {
-        return Some(reading);
-    }
+    plan.and_then(|plan| plan.read(number))
+        .or_else(|| read_international(number, plan))
+        .or_else(|| plan?.read_by_length(number))
+}
+
+/// Reads digits that the plan does not describe. Behind an international prefix they may have any length, since many
+/// networks ignore surplus digits.
+fn read_international(number: &str, plan: Option<&NationalPlan>) -> Option<Reading> {
     // A prefix such as Finland's 990 can also begin a local number.
     let own = match plan {
         Some(plan) if number.starts_with('0') => plan.after_international_prefixes(number).next(),

@@ -180,6 +180,20 @@ impl NationalPlan {
         national.map(Reading::National)
     }
 
+    /// Reads a national number that has only a possible length, since its range may be newer than the table.
+    pub(super) fn read_by_length(&self, digits: &str) -> Option<Reading> {
+        // German numbers have almost any length, and 010 selects a carrier.
+        let selects_carrier = self.code == "49" && digits.starts_with("010");
+        let is_abroad = self.after_international_prefixes(digits).next().is_some();
+        if selects_carrier || is_abroad || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        self.read_national(digits, |numbering, national| {
+            has_possible_length(&format!("{}{national}", numbering.code), false)
+        })
+        .map(Reading::National)
+    }
+
     /// What follows each of the country's international prefixes that a number has, the longest prefix first.
     pub(super) fn after_international_prefixes<'d>(
         &self,

@@ -165,7 +165,9 @@ impl<'a> Carrier<'a> {
                     .map(|digits| format!("+{digits}"))
                     .or(by_rule.filter(is_whole))
             }
-            _ => None,
+            // A range that is newer than the table.
+            None => plan.read_by_length(sent).map(with_plus),
+            Some(Reading::Unmarked(_)) => None,
         }
     }
 
