@@ -11,6 +11,8 @@ use super::NUMBER;
 const RELEASE_0_3: u32 = 14;
 /// The `apply_version` of release 0.4.
 const RELEASE_0_4: u32 = 15;
+/// The `apply_version` of release 0.5.
+const RELEASE_0_5: u32 = 16;
 
 const RESOURCES: &str = "
     [[trunk]]
@@ -47,6 +49,33 @@ fn the_version_rises_with_the_last_upgraded_node_and_a_call_stays_up() {
     assert_eq!(ladder.apply_version(), APPLY_VERSION);
     callee.hangs_up_on(caller);
     ladder.all_is_over_and_recorded(1);
+}
+
+/// Release 0.5 counts such a leg, and all nodes must count alike. No country has the code +800.
+#[test]
+fn a_forward_to_an_assumed_emergency_number_passes_a_gateways_rate_after_the_upgrade() {
+    let resources = "
+        [[trunk]]
+        name = 'pbx'
+        [[number]]
+        e164 = '+80012345678'
+        trunk = 'pbx'
+        delivery = ['number:999']
+        [[gateway]]
+        name = 'carrier'
+        targets = ['sip:198.51.100.1:5060']
+        access.networks = ['198.51.100.1/32']
+        limits.per_day = 0";
+    for version in [RELEASE_0_5, APPLY_VERSION] {
+        let ladder = Ladder::with_versions(1, resources, [version; 3]);
+        let carrier = ladder.udp("198.51.100.1").answers_by_itself(&["OPTIONS"]);
+        let caller = carrier.calls("+80012345678");
+        if version == RELEASE_0_5 {
+            caller.receives(503);
+        } else {
+            carrier.answers(caller);
+        }
+    }
 }
 
 /// A queue's `max_length` came with version 15.

@@ -154,10 +154,16 @@ impl CallStep<'_> {
             target.party.trunk().is_none() && self.state.version().counts_gateway_calls();
         let is_counted =
             ongoing.is_some_and(|(record, attempt)| record.continues_at(attempt, at, target));
-        if !is_gateway || is_counted || self.state.resources.gate().is_emergency_leg(target) {
+        if !is_gateway || is_counted {
             return None;
         }
-        Some(target.party.scope())
+        let gate = self.state.resources.gate();
+        let is_emergency = if self.state.version().assumes_emergency_numbers() {
+            gate.is_emergency_leg(target)
+        } else {
+            gate.is_known_emergency_leg(target)
+        };
+        (!is_emergency).then(|| target.party.scope())
     }
 
     fn lent(&self, scope: &Scope, grants: Grants) -> u32 {

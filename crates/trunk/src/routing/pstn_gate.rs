@@ -224,6 +224,14 @@ impl<'a> Gate<'a> {
             .is_some_and(|leg| DialPlan::is_emergency(self.0, &leg.trunk, &leg.called))
     }
 
+    /// The same by [`DialPlan::is_known_emergency`].
+    pub fn is_known_emergency_leg(self, target: &Target) -> bool {
+        target
+            .forwarded
+            .as_ref()
+            .is_some_and(|leg| DialPlan::is_known_emergency(self.0, &leg.trunk, &leg.called))
+    }
+
     /// The number to which `trunk` transfers a call by REFER, if it may dial that number.
     ///
     /// # Errors

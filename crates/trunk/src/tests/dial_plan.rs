@@ -568,7 +568,7 @@ fn without_a_country_the_trunks_own_numbers_decide_which_emergency_numbers_it_ha
             assert_eq!(route(&resources, other), "refused", "{other} from {own}");
             assert!(
                 DialPlan::may_be_emergency(&resources, emergency)
-                    && !DialPlan::may_be_emergency(&resources, other)
+                    && !DialPlan::may_be_emergency(&resources, "15")
             );
         }
     }
@@ -856,4 +856,59 @@ fn a_carrier_gets_a_form_that_it_reads_as_the_checked_number() {
             "{dialled} in {country}"
         );
     }
+}
+
+/// A trunk `pbx` with neither a country nor a number.
+fn without_country(change: impl FnOnce(&mut Trunk), more: Vec<Resource>) -> Resources {
+    let mut resources = resources(change, more);
+    let stock = crate::Number {
+        trunk: None,
+        ..number("+31201234567", "pbx")
+    };
+    resources.apply(vec![Resource::Number(stock)]).unwrap();
+    resources
+}
+
+/// The numbers are those of 3GPP TS 22.101 §10.1.1.
+#[test]
+fn a_trunk_of_an_unknown_country_has_the_common_emergency_numbers() {
+    let resources = without_country(|pbx| pbx.suspended = true, vec![]);
+    for called in ["000", "08", "110", "118", "119", "999"] {
+        assert_eq!(route(&resources, called), format!("!{called}@any"));
+        assert!(DialPlan::may_be_emergency(&resources, called));
+        assert!(DialPlan::is_emergency(&resources, &name("pbx"), called));
+        assert!(!DialPlan::is_known_emergency(
+            &resources,
+            &name("pbx"),
+            called
+        ));
+    }
+    assert_eq!(route(&resources, "*67999#"), "!999@any");
+    assert_eq!(route(&resources, "+4408"), "refused");
+    let listed = without_country(|_| {}, vec![emergency("112", "any")]);
+    assert_eq!(route(&listed, "999"), "999@any");
+}
+
+#[test]
+fn an_extension_or_a_rule_comes_before_an_assumed_emergency_number() {
+    let resources = without_country(
+        |pbx| {
+            pbx.tariff = Some(name("t"));
+            pbx.settings.destinations.deny_prefixes = vec!["08".into(), "00".into()];
+        },
+        vec![
+            tariff(&["118"], &["119"]),
+            Resource::Number(number("+999", "pbx")),
+        ],
+    );
+    assert_eq!(
+        ["999", "08", "119", "118", "000"].map(|called| route(&resources, called)),
+        [
+            "+999@127.0.0.2:5080",
+            "refused",
+            "refused",
+            "118@any",
+            "!000@any"
+        ]
+    );
 }

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use super::canonical::without_service_codes;
 use super::national::Service;
 use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
-use crate::model::resource::Gateway;
+use crate::model::resource::{Gateway, Trunk};
 use crate::model::resources::Resources;
 use crate::numbering::country::calling_code;
 use crate::numbering::dialled::Dialled;
@@ -21,24 +21,48 @@ use crate::value::name::Name;
 impl<'a> DialPlan<'a> {
     /// Whether a trunk's call to this user part or service URN is an emergency call.
     pub fn is_emergency(resources: &Resources, trunk: &Name, written: &str) -> bool {
+        let is_assumed = |trunk: &Trunk| {
+            DialPlan::new(resources, trunk)
+                .assumed_number(&Dialled::read(written))
+                .is_some()
+        };
+        DialPlan::is_known_emergency(resources, trunk, written)
+            || resources
+                .trunks
+                .get(trunk)
+                .is_some_and(|trunk| is_assumed(trunk))
+    }
+
+    /// The same without the numbers that are assumed for a trunk of an unknown country.
+    ///
+    /// The replicated state depends on both, so a change of either needs a gate.
+    pub fn is_known_emergency(resources: &Resources, trunk: &Name, written: &str) -> bool {
         let Some(trunk) = resources.trunks.get(trunk) else {
             // The trunk of a live call has been deleted.
-            return DialPlan::may_be_emergency(resources, written);
+            return DialPlan::is_emergency_of_any(resources, written, &UNIVERSAL);
         };
         DialPlan::new(resources, trunk)
-            .emergency_number(&Dialled::read(written))
+            .known_number(&Dialled::read(written))
             .is_some()
     }
 
     /// Whether it is one for some trunk, before the caller is authenticated. The user part may have a tech prefix.
     pub fn may_be_emergency(resources: &Resources, written: &str) -> bool {
+        let has_list = listed(resources).next().is_some();
+        let general: &[&str] = if has_list { &UNIVERSAL } else { &COMMON };
+        DialPlan::is_emergency_of_any(resources, written, general)
+    }
+
+    /// Whether it is a listed number, one of a customer's country, or one of `general`.
+    fn is_emergency_of_any(resources: &Resources, written: &str, general: &[&str]) -> bool {
         let stripped = tech_prefix(written).and_then(|(_, bytes)| written.get(bytes..));
         std::iter::once(written)
             .chain(stripped)
             .any(|written| match Dialled::read(written) {
                 Dialled::Number { digits, .. } => {
                     let is_known = |digits: &str| {
-                        if find(listed(resources).chain(UNIVERSAL), digits).is_some() {
+                        if find(listed(resources).chain(general.iter().copied()), digits).is_some()
+                        {
                             return true;
                         }
                         is_short_enough(digits)
@@ -82,6 +106,48 @@ impl<'a> DialPlan<'a> {
 
     /// The number or service URN to send to the carrier; `None` if this is no emergency call.
     pub(super) fn emergency_number(self, dialled: &Dialled<'_>) -> Option<String> {
+        self.known_number(dialled)
+            .or_else(|| self.assumed_number(dialled).map(str::to_owned))
+    }
+
+    /// If neither `[emergency]` nor a country tells a trunk's emergency numbers, the common ones count, as in a mobile
+    /// phone without a SIM (3GPP TS 22.101 §10.1.1).
+    fn assumed_number(self, dialled: &Dialled<'_>) -> Option<&'static str> {
+        let Dialled::Number { digits, .. } = dialled else {
+            return None;
+        };
+        let common = |digits: &str| {
+            COMMON
+                .into_iter()
+                .find(|number| *number == without_service_codes(digits))
+        };
+        let number = common(digits).or_else(|| common(self.without_outside_line(digits)?))?;
+        let is_unknown = listed(self.resources).next().is_none() && self.national_plan().is_none();
+        (is_unknown && !self.has_extension(number) && !self.has_rule_against(number))
+            .then_some(number)
+    }
+
+    /// Whether a rule of the trunk shows that a short number is no emergency number in its country.
+    fn has_rule_against(self, number: &str) -> bool {
+        // A bar on international calls is not meant for 000.
+        let denies = |prefix: &String| prefix != "00" && number.starts_with(prefix.as_str());
+        if self.trunk.destinations.deny_prefixes.iter().any(denies) {
+            return true;
+        }
+        let tariff = self
+            .trunk
+            .tariff
+            .as_ref()
+            .and_then(|name| self.resources.tariffs.get(name));
+        let Some(rate) = tariff.and_then(|tariff| tariff.rates.get(number, false)) else {
+            return false;
+        };
+        // In much of Europe, 118 is directory enquiries.
+        rate.blocked || (number == "118" && (rate.per_minute.0 > 0 || rate.setup.0 > 0))
+    }
+
+    /// An emergency number that `[emergency]` or the trunk's country has, or that counts everywhere.
+    fn known_number(self, dialled: &Dialled<'_>) -> Option<String> {
         let number = match dialled {
             Dialled::Number { digits, .. } => {
                 let known = |digits: &str| {
