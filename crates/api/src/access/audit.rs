@@ -1,12 +1,14 @@
 //! The audit log of changes made through the API.
 
+use std::collections::BTreeSet;
+
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
 use cluster::{AuditEntry, Deed};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Resource};
+use trunk::{Kind, Name, Resource, ResourceRef};
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -162,6 +164,40 @@ pub(crate) async fn list(
     Ok(Json(ChangeList { items, next }))
 }
 
+/// The trunks and numbers whose targets these tenants have changed themselves, as far as the log shows.
+pub(crate) async fn targets_edited_by(
+    node: &NodeHandle,
+    client: &Client,
+    tenants: BTreeSet<Name>,
+) -> Result<BTreeSet<ResourceRef>, Problem> {
+    let is_target_list = |key: &String| {
+        matches!(
+            key.as_str(),
+            "delivery" | "delivery.targets" | "delivery.failover"
+        )
+    };
+    let mut edited = BTreeSet::new();
+    for tenant in tenants {
+        let cluster = node.cluster().clone();
+        let id = client.tenant_ids.present_id(&tenant);
+        let entries = blocking::off_thread(move || cluster.audit_log(Some(&id), None, LIMIT_MAX))
+            .await?
+            .map_err(|error| Problem::internal(error.to_string()))?;
+        for entry in entries {
+            if let Some(kind) = Kind::parse(&entry.kind)
+                && entry.keys.iter().any(is_target_list)
+                && is_by_tenant(node, &entry, &tenant)
+            {
+                edited.insert(ResourceRef {
+                    kind,
+                    name: entry.name,
+                });
+            }
+        }
+    }
+    Ok(edited)
+}
+
 /// For the first changes of a request, each an old and a new resource, the keys that differ.
 pub(crate) async fn changed_keys(
     changes: impl Iterator<Item = (Option<Resource>, Resource)>,
@@ -195,12 +231,17 @@ fn differing_keys(old: &Resource, new: &Resource) -> Vec<String> {
         .collect()
 }
 
+fn is_by_tenant(node: &NodeHandle, entry: &AuditEntry, tenant: &Name) -> bool {
+    entry
+        .is_by_tenant
+        .unwrap_or_else(|| node.cluster().read(|state| is_by(state, entry, tenant)))
+}
+
 fn row(node: &NodeHandle, client: &Client, entry: AuditEntry) -> ChangeRow {
-    let shows_author = client.tenant.as_ref().is_none_or(|tenant| {
-        entry
-            .is_by_tenant
-            .unwrap_or_else(|| node.cluster().read(|state| is_by(state, &entry, tenant)))
-    });
+    let shows_author = client
+        .tenant
+        .as_ref()
+        .is_none_or(|tenant| is_by_tenant(node, &entry, tenant));
     let (who, from) = if shows_author {
         (entry.who, entry.from)
     } else {

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use cluster::Refused;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Applied, ApplyError, Change, Owners, Resource, Resources, Word as _};
+use trunk::{Applied, ApplyError, Change, Name, Owners, Resource, Resources, Word as _};
 use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
@@ -181,7 +181,9 @@ pub(crate) async fn put_all(
             .read(|state| (state.resources().clone(), state.apply_version()));
         let keeps_stored = set.keep_omitted(|kind, name| resources.get(kind, name), version);
         let (mut before, known_mistakes) = check_allowed(client, &set, &resources, condition)?;
-        let handover = trunk::hand_over(&mut set.resources, &resources);
+        let former = former_tenants(&before, &set.resources, &resources);
+        let edited = audit::targets_edited_by(node, client, former).await?;
+        let handover = trunk::hand_over(&mut set.resources, &resources, &edited);
         let changes_hands = handover.is_some();
         handover_warnings.extend(handover.into_iter().flatten());
         before.extend(
@@ -250,6 +252,19 @@ pub(crate) async fn put_all(
     Err(busy())
 }
 
+/// The tenants from which a set takes a resource.
+fn former_tenants(before: &[Stored], set: &[Resource], all: &Resources) -> BTreeSet<Name> {
+    let after = Owners::after(all, set);
+    before
+        .iter()
+        .zip(set)
+        .filter_map(|(old, new)| {
+            access::owner(old.as_deref()?, all).filter(|former| Some(*former) != after.of(new))
+        })
+        .cloned()
+        .collect()
+}
+
 /// Records who has set the targets of each resource, as far as every node can store that.
 fn record_authors(
     node: &NodeHandle,
@@ -271,6 +286,9 @@ fn record_authors(
             && owners_before.of(old) == owners_after.of(new)
         {
             new.record_removed(old, is_by_tenant, all);
+            if version.records_tenant_numbers() {
+                new.record_tenant_numbers(old, is_by_tenant);
+            }
         }
     }
 }

@@ -126,3 +126,65 @@ async fn a_trunk_and_its_numbers_keep_only_the_providers_connection() {
         json!({"e164": "+31201234567", "trunk": "t", "delivery": ["sip:127.0.0.20", "account:1"]});
     assert_eq!(brief(&api, NUMBER).await, expected);
 }
+
+#[tokio::test]
+async fn a_renamed_customer_keeps_what_the_providers_file_says() {
+    let (api, _) = start_api().await;
+    let apply = async |tenant: &str, trunk: &str| {
+        let file = json!({
+            "tenant": [{"name": tenant}],
+            "trunk": [{"name": trunk, "tenant": tenant, "delivery": {"failover": ["number:+31612340099", "trunk:b:204"]}}],
+            "number": [{
+                "e164": "+31307654321", "trunk": trunk, "cnam": "SHOP",
+                "delivery": ["flow:shared", "sip:127.0.0.30", "stream:wss://bot.example/"],
+            }],
+        });
+        let applied = api
+            .request("POST", "/v1/apply", "application/json", &file.to_string())
+            .await;
+        assert_eq!(applied.status, 200, "{}", applied.body);
+        applied.body
+    };
+    apply("shop", "shop").await;
+    for (tenant, trunk) in [("shop-bv", "shop"), ("store", "store")] {
+        let renamed = apply(tenant, trunk).await;
+        assert!(
+            renamed.contains("keeps `delivery` flow:shared"),
+            "{renamed}"
+        );
+        let again = apply(tenant, trunk).await;
+        assert_eq!(again.matches("unchanged").count(), 3, "{again}");
+    }
+}
+
+#[tokio::test]
+async fn a_trunk_loses_the_numbers_that_its_former_tenant_has_set() {
+    let path = "/v1/trunks/t";
+    let providers = "number:+31612340001";
+    for (has_authors, expected) in [(true, json!([providers])), (false, json!([]))] {
+        let (api, token) = start_api().await;
+        edit(
+            &api,
+            "secret",
+            path,
+            json!({"delivery": {"failover": [providers]}}),
+        )
+        .await;
+        let both = json!({"delivery": {"failover": [providers, "number:+31612340002"]}});
+        assert_eq!(edit(&api, &token, path, both).await.status, 200);
+        if !has_authors {
+            // As an earlier release has stored it.
+            let cluster = api.node.cluster();
+            let mut stored =
+                cluster.read(|state| trunk::Trunk::clone(&state.resources().trunks["t"]));
+            stored.tenant_numbers = None;
+            drop(
+                cluster
+                    .put(vec![trunk::Resource::Trunk(Box::new(stored))])
+                    .await,
+            );
+        }
+        edit(&api, "secret", path, json!({"tenant": "barn"})).await;
+        assert_eq!(api.get(path).await.json()["delivery"]["failover"], expected);
+    }
+}

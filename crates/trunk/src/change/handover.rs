@@ -2,22 +2,35 @@
 //!
 //! Only values that the change carries over from the stored resource are removed; new ones are meant for the new owner.
 //! A trunk is a connection, so it keeps the addresses that the provider has given it.
+//! If the customer may only have another name, all of the provider's values stay.
 
 use std::collections::BTreeSet;
 
 use crate::model::owners::Owners;
 use crate::model::resource::{Kind, Number, Resource, Trunk};
-use crate::model::resources::Resources;
+use crate::model::resources::{ResourceRef, Resources};
 use crate::model::target::{SipTarget, TargetSpec};
+use crate::numbering::dial_plan::DialPlan;
 use crate::settings::Delivery;
 use crate::value::name::Name;
 use crate::value::secret::Secret;
 
 /// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
 /// Returns what was removed and what stays, as warnings; `None` if nothing changes its tenant.
-pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<String>> {
+///
+/// `edited` has the resources whose targets a former tenant has changed. It decides where no authors are recorded.
+pub fn hand_over(
+    set: &mut Vec<Resource>,
+    stored: &Resources,
+    edited: &BTreeSet<ResourceRef>,
+) -> Option<Vec<String>> {
     let before = Owners::after(stored, &[]);
     let after = Owners::after(stored, set);
+    let context = Context {
+        stored,
+        edited,
+        moved_numbers: moved_numbers(set, stored),
+    };
     let mut warnings = None;
     let mut moved_trunks = Vec::new();
     for new in set
@@ -33,7 +46,7 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
         else {
             continue;
         };
-        let cleaned = Handover::new(&old, former, &after).clean(new);
+        let cleaned = Handover::new(&old, former, &after, &context).clean(new, Origin::Written);
         warnings.get_or_insert_with(Vec::new).extend(cleaned);
         if new.kind() == Kind::Trunk {
             moved_trunks.push((new.key(), former.clone()));
@@ -62,7 +75,8 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
         {
             let old = Resource::Number(Number::clone(number));
             let mut new = old.clone();
-            let cleaned = Handover::new(&old, former, &after).clean(&mut new);
+            let cleaned =
+                Handover::new(&old, former, &after, &context).clean(&mut new, Origin::Stored);
             warnings.get_or_insert_with(Vec::new).extend(cleaned);
             if new != old {
                 set.push(new);
@@ -70,6 +84,18 @@ pub fn hand_over(set: &mut Vec<Resource>, stored: &Resources) -> Option<Vec<Stri
         }
     }
     warnings
+}
+
+/// The stored numbers that a set gives to another trunk.
+fn moved_numbers(set: &[Resource], stored: &Resources) -> BTreeSet<Name> {
+    set.iter()
+        .filter_map(|resource| match resource {
+            Resource::Number(new) if stored.numbers.get(&new.e164)?.trunk != new.trunk => {
+                Some(new.e164.clone())
+            }
+            _ => None,
+        })
+        .collect()
 }
 
 /// A warning if a flow leaves its tenant with targets that it had.
@@ -144,35 +170,68 @@ fn kept_references(
     warnings
 }
 
+/// What all handovers of one set share.
+struct Context<'a> {
+    stored: &'a Resources,
+    edited: &'a BTreeSet<ResourceRef>,
+    moved_numbers: BTreeSet<Name>,
+}
+
+/// Where the new form of a resource comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// The change has it.
+    Written,
+    /// It is a stored number that follows its trunk.
+    Stored,
+}
+
 /// One number or trunk that changes its tenant.
 struct Handover<'a> {
     old: &'a Resource,
     former: &'a Name,
     owners: &'a Owners<'a>,
+    context: &'a Context<'a>,
     /// The SIP targets that the former tenant has set.
     tenant_targets: BTreeSet<SipTarget>,
     /// Whether calls still reach the same trunk.
     keeps_trunk: bool,
+    /// Whether the customer may be the same, so that the provider's values stay.
+    may_be_rename: bool,
     removed: Vec<String>,
     kept: Vec<String>,
 }
 
 impl<'a> Handover<'a> {
-    fn new(old: &'a Resource, former: &'a Name, owners: &'a Owners<'a>) -> Handover<'a> {
+    fn new(
+        old: &'a Resource,
+        former: &'a Name,
+        owners: &'a Owners<'a>,
+        context: &'a Context<'a>,
+    ) -> Handover<'a> {
         let tenant_targets = old.tenant_targets();
         Handover {
             old,
             former,
             owners,
+            context,
             tenant_targets,
             keeps_trunk: true,
+            may_be_rename: false,
             removed: Vec::new(),
             kept: Vec::new(),
         }
     }
 
-    fn clean(mut self, new: &mut Resource) -> Vec<String> {
+    fn clean(mut self, new: &mut Resource, origin: Origin) -> Vec<String> {
         let new_owner = self.owners.of(new).cloned();
+        if let (Resource::Number(old), Resource::Number(new)) = (self.old, &*new) {
+            self.keeps_trunk = old.trunk == new.trunk;
+        }
+        self.may_be_rename = (self.keeps_trunk && origin == Origin::Written)
+            || new_owner
+                .as_ref()
+                .is_some_and(|tenant| !self.had_trunk(tenant));
         match (self.old, &mut *new) {
             (Resource::Number(old), Resource::Number(new)) => {
                 self.clean_number(old, new, new_owner.as_ref())
@@ -199,8 +258,15 @@ impl<'a> Handover<'a> {
         warnings
     }
 
+    fn had_trunk(&self, tenant: &Name) -> bool {
+        self.context
+            .stored
+            .mentions(Kind::Tenant, tenant)
+            .any(|by| by.kind == Kind::Trunk)
+    }
+
     fn clean_number(&mut self, old: &Number, new: &mut Number, new_owner: Option<&Name>) {
-        self.keeps_trunk = old.trunk == new.trunk;
+        new.tenant_numbers = None;
         new.removed_by_tenant = Box::default();
         // A forward is the customer's, wherever it leads.
         for target in new
@@ -217,7 +283,12 @@ impl<'a> Handover<'a> {
             ("display_name", &old.display_name, &mut rare.display_name),
         ];
         for (key, old, new) in names {
-            if old.is_some() && old == new {
+            if old.is_none() || old != new {
+                continue;
+            }
+            if self.may_be_rename {
+                self.kept.push(format!("`{key}`"));
+            } else {
                 *new = None;
                 self.removed.push(format!("`{key}`"));
             }
@@ -330,20 +401,75 @@ impl<'a> Handover<'a> {
         }
         match target.plain() {
             TargetSpec::Account(_) => false,
+            TargetSpec::Flow(name) if self.may_be_rename => {
+                owner(Kind::Flow, name).is_some_and(|owner| Some(owner) != new_owner)
+            }
+            TargetSpec::Trunk { name, .. } if self.may_be_rename => {
+                owner(Kind::Trunk, name) == Some(self.former)
+            }
             // A flow without an owner may still be that customer's menu.
             TargetSpec::Flow(name) => new_owner.is_none() || owner(Kind::Flow, name) != new_owner,
             TargetSpec::Trunk { name, .. } => {
                 new_owner.is_none() || owner(Kind::Trunk, name) != new_owner
             }
             TargetSpec::Sip(_) | TargetSpec::Srv(_) => {
-                !self.keeps_trunk
+                !(self.keeps_trunk || self.may_be_rename)
                     || target
                         .sip_target()
                         .is_some_and(|sip| self.tenant_targets.contains(&sip))
             }
-            _ => true,
+            TargetSpec::Number(number) => {
+                !self.may_be_rename
+                    || self.is_set_by_tenant(number)
+                    || self.stays_with_former(number)
+            }
+            _ => {
+                !self.may_be_rename
+                    || is_among(
+                        target,
+                        self.old
+                            .delivery_entries()
+                            .filter(|known| is_tenants_url(known)),
+                    )
+            }
         }
     }
+
+    fn is_set_by_tenant(&self, number: &str) -> bool {
+        match self.old.tenant_numbers() {
+            Some(numbers) => numbers.iter().any(|own| own == number),
+            None => self.context.edited.contains(&ResourceRef {
+                kind: self.old.kind(),
+                name: self.old.name().to_owned(),
+            }),
+        }
+    }
+
+    /// Whether a number is one that the former tenant still has after the change.
+    fn stays_with_former(&self, number: &str) -> bool {
+        let stored = self.context.stored;
+        let trunk: Option<&Trunk> = match self.old {
+            Resource::Trunk(trunk) => Some(&**trunk),
+            Resource::Number(old) => stored.trunk_of(old).map(|trunk| &**trunk),
+            _ => None,
+        };
+        let Some(trunk) = trunk else {
+            return false;
+        };
+        let called = DialPlan::new(stored, trunk).target(number);
+        let Some((hosted, _)) = called.hosted(stored) else {
+            return false;
+        };
+        let owner = hosted
+            .trunk
+            .as_ref()
+            .and_then(|name| self.owners.of_named(Kind::Trunk, name));
+        owner == Some(self.former) && !self.context.moved_numbers.contains(&hosted.e164)
+    }
+}
+
+fn is_tenants_url(target: &TargetSpec) -> bool {
+    matches!(target.plain(), TargetSpec::Stream(url) | TargetSpec::Lookup(url) if url.is_restricted)
 }
 
 /// Whether a list has a target with the same text. Only a stored URL has the mark of its author.

@@ -141,6 +141,44 @@ impl Resource {
         self.shrink();
     }
 
+    /// Records the `number:` targets that the tenant has set in a trunk or number that replaces `old`. They stay the
+    /// tenant's when the provider sends them again.
+    pub fn record_tenant_numbers(&mut self, old: &Resource, is_by_tenant: bool) {
+        let is_edit = is_by_tenant && self.entry_texts() != old.entry_texts();
+        if !is_edit && old.tenant_numbers().is_none() {
+            return;
+        }
+        let recorded = old.tenant_numbers().unwrap_or_default();
+        let known = old.number_targets();
+        let numbers: Box<[String]> = self
+            .number_targets()
+            .into_iter()
+            .filter(|number| recorded.contains(number) || (is_edit && !known.contains(number)))
+            .collect();
+        match self {
+            Resource::Trunk(trunk) => trunk.tenant_numbers = Some(numbers),
+            Resource::Number(number) => number.tenant_numbers = Some(numbers),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn tenant_numbers(&self) -> Option<&[String]> {
+        match self {
+            Resource::Trunk(trunk) => trunk.tenant_numbers.as_deref(),
+            Resource::Number(number) => number.tenant_numbers.as_deref(),
+            _ => None,
+        }
+    }
+
+    fn number_targets(&self) -> BTreeSet<String> {
+        self.delivery_entries()
+            .filter_map(|target| match target.plain() {
+                TargetSpec::Number(number) => Some(number.clone()),
+                _ => None,
+            })
+            .collect()
+    }
+
     /// The provider's flows and schedules that its tenant may put back into its targets.
     pub fn removed_by_tenant(&self) -> &[ResourceRef] {
         match self {

@@ -523,6 +523,8 @@ settings! {
         71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16;
         /// Our account at its PBX, if that challenges our requests.
         72 credentials: Option<Box<Account>> = None, Apart, since 17;
+        /// The `number:` targets that its tenant has set. None: no change of its targets by the tenant is recorded.
+        73 tenant_numbers: Option<Box<[String]>> = None, Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -617,6 +619,8 @@ settings! {
         70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 15, rare true;
         /// The provider's flows and schedules that its tenant has taken out of its targets, and may put back.
         71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16, rare true;
+        /// The `number:` targets that its tenant has set. None: no change of its targets by the tenant is recorded.
+        73 tenant_numbers: Option<Box<[String]>> = None, Apart, since 17, rare true;
     }
 }
 
