@@ -9,7 +9,8 @@ use crate::route::Route;
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/tokens", Cluster(Admin), tokens::list)
-            .named("list_tokens", "who may use the API"),
+            .named("list_tokens", "who may use the API")
+            .ignores_unknown_parameters(),
         Route::post("/v1/tokens", Cluster(Admin), tokens::create)
             .named("create_token", "makes a token; its secret is shown once"),
         Route::get("/v1/tokens/{name}", Cluster(Admin), tokens::by_name)

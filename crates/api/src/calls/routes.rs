@@ -39,7 +39,8 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("stream", "starts or stops a listen-only stream")
             .takes_idempotency_key(),
         Route::get("/v1/queues", Own(Read), queues::list)
-            .named("list_queues", "the queues that have callers"),
+            .named("list_queues", "the queues that have callers")
+            .ignores_unknown_parameters(),
         Route::get("/v1/queues/figures", Own(Read), queue_figures::report).named(
             "get_queue_figures",
             "each queue's callers in a period, their waits and the service level",

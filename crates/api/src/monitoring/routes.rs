@@ -25,10 +25,8 @@ pub(crate) fn routes() -> Vec<Route> {
             .also_describes::<events::QueueEvent>()
             .also_describes::<events::HealthChange>()
             .also_describes::<events::AlertChange>(),
-        // A scrape configuration may give all its targets the same parameters.
         Route::get("/metrics", Cluster(Read), probes::metrics)
             .named("get_metrics", "figures for Prometheus")
-            .ignores_unknown_parameters()
             .gives(Content::File("text/plain")),
         Route::get("/livez", Probe, probes::alive)
             .named("is_alive", "whether the process is alive; no token needed"),
@@ -36,7 +34,6 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("is_ready", "whether new calls are taken; no token needed"),
         Route::get("/openapi.json", Own(Read), openapi::document)
             .named("get_openapi", "these routes as an OpenAPI 3.1 document")
-            .ignores_unknown_parameters()
             .gives(Content::Json(any_object)),
     ]
 }

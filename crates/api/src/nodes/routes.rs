@@ -15,7 +15,9 @@ pub(crate) fn routes() -> Vec<Route> {
             "get_status",
             "the quorum, the leader and the state of each node",
         ),
-        Route::get("/v1/nodes", Cluster(Read), status::nodes).named("list_nodes", "the nodes"),
+        Route::get("/v1/nodes", Cluster(Read), status::nodes)
+            .named("list_nodes", "the nodes")
+            .ignores_unknown_parameters(),
         Route::post("/v1/nodes", Cluster(Admin), members::join).named(
             "join_node",
             r#"adds a node: {"id": 4, "address": "IP:PORT"}"#,
@@ -29,12 +31,15 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::post("/v1/nodes/{name}/resume", Cluster(Operate), members::resume)
             .named("resume_node", "lets a drained node take homes again"),
         Route::get("/v1/homes", Cluster(Read), homes::list)
-            .named("list_homes", "the homes and their holders"),
+            .named("list_homes", "the homes and their holders")
+            .ignores_unknown_parameters(),
         Route::get("/v1/homes/{name}", Cluster(Read), homes::by_name).named("get_home", "one home"),
-        Route::get("/v1/certificates", Cluster(Read), certificates::list).named(
-            "list_certificates",
-            "the nodes' certificates: their expiry, and why a renewal has failed",
-        ),
+        Route::get("/v1/certificates", Cluster(Read), certificates::list)
+            .named(
+                "list_certificates",
+                "the nodes' certificates: their expiry, and why a renewal has failed",
+            )
+            .ignores_unknown_parameters(),
         Route::get(
             "/v1/certificates/{name}",
             Cluster(Read),

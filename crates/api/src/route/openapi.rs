@@ -14,7 +14,7 @@ use crate::problem::{Code, ProblemDocument};
 pub(crate) struct Operation {
     pub(super) id: &'static str,
     pub(super) summary: &'static str,
-    query: Option<fn() -> Value>,
+    pub(super) query: Option<fn() -> Value>,
     pub(super) ignores_unknown_parameters: bool,
     pub(super) headers: Vec<Header>,
     pub(super) request: Option<Content>,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler as _;
+use axum::http::Method;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::MethodRouter;
@@ -64,13 +65,16 @@ fn serve(
     (shares, node): (&Arc<Shares>, &NodeHandle),
 ) -> MethodRouter<NodeHandle> {
     let Route {
+        method,
         access,
         body_max,
         pool,
         handler,
-        operation,
+        mut operation,
         ..
     } = route;
+    // A read without parameters has none that could be misspelled, and pages add their own to avoid caches.
+    operation.ignores_unknown_parameters |= method == Method::GET && operation.query.is_none();
     let checked = |handler: MethodRouter<NodeHandle>| {
         handler
             .route_layer(from_fn_with_state(Arc::new(operation), check_parameters))

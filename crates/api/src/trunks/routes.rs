@@ -45,11 +45,14 @@ pub(crate) fn routes() -> Vec<Route> {
         .named(
             "get_way",
             "where a call from a trunk to a number would go now, at which price, and why",
-        ),
-        Route::get("/v1/refused", Cluster(Read), refusals::list).named(
-            "list_refused",
-            "which sources are refused, by which rule, how often, and what to do",
-        ),
+        )
+        .ignores_unknown_parameters(),
+        Route::get("/v1/refused", Cluster(Read), refusals::list)
+            .named(
+                "list_refused",
+                "which sources are refused, by which rule, how often, and what to do",
+            )
+            .ignores_unknown_parameters(),
         Route::get("/v1/refused/{source}", Cluster(Read), refusals::by_source)
             .named("get_refused", "the last refusal of one address"),
     ]

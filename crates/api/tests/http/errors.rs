@@ -189,7 +189,7 @@ async fn operations(api: &TestApi) -> Vec<(String, String, Value)> {
 }
 
 #[tokio::test]
-async fn every_route_refuses_an_unknown_parameter_and_changes_nothing() {
+async fn changes_and_filters_refuse_an_unknown_parameter_and_other_reads_ignore_it() {
     let api = TestApi::start(None, 0).await;
     assert_eq!(
         api.request(
@@ -203,7 +203,15 @@ async fn every_route_refuses_an_unknown_parameter_and_changes_nothing() {
         200
     );
     for (method, path, operation) in operations(&api).await {
-        if path.starts_with("/v1/") && operation["operationId"] != "get_recording" {
+        let mut parameters = operation["parameters"].as_array().into_iter().flatten();
+        let has_query = parameters.any(|parameter| parameter["in"] == "query");
+        let is_lenient = LENIENT_READS
+            .iter()
+            .any(|id| operation["operationId"] == *id);
+        if method == "GET" && (!has_query || is_lenient) {
+            let with_query = api.get(&format!("{path}?_=1")).await;
+            assert_eq!(with_query.status, api.get(&path).await.status, "{path}");
+        } else if path.starts_with("/v1/") {
             let found = refusal(&api, &method, &format!("{path}?dryrun=true"), "").await;
             assert_eq!(
                 found,
@@ -236,7 +244,7 @@ async fn every_route_demands_the_right_that_the_document_states() {
         let Some(needed) = ROLES.iter().position(|role| operation["x-role"] == *role) else {
             continue;
         };
-        // The unknown parameter keeps the handler from running.
+        // The unknown parameter keeps a request from changing anything.
         let path = format!("{path}?unknown");
         let status = async |token: &str| api.as_bearer(token, &method, &path, "", "").await.status;
         assert_eq!(status("guess").await, 401, "{method} {path}");
@@ -311,3 +319,15 @@ async fn every_list_takes_a_limit_and_its_pages_have_each_item_once() {
         assert_eq!(second["next"], Value::Null);
     }
 }
+
+/// The reads with parameters that also accept unknown ones.
+const LENIENT_READS: [&str; 8] = [
+    "get_recording",
+    "get_way",
+    "list_certificates",
+    "list_homes",
+    "list_nodes",
+    "list_queues",
+    "list_refused",
+    "list_tokens",
+];
