@@ -51,6 +51,7 @@ pub(super) fn check_allowed(
     if !errors.is_empty() {
         return Err(Problem::resources(&errors));
     }
+    flows::check_complete(&set.resources, resources)?;
     let known = known.iter().map(ToString::to_string).collect();
     let refused = cnam_conflicts(&set.resources, resources);
     if refused.is_empty() {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use config::ResourceSet;
+use config::{ResourceSet, Severity};
 use node::NodeHandle;
-use trunk::{Flow, Kind, Name, Owners, Resource, Resources, TargetSpec};
+use trunk::{Flow, Kind, Mistake, Name, Owners, Resource, Resources, TargetSpec};
 
 use crate::access::Client;
 use crate::http::blocking;
 use crate::problem::Problem;
 use crate::resources::LISTED_MAX;
+use crate::resources::flow_use::FlowUse;
 use crate::resources::reserved::{self, OwnAddresses};
 
 /// The mistakes in the steps of a set's flows. To a tenant, only its own resources exist, and those that the flow has.
@@ -19,10 +20,60 @@ pub(crate) fn mistakes(
     all: &Resources,
 ) -> Vec<config::Problem> {
     let owners = Owners::after(all, &[]);
-    set.flow_mistakes(all, |flow, kind, name| {
+    let may_name = |flow: &Name, kind: Kind, name: &Name| {
         let is_known = || all.flows_naming(kind, name).any(|naming| naming == flow);
         all.contains(kind, name) && (client.can_see(owners.of_named(kind, name)) || is_known())
-    })
+    };
+    let is_error = |mistake: &config::Problem| mistake.severity == Severity::Error;
+    let mut mistakes = set.flow_mistakes(all, may_name);
+    // A name that a tenant can't see may be another's.
+    if client.tenant.is_some() || !mistakes.iter().any(is_error) {
+        return mistakes;
+    }
+    let uses = FlowUse::after(all, &set.resources);
+    let in_use = set.flow_mistakes(all, |flow, kind, name| {
+        may_name(flow, kind, name) || !uses.is_used(flow)
+    });
+    if !in_use.iter().any(is_error) {
+        for mistake in &mut mistakes {
+            mistake.severity = Severity::Warning;
+        }
+    }
+    mistakes
+}
+
+/// Refuses a set that puts a stored flow into use while it names what does not exist.
+pub(crate) fn check_complete(set: &[Resource], all: &Resources) -> Result<(), Problem> {
+    let before = FlowUse::after(all, &[]);
+    let mut after = None;
+    let mut lines = Vec::new();
+    for stored in all
+        .broken_flows()
+        .filter(|flow| !before.is_used(&flow.name))
+    {
+        let after = after.get_or_insert_with(|| FlowUse::after(all, set));
+        if !after.is_used(&stored.name) {
+            continue;
+        }
+        let new: Option<&Flow> = set.iter().find_map(|resource| match resource {
+            Resource::Flow(flow) if flow.name == stored.name => Some(flow),
+            _ => None,
+        });
+        for (field, kind, name) in new.unwrap_or(stored).outline().names() {
+            if !all.contains(kind, name) && !after.is_in_set(kind, name) {
+                let mistake = Mistake::missing(field, kind, name);
+                lines.push(format!(
+                    "flow {} can't take calls yet: {mistake}; add it first",
+                    stored.name
+                ));
+            }
+        }
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    lines.truncate(LISTED_MAX);
+    Err(Problem::invalid_file(lines))
 }
 
 /// Refuses a set that mixes a tenant's flow with the resources of others.
@@ -125,17 +176,35 @@ pub(crate) fn refused(
     lines.take(LISTED_MAX).collect()
 }
 
-/// Refuses to delete what the steps of another flow name.
-pub(crate) fn check_unnamed(kind: Kind, name: &str, all: &Resources) -> Result<(), Problem> {
+/// Refuses to delete what the steps of a flow in use name. Returns a warning for each other flow that names it.
+pub(crate) fn check_unnamed(
+    kind: Kind,
+    name: &str,
+    all: &Resources,
+) -> Result<Vec<String>, Problem> {
     let Ok(name) = Name::new(name) else {
-        return Ok(());
+        return Ok(Vec::new());
     };
-    let flows = all
+    let uses = FlowUse::after(all, &[]);
+    let owners = Owners::after(all, &[]);
+    // A tenant can put its flow into use at any time, and by then another tenant may have a trunk of this name.
+    let needs_it = |flow: &&Name| {
+        uses.is_used(flow) || (kind != Kind::Flow && owners.of_named(Kind::Flow, flow).is_some())
+    };
+    let (needing, unused): (Vec<&Name>, Vec<&Name>) = all
         .flows_naming(kind, &name)
-        .filter(|flow| kind != Kind::Flow || **flow != name);
-    let flows: Vec<&str> = flows.take(LISTED_MAX).map(Name::as_str).collect();
+        .filter(|flow| kind != Kind::Flow || **flow != name)
+        .partition(needs_it);
+    let flows: Vec<&str> = needing
+        .into_iter()
+        .take(LISTED_MAX)
+        .map(Name::as_str)
+        .collect();
     if flows.is_empty() || !all.contains(kind, &name) {
-        return Ok(());
+        let warning = |flow: &Name| {
+            format!("flow {flow} still names {kind} {name}: change or delete that flow")
+        };
+        return Ok(unused.into_iter().take(LISTED_MAX).map(warning).collect());
     }
     Err(Problem::conflict(format!(
         "{kind} {name} is named by flow {}: change those steps first",

@@ -5,6 +5,7 @@ pub(crate) mod blocklists;
 pub(crate) mod body;
 mod checks;
 mod describe;
+mod flow_use;
 pub(crate) mod flows;
 pub(crate) mod forms;
 pub(crate) mod imports;
@@ -109,7 +110,7 @@ pub(crate) async fn delete(
         let resources = node.cluster().read(|state| state.resources().clone());
         let old = resources.get(kind, &name);
         condition.check(old.as_ref(), kind, &name)?;
-        flows::check_unnamed(kind, &name, &resources)?;
+        let mut warnings = flows::check_unnamed(kind, &name, &resources)?;
         let tenant = old
             .as_ref()
             .and_then(|old| access::owner(old, &resources))
@@ -135,10 +136,9 @@ pub(crate) async fn delete(
         client
             .audit(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
             .await;
-        let warnings = match &old {
-            Some(Resource::Number(number)) => config::stale_caller_ids(number, &resources),
-            _ => Vec::new(),
-        };
+        if let Some(Resource::Number(number)) = &old {
+            warnings.extend(config::stale_caller_ids(number, &resources));
+        }
         return Ok(Json(Application {
             kind: trunk::Word::word(kind),
             name,

@@ -221,16 +221,18 @@ async fn a_tenants_flow_is_refused_for_other_owners() {
 }
 
 #[tokio::test]
-async fn a_resource_that_a_step_names_is_not_deleted() {
+async fn a_resource_that_a_flow_in_use_names_is_not_deleted() {
     let (api, _) = start_api().await;
     let steps = json!({"steps": [{"connect": ["flow:other during office", "flow:shared"]}]});
     assert_eq!(
         edit(&api, "secret", "/v1/flows/shared", steps).await.status,
         200
     );
+    edit(&api, "secret", NUMBER, json!({"delivery": ["flow:shared"]})).await;
     for (path, status) in [
         ("schedules/office", 409),
         ("flows/other", 409),
+        ("numbers/%2B31201234567", 200),
         ("flows/shared", 200),
         ("flows/other", 200),
         ("schedules/office", 200),
@@ -364,4 +366,52 @@ async fn a_stored_flow_with_a_mistake_raises_an_alert_until_it_is_corrected() {
         200
     );
     assert!(alerts("secret").await.is_empty());
+}
+
+#[tokio::test]
+async fn flows_that_name_each_other_come_and_go_one_by_one_while_no_call_reaches_them() {
+    let (api, _) = start_api().await;
+    let put = async |name: &str, next: &str| {
+        let flow = json!({"name": name, "steps": [{"gather": {"1": format!("flow:{next}")}}]});
+        api.request(
+            "PUT",
+            &format!("/v1/flows/{name}"),
+            "application/json",
+            &flow.to_string(),
+        )
+        .await
+    };
+    let deliver = async |target: &str| {
+        edit(&api, "secret", NUMBER, json!({"delivery": [target]}))
+            .await
+            .status
+    };
+    let delete = async |name: &str| {
+        api.request("DELETE", &format!("/v1/flows/{name}"), "text/plain", "")
+            .await
+    };
+
+    let first = put("main", "sales").await;
+    assert!(
+        first.status == 200 && first.body.contains("warning: there is no flow `sales`"),
+        "{}",
+        first.body
+    );
+    assert_eq!(deliver("flow:main").await, 422);
+    assert_eq!(put("sales", "gone").await.status, 200);
+    assert_eq!(deliver("flow:main").await, 422);
+    assert_eq!(put("sales", "main").await.status, 200);
+
+    assert_eq!(deliver("flow:main").await, 200);
+    assert_eq!(put("sales", "gone").await.status, 422);
+    assert_eq!(delete("sales").await.status, 409);
+
+    assert_eq!(deliver("account:1").await, 200);
+    assert!(
+        delete("main")
+            .await
+            .body
+            .contains("flow sales still names flow main")
+    );
+    assert_eq!(delete("sales").await.status, 200);
 }
