@@ -108,6 +108,8 @@ const TRUNKS_ONLY: &[(&str, &str)] = &[
     ("destinations.allow_prefixes", DESTINATIONS),
     ("destinations.deny_prefixes", DESTINATIONS),
     ("destinations.pstn", DESTINATIONS),
+    ("destinations.prefer_extension", DESTINATIONS),
+    ("destinations.prefer_emergency", DESTINATIONS),
     (
         "destinations.fallout",
         "set it under the trunk that hands calls back",

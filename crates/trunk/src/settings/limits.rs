@@ -86,6 +86,12 @@ settings! {
         /// Numbers and names of the queue to which it hands calls back; they may be called regardless of the other
         /// rules. Those that no trunk owns are routed like the first one that is a number of its tenant.
         5 fallout: Vec<String> = Vec::new(), Text(TextKind::User);
+        /// Emergency numbers that reach the customer's
+        /// [extension of the same digits](../connect/emergency-calls.md#conflicts-with-extensions) instead.
+        6 prefer_extension: Vec<String> = Vec::new(), Text(TextKind::Emergency), since 17;
+        /// Emergency numbers that come before the customer's extension of the same digits, without a warning.
+        /// It overrules `prefer_extension`.
+        7 prefer_emergency: Vec<String> = Vec::new(), Text(TextKind::Emergency), since 17;
     }
 }
 

@@ -912,3 +912,30 @@ fn an_extension_or_a_rule_comes_before_an_assumed_emergency_number() {
         ]
     );
 }
+
+#[test]
+fn a_setting_decides_between_an_extension_and_an_emergency_number() {
+    let extensions =
+        ["+128", "+139", "+140", "+144"].map(|e164| Resource::Number(number(e164, "pbx")));
+    let resources = resources(
+        |pbx| {
+            pbx.country = Some("AT".into());
+            pbx.settings.destinations.prefer_extension = vec!["140".into(), "133".into()];
+            pbx.settings.destinations.prefer_emergency = vec!["144".into()];
+        },
+        extensions.into(),
+    );
+    assert_eq!(
+        ["128", "140", "+43140", "133", "144"].map(|called| route(&resources, called)),
+        [
+            "!128@any",
+            "+140@127.0.0.2:5080",
+            "!140@any",
+            "!133@any",
+            "!144@any"
+        ]
+    );
+    let dial_plan = DialPlan::new(&resources, &resources.trunks["pbx"]);
+    assert_eq!(Vec::from_iter(dial_plan.hidden_extensions()), ["128"]);
+    assert!(dial_plan.unreachable_emergency_numbers().is_empty());
+}

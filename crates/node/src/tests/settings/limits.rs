@@ -120,7 +120,32 @@ fn destinations() -> Table {
             |_| "goes".to_owned(),
         )
     };
+    let dials_140 = |setting: &str| {
+        let extension = "[[number]]\ne164 = '+140'\ntrunk = 'it'\n";
+        let all = resources(&format!(
+            "{IT}country = 'AT'\n{setting}{extension}{CARRIERS}"
+        ));
+        let is_emergency = all
+            .plan(&trunk("it"), "140", 1)
+            .is_ok_and(|plan| plan.emergency);
+        if is_emergency {
+            "emergency"
+        } else {
+            "extension"
+        }
+        .to_owned()
+    };
     Table::new("[trunk.destinations]")
+        .key(
+            "prefer_extension",
+            [("['140']", "extension"), ("['128']", "emergency")],
+            dials_140,
+        )
+        .key(
+            "prefer_emergency",
+            [("['140']", "emergency"), ("['128']", "extension")],
+            move |setting| dials_140(&format!("{setting}prefer_extension = ['140']\n")),
+        )
         .key(
             "allow_countries",
             [

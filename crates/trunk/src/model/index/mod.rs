@@ -16,6 +16,7 @@ use crate::model::resource::{Gateway, Resource, Trunk};
 use crate::model::resources::{ApplyError, Table};
 use crate::model::route::Route;
 use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::number::is_extension;
 use crate::policy::suspension::Suspended;
 use crate::routing::carriers::Carriers;
 use crate::settings::{RareSettings, Trace};
@@ -54,6 +55,8 @@ pub(crate) struct Index {
     traced: usize,
     /// The number of trunks and tenants that have each `country`.
     countries: OrdMap<String, usize>,
+    /// The trunks whose `destinations.fallout` has an emergency number of some country.
+    pub(crate) emergency_fallouts: OrdSet<Name>,
 }
 
 /// The tables that hold the indexed resources.
@@ -96,6 +99,14 @@ impl Index {
         }
         match resource {
             Resource::Trunk(trunk) => {
+                if trunk
+                    .destinations
+                    .fallout
+                    .iter()
+                    .any(|number| is_emergency_somewhere(number))
+                {
+                    self.emergency_fallouts.insert(trunk.name.clone());
+                }
                 for (account, number) in trunk.accounts.iter().zip(1u8..) {
                     if self
                         .owners(&account.username)
@@ -149,6 +160,7 @@ impl Index {
         }
         match resource {
             Resource::Trunk(trunk) => {
+                self.emergency_fallouts.remove(&trunk.name);
                 for account in &trunk.accounts {
                     self.accounts
                         .remove(&(account.username.clone(), trunk.name.clone()));
@@ -225,6 +237,15 @@ impl Index {
         from.take_while(move |((known, _), _)| known == username)
             .map(|((_, trunk), number)| (trunk, *number))
     }
+}
+
+fn is_emergency_somewhere(number: &str) -> bool {
+    let digits = number.trim_start_matches('+');
+    is_extension(digits)
+        && digits.bytes().all(|byte| byte.is_ascii_digit())
+        && NationalPlan::all()
+            .flat_map(NationalPlan::emergency_numbers)
+            .any(|own| own == digits)
 }
 
 fn country_of(resource: &Resource) -> Option<&str> {

@@ -1,15 +1,16 @@
 //! Emergency numbers and service URNs (RFC 5031), and the gateways that carry them.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use super::canonical::without_service_codes;
 use super::national::Service;
 use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
-use crate::model::resource::{Gateway, Trunk};
+use crate::model::resource::{Gateway, Kind, Trunk};
 use crate::model::resources::Resources;
 use crate::numbering::country::calling_code;
 use crate::numbering::dialled::Dialled;
-use crate::numbering::number::{escape, is_extension, tech_prefix};
+use crate::numbering::number::{escape, is_extension, same, tech_prefix};
 use crate::policy::identity::{Caller, Received};
 use crate::routing::carriers::{Prefixes, Reach, Routed};
 use crate::routing::order::Order;
@@ -89,8 +90,75 @@ impl<'a> DialPlan<'a> {
             Some(plan) => plan.emergency_numbers().collect(),
             None => vec!["112"],
         };
-        numbers.retain(|number| !self.reaches_gateway(number));
+        numbers.retain(|number| !self.prefers_extension(number) && !self.reaches_gateway(number));
         numbers
+    }
+
+    /// The customer's extensions whose calls leave as emergency calls, although no setting asks for that.
+    pub fn hidden_extensions(self) -> BTreeSet<&'a str> {
+        let mut numbers: BTreeSet<&str> = listed(self.resources).collect();
+        for number in self
+            .country()
+            .into_iter()
+            .flat_map(NationalPlan::emergency_numbers)
+        {
+            numbers.insert(number);
+        }
+        numbers.retain(|number| {
+            is_extension(number)
+                && self.may_mean_extension(number)
+                && !self.prefers_extension(number)
+        });
+        numbers
+    }
+
+    /// The trunks that have [hidden extensions](Self::hidden_extensions). It reads only those of the extensions' owners.
+    pub fn trunks_with_hidden_extensions(
+        resources: &'a Resources,
+    ) -> impl Iterator<Item = &'a Trunk> {
+        let mut numbers: BTreeSet<&str> = listed(resources).collect();
+        for number in resources
+            .index
+            .countries()
+            .flat_map(NationalPlan::emergency_numbers)
+        {
+            numbers.insert(number);
+        }
+        let mut names: BTreeSet<String> = resources
+            .index
+            .emergency_fallouts
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        for owner in numbers
+            .into_iter()
+            .filter_map(|number| resources.trunk_of(resources.number(number)?))
+        {
+            names.insert(owner.name.to_string());
+            if let Some(tenant) = &owner.tenant {
+                let own = resources.mentions(Kind::Tenant, tenant);
+                names.extend(own.filter(|by| by.kind == Kind::Trunk).map(|by| by.name));
+            }
+        }
+        names
+            .into_iter()
+            .filter_map(move |name| Some(&**resources.trunks.get(name.as_str())?))
+            .filter(move |trunk| {
+                !DialPlan::new(resources, trunk)
+                    .hidden_extensions()
+                    .is_empty()
+            })
+    }
+
+    /// Whether the customer has this extension, and `prefer_emergency` does not list it.
+    fn may_mean_extension(self, digits: &str) -> bool {
+        let preferred = &self.trunk.destinations.prefer_emergency;
+        self.has_extension(digits) && !preferred.iter().any(|number| same(number, digits))
+    }
+
+    fn prefers_extension(self, digits: &str) -> bool {
+        let preferred = &self.trunk.destinations.prefer_extension;
+        preferred.iter().any(|number| same(number, digits)) && self.may_mean_extension(digits)
     }
 
     fn reaches_gateway(self, number: &str) -> bool {
@@ -123,7 +191,7 @@ impl<'a> DialPlan<'a> {
         };
         let number = common(digits).or_else(|| common(self.without_outside_line(digits)?))?;
         let is_unknown = listed(self.resources).next().is_none() && self.national_plan().is_none();
-        (is_unknown && !self.has_extension(number) && !self.has_rule_against(number))
+        (is_unknown && !self.may_mean_extension(number) && !self.has_rule_against(number))
             .then_some(number)
     }
 
@@ -150,6 +218,9 @@ impl<'a> DialPlan<'a> {
     fn known_number(self, dialled: &Dialled<'_>) -> Option<String> {
         let number = match dialled {
             Dialled::Number { digits, .. } => {
+                if self.prefers_extension(without_service_codes(digits)) {
+                    return None;
+                }
                 let known = |digits: &str| {
                     find(listed(self.resources), digits).or_else(|| self.unlisted(digits))
                 };
@@ -197,7 +268,7 @@ impl<'a> DialPlan<'a> {
         {
             return Some(number);
         }
-        if self.has_extension(digits) {
+        if self.may_mean_extension(digits) {
             return None;
         }
         if let Some((prefix, number)) = split_universal(digits)
