@@ -267,6 +267,11 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "callers of flow {{ $labels.flow }} reach an invalid step: the console marks it"
+      - alert: BanyanExtensionIsAnEmergencyNumber
+        expr: max by (trunk) (banyan_extension_conflict) == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "an extension of {{ $labels.trunk }} is also an emergency number: `banyan doctor` names it"
       - alert: BanyanTenantSpendsUnusually
         expr: max by (tenant) (banyan_tenant_alert{alert="unusual-spending"}) == 1
         labels: { severity: page }

@@ -311,6 +311,18 @@ tests:
             exp_annotations:
               summary: "callers of flow menu reach an invalid step: the console marks it"
 
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_extension_conflict{trunk="shop",instance="a"}', values: '1x3' }
+      - { series: 'banyan_extension_conflict{trunk="shop",instance="b"}', values: '1x3' }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BanyanExtensionIsAnEmergencyNumber
+        exp_alerts:
+          - exp_labels: { severity: ticket, trunk: shop }
+            exp_annotations:
+              summary: "an extension of shop is also an emergency number: `banyan doctor` names it"
+
   # Neither a short burst nor a drain is an overload.
   - interval: 30s
     input_series:

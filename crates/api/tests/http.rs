@@ -18,6 +18,8 @@ mod numbers;
 mod omitted;
 #[path = "http/pages.rs"]
 mod pages;
+#[path = "http/precedence.rs"]
+mod precedence;
 #[path = "http/shares.rs"]
 mod shares;
 #[path = "http/tenants.rs"]

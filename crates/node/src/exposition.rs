@@ -406,7 +406,7 @@ impl Parts {
             write_sinks,
             write_billing_alerts,
             write_demotions,
-            write_broken_flows,
+            write_resource_mistakes,
         ] {
             self.site.cluster.read(|state| write(state, out));
         }
@@ -615,7 +615,7 @@ fn write_billing_alerts(state: &State, out: &mut String) {
     }
 }
 
-fn write_broken_flows(state: &State, out: &mut String) {
+fn write_resource_mistakes(state: &State, out: &mut String) {
     header(
         out,
         "flow_broken",
@@ -624,6 +624,19 @@ fn write_broken_flows(state: &State, out: &mut String) {
     );
     for flow in state.resources().broken_flows() {
         let _ = writeln!(out, "banyan_flow_broken{{flow=\"{}\"}} 1", flow.name);
+    }
+    header(
+        out,
+        "extension_conflict",
+        "1 while a trunk's calls to an extension leave as emergency calls, and no setting asks for that",
+        "gauge",
+    );
+    for trunk in trunk::DialPlan::trunks_with_hidden_extensions(state.resources()) {
+        let _ = writeln!(
+            out,
+            "banyan_extension_conflict{{trunk=\"{}\"}} 1",
+            trunk.name
+        );
     }
 }
 

@@ -110,6 +110,7 @@ pub use routing::features::Features;
 pub use routing::forward::Forward;
 pub use routing::health::TargetHealth;
 pub use routing::outbound::{NumberIn, is_number, is_parameter, split_uri};
+pub use routing::overlap::PrefixOverlap;
 pub use routing::plan::{Plan, Registration, Target};
 pub use routing::pstn_gate::Gate;
 pub use routing::redirect::{Forwarded, Forwards, Offered, Redirected, Unfollowed};

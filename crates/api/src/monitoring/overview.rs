@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::nodes::status::{ShardRow, Status, status_of};
+use crate::resources::precedence;
 use crate::trunks::quality::{self, GatewayQuality};
 use crate::view::TenantView;
 
@@ -298,6 +299,15 @@ fn resource_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
                 Some(flow.name.as_str()),
                 &format!("{mistake}; correct that step"),
             ));
+        }
+    }
+    // Only the provider can resolve these.
+    if client.tenant.is_none() {
+        for trunk in trunk::DialPlan::trunks_with_hidden_extensions(resources).take(ROWS_MAX) {
+            if let Some(warning) = precedence::hidden_extensions(resources, trunk) {
+                let what = format!("{}; {}", warning.found, warning.advice);
+                alerts.push(alert("bad", "trunk", Some(trunk.name.as_str()), &what));
+            }
         }
     }
     alerts

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
 use super::checks::{Stored, check_allowed, check_targets};
-use super::{flows, parse_kind};
+use super::{flows, parse_kind, precedence};
 use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
@@ -237,6 +237,8 @@ pub(crate) async fn put_all(
         report.warnings.extend(mixed_currencies);
         report.warnings.extend(reused_names);
         report.warnings.extend(handover_warnings);
+        let overruled = precedence::of_set(node, client, &set.resources, dry_run).await;
+        report.warnings.extend(overruled);
         report
             .warnings
             .extend(flows::missing_prompts(node, &set.resources).await);

@@ -11,6 +11,7 @@ pub(crate) mod forms;
 pub(crate) mod imports;
 pub(crate) mod lists;
 pub(crate) mod numbers;
+pub(crate) mod precedence;
 pub(crate) mod prompts;
 pub(crate) mod reserved;
 pub(crate) mod routes;

@@ -15,6 +15,7 @@ use crate::numbering::country::calling_code;
 use crate::numbering::dial_plan::NationalPlan;
 use crate::numbering::number::{digits_after, is_dialled_form, is_service_number};
 use crate::routing::Draws;
+use crate::routing::overlap::{PrefixOverlap, international_digits};
 use crate::value::name::Name;
 
 /// A gateway that is tried for a number, and why.
@@ -198,6 +199,27 @@ impl Carriers {
             .filter_map(|prefix| pstn?.routes.table.get(prefix))
             .flatten();
         others.any(|other| other.name != route.name && other.scope() == route.scope())
+    }
+
+    /// The first overlap among a tenant's own routes and gateways, or among the shared ones.
+    pub(crate) fn overlap(
+        &self,
+        tenant: Option<&Name>,
+        plan: &NationalPlan,
+    ) -> Option<PrefixOverlap> {
+        let PstnRoutes { routes, gateways } = match tenant {
+            Some(tenant) => self.own.get(tenant)?,
+            None => &self.shared,
+        };
+        // A route comes before a gateway's prefix in any case, unless only the gateway has the dialled form.
+        routes
+            .overlap(routes, plan, |one, other| one.gateways == other.gateways)
+            .or_else(|| gateways.overlap(gateways, plan, |one, other| one.name == other.name))
+            .or_else(|| {
+                gateways.overlap(routes, plan, |gateway, route| {
+                    route.gateways.first() == Some(&gateway.name)
+                })
+            })
     }
 
     pub(crate) const fn looks_up_numbers(&self) -> bool {
@@ -434,6 +456,37 @@ struct Match<'a, T> {
 }
 
 impl<T> PrefixTable<T> {
+    /// Its first prefix in dialled form that covers a longer one of `others`, unless both lead to the same gateways.
+    fn overlap<U>(
+        &self,
+        others: &PrefixTable<U>,
+        plan: &NationalPlan,
+        is_same: impl Fn(&T, &U) -> bool,
+    ) -> Option<PrefixOverlap> {
+        // Digits sort after the plus.
+        for (dialled, own) in self.table.range(SmolStr::new("0")..) {
+            let Some(digits) = international_digits(dialled, plan) else {
+                continue;
+            };
+            let start = format!("+{digits}");
+            let longer = others.table.range(SmolStr::new(format!("{start}0"))..);
+            for (international, theirs) in
+                longer.take_while(|(prefix, _)| prefix.starts_with(&start))
+            {
+                if !theirs
+                    .iter()
+                    .all(|other| own.iter().any(|one| is_same(one, other)))
+                {
+                    return Some(PrefixOverlap {
+                        dialled: dialled.to_string(),
+                        international: international.to_string(),
+                    });
+                }
+            }
+        }
+        None
+    }
+
     /// The entries that match any form of the called number, those for its dialled form first, then the most specific.
     fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
         let Rated { to, canonical, .. } = routed.call;

@@ -13,6 +13,7 @@ pub(crate) mod forward;
 pub(crate) mod health;
 pub(crate) mod order;
 pub(crate) mod outbound;
+pub(crate) mod overlap;
 pub(crate) mod plan;
 pub(crate) mod pstn_gate;
 pub(crate) mod redirect;

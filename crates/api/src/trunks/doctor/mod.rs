@@ -18,6 +18,7 @@ use utoipa::ToSchema;
 use crate::access::Client;
 use crate::http::blocking;
 use crate::problem::Problem;
+use crate::resources::precedence;
 use crate::trunks::pbx::Addresses;
 use crate::view::TenantView;
 
@@ -135,6 +136,14 @@ pub(crate) async fn examine(
     findings.push(ours.firewall(&trunk));
     if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {
         findings.push(Finding::new("emergency", Outcome::Todo, found, advice));
+    }
+    for warning in precedence::of_trunk(&resources, &trunk, &client) {
+        findings.push(Finding::new(
+            warning.check,
+            Outcome::Todo,
+            warning.found,
+            warning.advice,
+        ));
     }
     findings.extend(majority::findings(&node, &trunk));
     let own = resources

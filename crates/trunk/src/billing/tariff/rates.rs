@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use crate::billing::rating::{Matching, Rated};
 use crate::billing::tariff::Rate;
 use crate::numbering::country::calling_code;
-use crate::numbering::number::{is_extension, is_service_number};
+use crate::numbering::number::{is_dialled_form, is_extension, is_service_number};
 
 /// A list of rates in which the longest prefix of a number is found without a scan.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +24,7 @@ struct Indexed {
     depend_on_caller: bool,
     /// Whether some prefix has a plus. Otherwise all of them may be international numbers.
     has_plus: bool,
+    has_dialled_form: bool,
 }
 
 impl Rates {
@@ -80,6 +81,11 @@ impl Rates {
             self.same(rate)
                 .is_some_and(|other| std::ptr::eq(other, *rate))
         })
+    }
+
+    /// Whether any prefix is written for the dialled form of numbers, such as `06`.
+    pub(crate) fn has_dialled_form(&self) -> bool {
+        self.0.has_dialled_form
     }
 
     /// Whether any price depends on the caller ID.
@@ -163,6 +169,7 @@ impl Extend<Rate> for Rates {
             prefix_bytes_max,
             depend_on_caller,
             has_plus,
+            has_dialled_form,
         } = &mut *self.0;
         let mut recent = Vec::new();
         for mut rate in rates {
@@ -174,6 +181,7 @@ impl Extend<Rate> for Rates {
             *prefix_bytes_max = rate.prefix.len().max(*prefix_bytes_max);
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');
+            *has_dialled_form |= is_dialled_form(&rate.prefix);
             rows.push_back(rate);
         }
     }

@@ -146,6 +146,22 @@ impl NationalPlan {
         format!("{}{national}", self.code)
     }
 
+    /// The international digits of a prefix that is written as it is dialled, such as `06` or `0049`.
+    pub(crate) fn read_prefix(&self, prefix: &str) -> Option<String> {
+        if let Some(abroad) = self
+            .international_prefixes
+            .iter()
+            .find_map(|own| prefix.strip_prefix(own))
+        {
+            return Some(abroad.to_owned());
+        }
+        let is_national = self.code == "1"
+            || self
+                .national_prefix
+                .is_none_or(|own| prefix.starts_with(own));
+        is_national.then(|| self.with_code(prefix))
+    }
+
     /// Reads a whole number as the country's networks do. A valid number comes before one that is only possible.
     pub(super) fn read(&self, digits: &str) -> Option<Reading> {
         if let Some(abroad) = self

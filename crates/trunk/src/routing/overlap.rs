@@ -1,0 +1,86 @@
+//! Prefixes in dialled form that come before more specific international ones.
+
+use std::collections::BTreeMap;
+
+use crate::model::resource::Tariff;
+use crate::model::resources::Resources;
+use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::number::{is_dialled_form, is_service_number};
+use crate::value::name::Name;
+
+/// Two prefixes that match the same calls, of which the less specific one wins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrefixOverlap {
+    /// The one that wins, such as `06`.
+    pub dialled: String,
+    /// The more specific one, such as `+3161`.
+    pub international: String,
+}
+
+impl PrefixOverlap {
+    /// The first among the rates of a tariff, for callers in a country.
+    pub fn in_tariff(tariff: &Tariff, plan: &NationalPlan) -> Option<PrefixOverlap> {
+        if !tariff.rates.has_dialled_form() {
+            return None;
+        }
+        // A block of either form always counts.
+        let prefixes = || {
+            let priced = tariff
+                .rates
+                .iter()
+                .filter(|rate| !rate.incoming && !rate.blocked);
+            priced.map(|rate| rate.prefix.as_str())
+        };
+        let dialled: BTreeMap<String, &str> = prefixes()
+            .filter_map(|prefix| Some((international_digits(prefix, plan)?, prefix)))
+            .collect();
+        if dialled.is_empty() {
+            return None;
+        }
+        prefixes()
+            .filter(|prefix| !is_dialled_form(prefix))
+            .find_map(|prefix| {
+                let digits = prefix.trim_start_matches('+');
+                let (covered, winner) = (0..=digits.len())
+                    .rev()
+                    .find_map(|length| dialled.get_key_value(digits.get(..length)?))?;
+                (covered != digits).then(|| PrefixOverlap {
+                    dialled: (*winner).to_owned(),
+                    international: prefix.to_owned(),
+                })
+            })
+    }
+
+    /// The first among a tenant's own routes and gateways, or without a tenant among the shared ones.
+    pub fn in_routes(
+        resources: &Resources,
+        tenant: Option<&Name>,
+        plan: &NationalPlan,
+    ) -> Option<PrefixOverlap> {
+        resources.index.carriers.overlap(tenant, plan)
+    }
+
+    /// The first in each tariff of a gateway.
+    pub fn in_costs<'a>(
+        resources: &'a Resources,
+        plan: &NationalPlan,
+    ) -> Vec<(&'a Name, PrefixOverlap)> {
+        let names = resources.index.carriers.tariffs().keys();
+        names
+            .filter_map(|name| {
+                Some((
+                    name,
+                    PrefixOverlap::in_tariff(resources.tariffs.get(name)?, plan)?,
+                ))
+            })
+            .collect()
+    }
+}
+
+/// The international digits of a prefix, if it is written for the dialled form of long numbers.
+pub(super) fn international_digits(prefix: &str, plan: &NationalPlan) -> Option<String> {
+    if !is_dialled_form(prefix) || is_service_number(prefix) {
+        return None;
+    }
+    plan.read_prefix(prefix)
+}
