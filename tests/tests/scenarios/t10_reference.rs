@@ -33,7 +33,8 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
          [Roles](../operate/access.md) include those before them: read, operate, admin. A tenant's token may ask where \
          *tenants* says so, and gets what is the tenant's.\n\n\
          Lists take `limit`, and `after`, which is `next` of the page before; usage and queues have only one page. An unknown \
-         parameter is an [error](#errors), except in probes, metrics, `/openapi.json`, the audio of a recording and Twilio's route. \
+         parameter is an [error](#errors), except in a GET that has no parameters, in the lists of tokens, nodes, homes, \
+         certificates, queues and refused sources, in `/v1/way`, the audio of a recording and Twilio's route. \
          Kinds of resources are those of `banyan get`.\n\n\
          | request | parameters | role | tenants | what it does |\n| --- | --- | --- | --- | --- |\n",
     );
