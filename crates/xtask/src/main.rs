@@ -1,12 +1,13 @@
 //! `cargo xtask`: the commands that build, test and package the project.
 //!
-//! It builds in seconds (clap and the standard library) and does nothing itself: each stage is a
+//! It builds in seconds (clap and serde_json) and links no part of the product: each stage is a
 //! command that a person could type, printed before it runs, with its time after it. What needs
-//! crates lives elsewhere: scenarios and the bench in `tests/`, the callers in `crates/peer`.
+//! our crates lives elsewhere: scenarios and the bench in `tests/`, the callers in `crates/peer`.
 
 mod alerts;
 mod bench;
 mod check;
+mod compare;
 mod compose;
 mod corpus;
 mod demo;
@@ -97,6 +98,13 @@ enum Command {
         #[arg(long, value_name = "DIR")]
         corpus: Option<PathBuf>,
     },
+    /// Gives the same inputs to the last release and to this tree, and prints the differences.
+    ///
+    /// Examples: cargo xtask compare, cargo xtask compare imports calls
+    Compare(compare::Options),
+    /// One side of `compare`, which starts it in namespaces of its own.
+    #[command(hide = true)]
+    Observe(compare::Side),
     /// Compares `banyan explain` with the hand-written verdicts for the messages of RFC 4475 and 5118.
     ///
     /// Example: cargo xtask explain-corpus ../corpora
@@ -205,6 +213,8 @@ fn main() -> ExitCode {
             selection,
             |stages| stages.run_recorded(resume),
         ),
+        Command::Compare(options) => compare::run(&options),
+        Command::Observe(side) => side.observe(),
         Command::ExplainCorpus { corpus } => corpus::run(&corpus),
         Command::Bench { arguments } => bench::run(&arguments),
         Command::Fuzz { seconds, targets } => fuzz::run(seconds, &targets),

@@ -252,6 +252,10 @@ pub enum Failure {
     Unmet { numbers: String },
     /// Planted bugs that nothing caught.
     Missed { bugs: String },
+    /// A step that a comparison depends on has failed.
+    Precondition { step: String, result: String },
+    /// The differences from a release are not the intended ones; they have been printed.
+    Differences { unlisted: usize, unused: usize },
     /// A filter that selects no planted bug.
     NoBugs { filter: String },
     /// A filter that selects no test.
@@ -314,6 +318,11 @@ impl fmt::Display for Failure {
             Self::Missed { bugs } => write!(
                 f,
                 "planted bugs were missed; rerun: cargo xtask museum {bugs}"
+            ),
+            Self::Precondition { step, result } => write!(f, "{step} failed: {result}"),
+            Self::Differences { unlisted, unused } => write!(
+                f,
+                "{unlisted} differences are not listed as intended, and {unused} listed ones did not occur"
             ),
             Self::NoBugs { filter } => {
                 write!(

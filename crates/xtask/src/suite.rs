@@ -7,8 +7,8 @@ use crate::nextest::{self, Tests};
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::stages::{Action, Stages};
 use crate::{
-    alerts, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages, scripts, seeds,
-    upgrade,
+    alerts, compare, compose, corpus, ebpf, fuzz, install, lint, museum, package, packages,
+    scripts, seeds, upgrade,
 };
 
 /// The length of the stages whose duration varies.
@@ -131,6 +131,8 @@ fn append_prove_stages(stages: Stages) -> Stages {
             after_build(|| Failure::combine(upgrade::RELEASES.map(upgrade_from))),
         )
         .needs(BUILD_AND_PACKAGES)
+        .stage("compare", after_build(compare::check))
+        .needs(BUILD_AND_PACKAGES)
         .stage("museum", museum::all)
         .needs(BUILD_AND_PACKAGES)
         .stage("fuzz", || fuzz::run(FUZZ_SECONDS, &[]))
@@ -228,7 +230,8 @@ mod tests {
 
     #[test]
     fn slow_stages_run_only_in_prove() {
-        for only in ["museum", "fuzz", "upgrade", "seeds"].map(|name| [name.to_owned()]) {
+        for only in ["museum", "fuzz", "upgrade", "compare", "seeds"].map(|name| [name.to_owned()])
+        {
             assert!(stages(Length::Test, None).select(&only, &[]).is_err());
             assert!(stages(Length::Prove, None).select(&only, &[]).is_ok());
         }

@@ -1,4 +1,4 @@
-//! The programs of earlier releases for the upgrade tests, each built once from the repository's history.
+//! The programs of earlier releases for the upgrade tests and `compare`, each built once from the repository's history.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,10 +8,13 @@ use crate::shell::{self, Failure, PROFILE, Run};
 /// The commits of the releases 0.1, 0.2, 0.3, 0.4 and 0.5.
 pub const RELEASES: [&str; 5] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b", "cc67e994"];
 
+/// The commit of the newest release.
+pub const LAST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
+
 /// The program of a release; built if it is missing.
 pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
-    let home = shell::target().join(format!("release-{release}"));
-    let program = home.join("target").join(PROFILE).join("banyan");
+    let cache = cache();
+    let program = cache.join(format!("banyan-{release}"));
     if program.is_file() {
         println!("   already built: {}", program.display());
         return Ok(program);
@@ -29,6 +32,7 @@ pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
             remedy,
         });
     }
+    let home = shell::target().join(format!("release-{release}"));
     let source = home.join("source");
     fs::create_dir_all(&source).map_err(Failure::file(&source))?;
     let archive = home.join("source.tar");
@@ -56,5 +60,23 @@ pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
         .args(["--target-dir"])
         .args([home.join("target")])
         .run()?;
+    // An interrupted copy must not count as the program.
+    let partial = program.with_extension(std::process::id().to_string());
+    fs::create_dir_all(&cache).map_err(Failure::file(&cache))?;
+    fs::copy(home.join("target").join(PROFILE).join("banyan"), &partial)
+        .map_err(Failure::file(&partial))?;
+    fs::rename(&partial, &program).map_err(Failure::file(&program))?;
+    fs::remove_dir_all(&home).map_err(Failure::file(&home))?;
     Ok(program)
+}
+
+/// The directory of the built programs, which survives `cargo clean` and serves all clones.
+fn cache() -> PathBuf {
+    let base = match std::env::var_os("XDG_CACHE_HOME") {
+        Some(directory) if !directory.is_empty() => PathBuf::from(directory),
+        _ => std::env::home_dir()
+            .unwrap_or_else(shell::target)
+            .join(".cache"),
+    };
+    base.join("banyan/releases")
 }
