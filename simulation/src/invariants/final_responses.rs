@@ -9,6 +9,7 @@ use call::Phase;
 
 use super::redirects::to_and_request_uri;
 use super::{Exception, Invariant, Sent, number_of, records};
+use crate::conversations::NEIGHBOURS_CALL;
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
@@ -27,6 +28,8 @@ pub struct OneFinal {
     invited_as: BTreeMap<(u32, IpAddr, String), Vec<String>>,
     /// The Call-IDs under which each callee has challenged: it is invited once more, with credentials.
     challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
+    /// The Call-IDs of the neighbours' calls, which share one number.
+    neighbours_calls: BTreeSet<String>,
     /// Emergency calls that were answered before any record showed it, with the node and its process number.
     unrecorded: BTreeMap<u32, (u64, u64)>,
 }
@@ -41,6 +44,7 @@ impl OneFinal {
             ended: BTreeSet::new(),
             invited_as: BTreeMap::new(),
             challenged: BTreeMap::new(),
+            neighbours_calls: BTreeSet::new(),
             unrecorded: BTreeMap::new(),
         }
     }
@@ -130,7 +134,12 @@ impl OneFinal {
             .challenged
             .get(&(number, callee))
             .map_or(0, BTreeSet::len);
-        (invited_as.len() > 1 + challenged)
+        let calls = if number == NEIGHBOURS_CALL {
+            self.neighbours_calls.len()
+        } else {
+            1
+        };
+        (invited_as.len() > calls + challenged)
             .then(|| format!("{callee} was invited as {}", invited_as.join(" and ")))
     }
 }
@@ -154,6 +163,9 @@ impl Invariant for OneFinal {
             self.ended.insert(message.call_id.to_owned());
         }
         if sent.process.node() == 0 {
+            if number == NEIGHBOURS_CALL && message.start == Start::Request("INVITE") {
+                self.neighbours_calls.insert(message.call_id.to_owned());
+            }
             if matches!(message.is_final_to_invite(), Some(401 | 407)) {
                 let ids = self.challenged.entry((number, sent.from.ip())).or_default();
                 ids.insert(message.call_id.to_owned());
