@@ -23,7 +23,7 @@ use crate::dialogs::{Dialogs, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
-use crate::media::restored_ports::RestoredPorts;
+use crate::media::restored_ports::{RestoredPorts, advertised_ports};
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::context::Context;
@@ -197,7 +197,10 @@ impl Call {
             }
             return self.hang_up(Hangup::ours(NO_PORTS));
         }
-        let to_rehome = dialogs.legs_to_rehome(cx, media);
+        let has_new_ports = media.is_anchored()
+            && (ports == RestoredPorts::Changed
+                || advertised_ports(cx.context(), record).is_none());
+        let to_rehome = dialogs.legs_to_rehome(cx, media, has_new_ports);
         let has_expired = !acked && lasted >= cx.times().give_up();
         if has_expired {
             *invitation = None;

@@ -41,13 +41,18 @@ enum Cause {
 }
 
 impl Dialogs {
-    /// Finds the legs that name another home, and rebuilds their SDP for this one.
-    pub fn legs_to_rehome(&self, cx: &CallContext, media: &mut Media) -> Sides<bool> {
+    /// Finds the legs that name another home, and rebuilds their SDP for this one. With new ports that is every leg: one may
+    /// keep its SIP address, and after a delayed offer the record lacks the SDP that would show its old ports.
+    pub fn legs_to_rehome(
+        &self,
+        cx: &CallContext,
+        media: &mut Media,
+        has_new_ports: bool,
+    ) -> Sides<bool> {
         Sides::from_fn(|side| {
-            let needs_rehoming = self
-                .legs
-                .get(side)
-                .is_some_and(|leg| leg.known_at != leg.flow.local || !media.is_described(cx, side));
+            let needs_rehoming = self.legs.get(side).is_some_and(|leg| {
+                has_new_ports || leg.known_at != leg.flow.local || !media.is_described(cx, side)
+            });
             if needs_rehoming {
                 media.redescribe(cx, side);
             }
