@@ -115,3 +115,20 @@ fn the_first_failure_counts_if_the_second_source_is_not_admitted() {
     caller.within(6).receives(403);
     assert!(!site.peer.not_admitted().is_empty());
 }
+
+#[test]
+fn a_successor_keeps_the_source_of_the_second_try() {
+    let ladder = Homes::Floating.cluster();
+    let [registered, elsewhere, _] = Homes::Floating.addresses();
+    let pbx = pbx(&ladder).to(registered).registered();
+    ladder.wait(seconds(1));
+    let caller = desk(&ladder).to(elsewhere).calls(PBX_NUMBER);
+    let callee = is_called_again(pbx, registered.ip(), Some(403)).answers(caller);
+    ladder.wait(seconds(1));
+    ladder.kill(ladder.node_at(elsewhere.ip()));
+    ladder.wait(seconds(3));
+    caller.hangs_up_on(callee);
+    for message in callee.received() {
+        assert_eq!(message.source(), elsewhere, "{message:?}");
+    }
+}

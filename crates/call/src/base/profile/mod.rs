@@ -140,8 +140,8 @@ impl CallProfile {
         }
         if let Some(target) = record.target() {
             profile.note_forwarders(target);
-            profile.uses_former_source = target.from_former_source.is_some();
         }
+        profile.uses_former_source = sources::is_at_former_source(record);
         profile.retain_deleted_parties();
         profile.hide_handed_over_trunks();
         profile.restore_credentials(record);

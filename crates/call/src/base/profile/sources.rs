@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use machine::museum::planted;
-use record::{Flow, NodeId, Side};
+use record::{CallRecord, CdrEvent, Flow, NodeId, Side};
 use trunk::{Hop, Party, Target};
 
 use crate::base::profile::CallProfile;
@@ -78,6 +78,10 @@ impl CallProfile {
             if let Some(local) = usable.min_by_key(|local| !is_local(*local)) {
                 return Some(local);
             }
+            // That node is gone. A peer that admits it probably admits this one too.
+            if let Some(own) = context.status.own_home() {
+                return own.address_towards(party, host.transport, host.address);
+            }
         }
         context.address_towards(party, host.transport, host.address)
     }
@@ -111,6 +115,12 @@ impl CallProfile {
 
     /// The flow of a side's leg whose peer has used `flow`. Any leg that need not stay at that address comes to this home.
     pub fn flow_of(&self, side: Side, flow: Flow) -> Option<Flow> {
+        if side == Side::Egress
+            && self.avoids_virtual_ip()
+            && let Some(local) = self.new_local(side, flow)
+        {
+            return Some(Flow { local, ..flow });
+        }
         if self.placed_by.is_some() || self.registering_party(side).is_some() {
             return self.flow_back(flow);
         }
@@ -136,7 +146,11 @@ impl CallProfile {
         if context.can_send_from(flow.transport, flow.local) {
             return None;
         }
-        context.address_towards(self.party_of(side)?, flow.transport, flow.remote)
+        let party = self.party_of(side)?;
+        if side == Side::Egress && self.uses_former_source {
+            return self.former_source(party, host);
+        }
+        context.address_towards(party, flow.transport, flow.remote)
     }
 
     /// Not if the peer has preferred or accepted another address, or has a connection to it.
@@ -159,6 +173,26 @@ impl CallProfile {
             Party::Gateway { name } => self.gateway(name).is_some_and(|gateway| gateway.register),
         })
     }
+}
+
+/// Whether the last attempt of a record is from its former source. An answered call has no plan any more, but then its
+/// callee is a copy of the target before.
+pub(super) fn is_at_former_source(record: &CallRecord) -> bool {
+    if let Some(target) = record.target() {
+        return target.from_former_source.is_some();
+    }
+    let Some(last) = record.attempts.last() else {
+        return false;
+    };
+    let before = record
+        .attempts
+        .iter()
+        .rfind(|tried| tried.target != last.target);
+    before.is_some_and(|before| before.party == last.party && before.uri == last.uri)
+        && record
+            .events
+            .iter()
+            .any(|event| event == CdrEvent::FormerSource.name())
 }
 
 const fn host_of(flow: Flow) -> Hop {
