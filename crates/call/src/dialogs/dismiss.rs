@@ -15,7 +15,7 @@ use crate::dialogs::leg::Leg;
 use crate::dialogs::message::{Request, invite_sent};
 use crate::media::Media;
 use crate::wire::description::description;
-use crate::wire::next_hop::target_address;
+use crate::wire::next_hop::{connection_to, target_address};
 
 /// More CSeqs than any early dialog has used.
 const EARLY_CSEQS_MAX: u32 = 16 * dialog::CSEQ_BLOCK;
@@ -120,6 +120,16 @@ impl Dialogs {
                 local,
                 ..record.admit.ingress
             },
+            // Nodes mostly listen on the same ports. If not, the CANCEL gets 481.
+            None if target.is_account() && transport != record.admit.ingress.transport => {
+                let mut local = record.admit.ingress.local;
+                local.set_port(cx.context().address(transport, remote)?.port());
+                Flow {
+                    transport,
+                    local,
+                    ..record.admit.ingress
+                }
+            }
             // Only its address towards the caller is on record; for the same transport it is that towards the callee.
             None => record.admit.ingress,
         };
@@ -132,7 +142,7 @@ impl Dialogs {
         let local = registered.or_else(|| cx.context().address(transport, remote))?;
         let flow = Flow {
             remote,
-            connection: 0,
+            connection: connection_to(target),
             ..old
         };
         let branch = cx.attempt_branch(record.attempt);

@@ -401,6 +401,22 @@ pub(crate) fn current_address(
     current.or(Some(planned))
 }
 
+/// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it
+/// is called over the connection that it opened (RFC 5626 §5.3).
+pub(crate) fn connection_to(target: &trunk::Target) -> u64 {
+    let is_account = matches!(target.party, trunk::Party::Trunk { .. });
+    let came = is_account
+        && target
+            .registered
+            .as_ref()
+            .is_some_and(|registered| registered.route.is_empty());
+    if came && target.transport == Transport::Tls {
+        Flow::INBOUND
+    } else {
+        0
+    }
+}
+
 /// A peer that sends on a new connection has lost the old one, even if we have not noticed. Our requests use the
 /// new connection from now on (OpenSIPS/opensips#3903).
 pub(crate) fn follow_connection(known: &mut Flow, received: Flow) {

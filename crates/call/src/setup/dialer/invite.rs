@@ -21,7 +21,7 @@ use crate::media::transcoding::is_listed;
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::dialer::{Dialer, DialerEvent, screening};
 use crate::wire::context::settings;
-use crate::wire::next_hop::{current_address, ringing_hop};
+use crate::wire::next_hop::{connection_to, current_address, ringing_hop};
 use crate::wire::reject;
 
 impl Dialer {
@@ -347,22 +347,6 @@ fn has_better_carrier(
         && later
             .iter()
             .any(|other| may_replace(other) && is_better(other))
-}
-
-/// The connection to use for a target. A phone that registered over TLS has no certificate and need not listen, so it
-/// is called over the connection that it opened (RFC 5626 §5.3).
-fn connection_to(target: &trunk::Target) -> u64 {
-    let is_account = matches!(target.party, trunk::Party::Trunk { .. });
-    let came = is_account
-        && target
-            .registered
-            .as_ref()
-            .is_some_and(|registered| registered.route.is_empty());
-    if came && target.transport == Transport::Tls {
-        Flow::INBOUND
-    } else {
-        0
-    }
 }
 
 /// The response timeout for an INVITE that was sent over TCP only because of its size. The UDP retry has the same
