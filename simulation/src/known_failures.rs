@@ -141,6 +141,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "forwarded-leg-keeps-connection",
+        plans: &["forwarded-leg-keeps-connection"],
+        invariant: "I-19",
+        texts: &["call #999", "is newer; it sends for another node's call"],
+        circumstances: &[],
+        faults: &[],
+    },
+    KnownFailure {
         name: "callee-left-ringing",
         plans: &["callee-left-ringing"],
         invariant: "I-15",

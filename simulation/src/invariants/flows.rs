@@ -68,6 +68,20 @@ fn is_in_transit(state: &State, number: Option<u32>) -> bool {
     })
 }
 
+/// Whether another node than the sender holds a call.
+fn is_forwarded(sent: &Sent<'_>, number: u32) -> bool {
+    let Some(sender) = sent.node(sent.process.node()) else {
+        return false;
+    };
+    let cluster = sender.cluster();
+    cluster.read(|state| {
+        state.live().iter().any(|call| {
+            let holder = state.home(call.home()).and_then(|home| home.holder);
+            live_number(call) == Some(number) && holder.is_some_and(|node| node != cluster.node())
+        })
+    })
+}
+
 impl Invariant for NewFlow {
     fn clause(&self) -> &'static str {
         "I-19 in-dialog requests use the newest connection"
@@ -101,6 +115,8 @@ impl Invariant for NewFlow {
             && self.effects.was_unavailable_at(node, sent.at - READ_WITHIN);
         let detail = if was_held {
             "; the request had waited for a lease"
+        } else if is_forwarded(sent, number) {
+            "; it sends for another node's call"
         } else {
             ""
         };
