@@ -161,17 +161,28 @@ async fn a_renamed_customer_keeps_what_the_providers_file_says() {
 async fn a_trunk_loses_the_numbers_that_its_former_tenant_has_set() {
     let path = "/v1/trunks/t";
     let providers = "number:+31612340001";
-    for (has_authors, expected) in [(true, json!([providers])), (false, json!([]))] {
+    let own = "number:+31612340002";
+    for (tenant, has_authors, edits_again, expected) in [
+        ("villa", true, true, json!([providers])),
+        ("villa", false, false, json!([])),
+        ("villa", false, true, json!([])),
+        // It has a trunk, so this is no rename.
+        ("barn", true, false, json!([])),
+    ] {
         let (api, token) = start_api().await;
-        edit(
-            &api,
-            "secret",
-            path,
-            json!({"delivery": {"failover": [providers]}}),
+        api.request(
+            "POST",
+            "/v1/apply",
+            "application/toml",
+            "[[tenant]]\nname = 'villa'",
         )
         .await;
-        let both = json!({"delivery": {"failover": [providers, "number:+31612340002"]}});
-        assert_eq!(edit(&api, &token, path, both).await.status, 200);
+        let set_failover = async |token: &str, targets: Value| {
+            let change = json!({"delivery": {"failover": targets}});
+            assert_eq!(edit(&api, token, path, change).await.status, 200);
+        };
+        set_failover(&token, json!([own])).await;
+        set_failover("secret", json!([providers, own])).await;
         if !has_authors {
             // As an earlier release has stored it.
             let cluster = api.node.cluster();
@@ -184,7 +195,33 @@ async fn a_trunk_loses_the_numbers_that_its_former_tenant_has_set() {
                     .await,
             );
         }
-        edit(&api, "secret", path, json!({"tenant": "barn"})).await;
+        if edits_again {
+            set_failover(&token, json!([providers, own, "number:+31612340003"])).await;
+        }
+        edit(&api, "secret", path, json!({"tenant": tenant})).await;
         assert_eq!(api.get(path).await.json()["delivery"]["failover"], expected);
     }
+}
+
+#[tokio::test]
+async fn a_move_to_a_new_tenant_is_no_rename_if_the_former_keeps_a_number() {
+    let (api, _) = start_api().await;
+    for trunk in ["t", "villa"] {
+        let mut file = json!({"number": [{
+            "e164": "+31307654321", "trunk": trunk, "cnam": "HOUSE",
+            "delivery": ["sip:127.0.0.30", "number:+31612340099", "stream:wss://bot.example/"],
+        }]});
+        if trunk == "villa" {
+            file["tenant"] = json!([{"name": "villa"}]);
+            file["trunk"] = json!([{"name": "villa", "tenant": "villa"}]);
+        }
+        let applied = api
+            .request("POST", "/v1/apply", "application/json", &file.to_string())
+            .await;
+        assert_eq!(applied.status, 200, "{}", applied.body);
+    }
+    assert_eq!(
+        brief(&api, "/v1/numbers/%2B31307654321").await,
+        json!({"e164": "+31307654321", "trunk": "villa"})
+    );
 }

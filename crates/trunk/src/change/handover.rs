@@ -10,7 +10,6 @@ use crate::model::owners::Owners;
 use crate::model::resource::{Kind, Number, Resource, Trunk};
 use crate::model::resources::{ResourceRef, Resources};
 use crate::model::target::{SipTarget, TargetSpec};
-use crate::numbering::dial_plan::DialPlan;
 use crate::settings::Delivery;
 use crate::value::name::Name;
 use crate::value::secret::Secret;
@@ -29,7 +28,7 @@ pub fn hand_over(
     let context = Context {
         stored,
         edited,
-        moved_numbers: moved_numbers(set, stored),
+        emptied: emptied_tenants(set, stored, &after),
     };
     let mut warnings = None;
     let mut moved_trunks = Vec::new();
@@ -46,7 +45,7 @@ pub fn hand_over(
         else {
             continue;
         };
-        let cleaned = Handover::new(&old, former, &after, &context).clean(new, Origin::Written);
+        let cleaned = Handover::new(&old, former, &after, &context).clean(new);
         warnings.get_or_insert_with(Vec::new).extend(cleaned);
         if new.kind() == Kind::Trunk {
             moved_trunks.push((new.key(), former.clone()));
@@ -75,8 +74,7 @@ pub fn hand_over(
         {
             let old = Resource::Number(Number::clone(number));
             let mut new = old.clone();
-            let cleaned =
-                Handover::new(&old, former, &after, &context).clean(&mut new, Origin::Stored);
+            let cleaned = Handover::new(&old, former, &after, &context).clean(&mut new);
             warnings.get_or_insert_with(Vec::new).extend(cleaned);
             if new != old {
                 set.push(new);
@@ -86,16 +84,39 @@ pub fn hand_over(
     warnings
 }
 
-/// The stored numbers that a set gives to another trunk.
-fn moved_numbers(set: &[Resource], stored: &Resources) -> BTreeSet<Name> {
-    set.iter()
-        .filter_map(|resource| match resource {
-            Resource::Number(new) if stored.numbers.get(&new.e164)?.trunk != new.trunk => {
-                Some(new.e164.clone())
-            }
-            _ => None,
-        })
-        .collect()
+/// The tenants that lose a trunk or number to a set, and have no number afterwards.
+fn emptied_tenants(set: &[Resource], stored: &Resources, after: &Owners<'_>) -> BTreeSet<Name> {
+    let former = |new: &Resource| {
+        let trunk = match new {
+            Resource::Trunk(trunk) => &trunk.name,
+            Resource::Number(number) => stored.numbers.get(&number.e164)?.trunk.as_ref()?,
+            _ => return None,
+        };
+        let tenant = stored.trunks.get(trunk)?.tenant.as_ref()?;
+        (Some(tenant) != after.of(new)).then(|| tenant.clone())
+    };
+    let mut tenants: BTreeSet<Name> = set.iter().filter_map(former).collect();
+    if tenants.is_empty() {
+        return tenants;
+    }
+    let mut written = BTreeSet::new();
+    for number in set.iter().filter(|new| new.kind() == Kind::Number) {
+        written.insert(number.key());
+        if let Some(tenant) = after.of(number) {
+            tenants.remove(tenant);
+        }
+    }
+    for trunk in stored.trunks.values() {
+        if let Some(tenant) = after.of_named(Kind::Trunk, &trunk.name)
+            && tenants.contains(tenant)
+            && stored
+                .numbers_of(&trunk.name)
+                .any(|number| !written.contains(&number.e164))
+        {
+            tenants.remove(tenant);
+        }
+    }
+    tenants
 }
 
 /// A warning if a flow leaves its tenant with targets that it had.
@@ -174,16 +195,8 @@ fn kept_references(
 struct Context<'a> {
     stored: &'a Resources,
     edited: &'a BTreeSet<ResourceRef>,
-    moved_numbers: BTreeSet<Name>,
-}
-
-/// Where the new form of a resource comes from.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    /// The change has it.
-    Written,
-    /// It is a stored number that follows its trunk.
-    Stored,
+    /// The former tenants that keep no number.
+    emptied: BTreeSet<Name>,
 }
 
 /// One number or trunk that changes its tenant.
@@ -223,13 +236,13 @@ impl<'a> Handover<'a> {
         }
     }
 
-    fn clean(mut self, new: &mut Resource, origin: Origin) -> Vec<String> {
+    fn clean(mut self, new: &mut Resource) -> Vec<String> {
         let new_owner = self.owners.of(new).cloned();
         if let (Resource::Number(old), Resource::Number(new)) = (self.old, &*new) {
             self.keeps_trunk = old.trunk == new.trunk;
         }
-        self.may_be_rename = (self.keeps_trunk && origin == Origin::Written)
-            || new_owner
+        self.may_be_rename = self.context.emptied.contains(self.former)
+            && new_owner
                 .as_ref()
                 .is_some_and(|tenant| !self.had_trunk(tenant));
         match (self.old, &mut *new) {
@@ -418,11 +431,7 @@ impl<'a> Handover<'a> {
                         .sip_target()
                         .is_some_and(|sip| self.tenant_targets.contains(&sip))
             }
-            TargetSpec::Number(number) => {
-                !self.may_be_rename
-                    || self.is_set_by_tenant(number)
-                    || self.stays_with_former(number)
-            }
+            TargetSpec::Number(number) => !self.may_be_rename || self.is_set_by_tenant(number),
             _ => {
                 !self.may_be_rename
                     || is_among(
@@ -443,28 +452,6 @@ impl<'a> Handover<'a> {
                 name: self.old.name().to_owned(),
             }),
         }
-    }
-
-    /// Whether a number is one that the former tenant still has after the change.
-    fn stays_with_former(&self, number: &str) -> bool {
-        let stored = self.context.stored;
-        let trunk: Option<&Trunk> = match self.old {
-            Resource::Trunk(trunk) => Some(&**trunk),
-            Resource::Number(old) => stored.trunk_of(old).map(|trunk| &**trunk),
-            _ => None,
-        };
-        let Some(trunk) = trunk else {
-            return false;
-        };
-        let called = DialPlan::new(stored, trunk).target(number);
-        let Some((hosted, _)) = called.hosted(stored) else {
-            return false;
-        };
-        let owner = hosted
-            .trunk
-            .as_ref()
-            .and_then(|name| self.owners.of_named(Kind::Trunk, name));
-        owner == Some(self.former) && !self.context.moved_numbers.contains(&hosted.e164)
     }
 }
 

@@ -142,18 +142,22 @@ impl Resource {
     }
 
     /// Records the `number:` targets that the tenant has set in a trunk or number that replaces `old`. They stay the
-    /// tenant's when the provider sends them again.
+    /// tenant's when the provider sends them again. The first record takes all, because the tenant may have set them
+    /// under an earlier release.
     pub fn record_tenant_numbers(&mut self, old: &Resource, is_by_tenant: bool) {
         let is_edit = is_by_tenant && self.entry_texts() != old.entry_texts();
         if !is_edit && old.tenant_numbers().is_none() {
             return;
         }
-        let recorded = old.tenant_numbers().unwrap_or_default();
+        let recorded = old.tenant_numbers();
         let known = old.number_targets();
         let numbers: Box<[String]> = self
             .number_targets()
             .into_iter()
-            .filter(|number| recorded.contains(number) || (is_edit && !known.contains(number)))
+            .filter(|number| {
+                recorded.is_none_or(|own| own.contains(number))
+                    || (is_edit && !known.contains(number))
+            })
             .collect();
         match self {
             Resource::Trunk(trunk) => trunk.tenant_numbers = Some(numbers),
