@@ -939,3 +939,18 @@ fn a_setting_decides_between_an_extension_and_an_emergency_number() {
     assert_eq!(Vec::from_iter(dial_plan.hidden_extensions()), ["128"]);
     assert!(dial_plan.unreachable_emergency_numbers().is_empty());
 }
+
+#[test]
+fn only_an_exact_denial_takes_000_or_999_from_a_trunk_of_an_unknown_country() {
+    for (denied, called, expected) in [
+        ("0", "000", "!000@any"),
+        ("9", "999", "!999@any"),
+        ("999", "999", "refused"),
+    ] {
+        let resources = without_country(
+            |pbx| pbx.settings.destinations.deny_prefixes = vec![denied.into()],
+            vec![],
+        );
+        assert_eq!(route(&resources, called), expected);
+    }
+}

@@ -197,8 +197,11 @@ impl<'a> DialPlan<'a> {
 
     /// Whether a rule of the trunk shows that a short number is no emergency number in its country.
     fn has_rule_against(self, number: &str) -> bool {
-        // A bar on international calls is not meant for 000.
-        let denies = |prefix: &String| prefix != "00" && number.starts_with(prefix.as_str());
+        // A bar on a range such as 0 or 9 is not meant for 000 or 999. But 08 and 118 are often paid services.
+        let may_be_paid = matches!(number, "08" | "118");
+        let denies = |prefix: &String| {
+            prefix == number || (may_be_paid && number.starts_with(prefix.as_str()))
+        };
         if self.trunk.destinations.deny_prefixes.iter().any(denies) {
             return true;
         }
@@ -257,7 +260,8 @@ impl<'a> DialPlan<'a> {
     }
 
     /// An emergency number that `[emergency]` does not list: one of the trunk's country, or 112 or 911, which always count
-    /// (3GPP TS 22.101 §10.1.1). The customer's own extension comes first, unless its `country` is set and has the number.
+    /// (3GPP TS 22.101 §10.1.1). The customer's own extension comes first, unless `prefer_emergency` lists the number or the
+    /// trunk's `country` has it. [`Self::known_number`] has applied `prefer_extension` before.
     fn unlisted(self, digits: &str) -> Option<&'static str> {
         if !is_short_enough(digits) {
             return None;
