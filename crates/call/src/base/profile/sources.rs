@@ -169,7 +169,15 @@ impl CallProfile {
     /// The party of a side, if it registers with us or we with it.
     pub fn registering_party(&self, side: Side) -> Option<&Party> {
         self.party_of(side).filter(|party| match party {
-            Party::Trunk { account, .. } => account.is_some(),
+            Party::Trunk {
+                account: Some(_), ..
+            } => true,
+            // A PBX may register, although its calls are admitted by its address.
+            Party::Trunk { name, .. } => self
+                .resources()
+                .trunks
+                .get(name)
+                .is_some_and(|trunk| !trunk.accounts.is_empty()),
             Party::Gateway { name } => self.gateway(name).is_some_and(|gateway| gateway.register),
         })
     }
