@@ -108,10 +108,12 @@ fn restored(trio: &Trio, of: u8, key: &str) {
     );
     let (code, words) = with(bytes.len() / 2, !bytes[bytes.len() / 2]);
     assert!(code == 2 && words.contains("damaged"), "{code}: {words}");
-    let (code, words) = restore(&file);
+    // The gap in `seq` is reported on stderr.
+    let output = fresh.banyan(["restore", file.as_str()]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert_eq!(
-        (code, words.trim()),
-        (0, "3 resource(s), 0 registration(s)")
+        String::from_utf8_lossy(&output.stdout).trim(),
+        "3 resource(s), 0 registration(s)"
     );
     let listed = |node: &Node| node.banyan(["get", "trunks", "-o", "toml"]).stdout;
     assert_eq!(
