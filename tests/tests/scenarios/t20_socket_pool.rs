@@ -31,7 +31,9 @@ fn t20_a_home_with_pooled_sockets_moves_with_its_calls_and_all_its_ports() {
     });
     let successor = trio.node(successor.expect("the home moves"));
     assert_eq!(held.hang_up().completed, 5);
-    assert_eq!(idle_sockets(), Some(0.0));
+    // The ports of the node's own address are watched until that is released too.
+    let closed = wait::for_some(|| idle_sockets().filter(|open| *open < 1.0));
+    assert_eq!(closed, Some(0.0));
 
     place(30);
     assert_eq!(successor.metric("banyan_media_failures_total"), Some(0.0));

@@ -487,7 +487,7 @@ impl Relay for SocketRelay {
     fn usage(&self) -> RelayUsage {
         let costly = self.costly.load(Ordering::Relaxed);
         RelayUsage {
-            idle_sockets: 2 * lock(&self.pool).idle(),
+            idle_sockets: 2 * lock(&self.pool).open(),
             ..self.shared.usage(costly, self.costly_max)
         }
     }

@@ -151,9 +151,9 @@ impl SocketPool {
         std::mem::replace(self, empty)
     }
 
-    /// The number of idle pairs.
-    pub(super) const fn idle(&self) -> usize {
-        self.idle
+    /// The number of pairs that are open for later calls.
+    pub(super) fn open(&self) -> usize {
+        self.idle + self.watched.len()
     }
 
     fn forget_oldest(&mut self) {
