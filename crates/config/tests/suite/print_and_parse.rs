@@ -146,6 +146,7 @@ fn bases(kind: Kind) -> Vec<Value> {
         Kind::Stir => json!([{"key": "k.pem", "certificate_url": "https://example.net/c.pem"}]),
         Kind::Sink => json!([
             {"name": "x", "http": "https://example.net/cdr"},
+            {"name": "x", "http": "https://example.net/cdr", "certificate": "/etc/a.pem"},
             {"name": "x", "files": "/srv/cdr"},
             {"name": "x", "postgres": "postgres://u@db.example.net/cdr"},
             {"name": "x", "kafka": ["kafka.example.net:9093"], "topic": "t", "tls": true, "user": "u", "password_stored": true},
