@@ -146,7 +146,7 @@ async fn a_renamed_customer_keeps_what_the_providers_file_says() {
         applied.body
     };
     apply("shop", "shop").await;
-    for (tenant, trunk) in [("shop-bv", "shop"), ("store", "store")] {
+    for (tenant, trunk) in [("shop-bv", "shop"), ("store", "shop")] {
         let renamed = apply(tenant, trunk).await;
         assert!(
             renamed.contains("keeps `delivery` flow:shared"),
@@ -155,6 +155,8 @@ async fn a_renamed_customer_keeps_what_the_providers_file_says() {
         let again = apply(tenant, trunk).await;
         assert_eq!(again.matches("unchanged").count(), 3, "{again}");
     }
+    let sold = apply("buyer", "buyer").await;
+    assert!(!sold.contains("keeps `delivery` flow:shared"), "{sold}");
 }
 
 #[tokio::test]

@@ -241,7 +241,10 @@ impl<'a> Handover<'a> {
         if let (Resource::Number(old), Resource::Number(new)) = (self.old, &*new) {
             self.keeps_trunk = old.trunk == new.trunk;
         }
-        self.may_be_rename = self.context.emptied.contains(self.former)
+        // A number that also changes its trunk may well have been sold.
+        let has_moved = self.old.kind() == Kind::Number && !self.keeps_trunk;
+        self.may_be_rename = !has_moved
+            && self.context.emptied.contains(self.former)
             && new_owner
                 .as_ref()
                 .is_some_and(|tenant| !self.had_trunk(tenant));
