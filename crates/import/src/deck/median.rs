@@ -62,7 +62,7 @@ impl<'a> Medians<'a> {
         // A heading can be wrong too, and many prices are not that far off together.
         let is_short = self.count < RATES_MIN;
         let is_credible = match self.new_and_old {
-            _ if states_unit && is_short => true,
+            _ if states_unit && is_short && (amends || self.count == 1) => true,
             Some((new, old)) if UNIT_FACTORS.contains(&ratio(new, old)) => false,
             Some(_) => self.count == 1 || (amends && is_short),
             None => self.may_be_premium(amends),

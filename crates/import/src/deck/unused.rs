@@ -61,7 +61,8 @@ pub(super) fn check(
             }
             if column.describes_the_route() {
                 warn(&doubt, reading);
-            } else if has_rates && !column.has_heading_of_terms() {
+            } else if has_rates && column.has_word(DERIVED_PRICES) && !column.has_heading_of_terms()
+            {
                 weak_doubts.push(doubt);
             } else {
                 return Err(doubt);
@@ -516,5 +517,4 @@ const TERM_STEMS: &str = "peak setup connect conex connex establec surcharge fee
     start takt incr interval block blok bloq sperr aktiv activ actif actief";
 const PRICE_STEMS: &str = "rate price cost charge preis entgelt kosten tarif tarief prijs";
 /// Words in the headings of prices that are given only for information.
-const DERIVED_PRICES: &str =
-    "vat tax gst gross brutto bruto mwst ust btw ttc tva iva retail rrp recommended suggested list";
+const DERIVED_PRICES: &str = "vat tax gst gross brutto bruto mwst ust btw ttc tva iva retail rrp recommended suggested margin";
