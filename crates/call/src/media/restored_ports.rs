@@ -65,5 +65,6 @@ pub fn advertised_ports<'a>(context: &Context, record: &'a CallRecord) -> Option
 /// Whether our last SDP on a leg has these ports at an address of this home.
 fn has_ports_here(context: &Context, leg: &LegState, ports: &[u16]) -> bool {
     let interface = context.media_interface(leg.flow, c_address(&leg.remote_sdp));
-    names(&leg.local_sdp, context.media_addresses(interface).1, ports)
+    // After a delayed offer, the record lacks our answer to the callee.
+    !leg.local_sdp.is_empty() && names(&leg.local_sdp, context.media_addresses(interface).1, ports)
 }
