@@ -194,7 +194,7 @@ pub const ALL: &[KnownFailure] = &[
         plans: &["placed-call-stalls"],
         invariant: "I-70",
         texts: &["route 0 (placed ", "stays at Hunt"],
-        circumstances: &["joined", "in-flow", "cluster-changed", "fixed-home"],
+        circumstances: &["joined", "in-flow", "cluster-changed", "direct"],
         faults: &[Kind::PowerCut],
     },
     KnownFailure {
