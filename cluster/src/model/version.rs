@@ -170,8 +170,8 @@ gates! {
         assumes_emergency_numbers,
         /// Whether peers without session timers are checked by OPTIONS.
         checks_dialogs,
-        /// Whether a tariff can keep separate options for amendments.
-        keeps_amendment_options,
+        /// Whether a tariff can keep separate options for amendments, and the sources of copied rates.
+        keeps_amendment_options_and_copies,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

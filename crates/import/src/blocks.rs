@@ -5,19 +5,23 @@ use std::collections::BTreeMap;
 use machine::WallTime;
 use trunk::{Charged, Rate, Rated, Tariff};
 
+use crate::copies::Copies;
 use crate::deck::origins;
 
 /// The hand-made blocks of a tariff.
 pub(crate) struct Blocks<'a> {
     /// `None` if it has none.
     tariff: Option<&'a Tariff>,
+    /// The file may replace these.
+    copies: &'a Copies,
     now: WallTime,
 }
 
 impl<'a> Blocks<'a> {
-    pub(crate) fn of(tariff: Option<&'a Tariff>, now: WallTime) -> Blocks<'a> {
+    pub(crate) fn of(tariff: Option<&'a Tariff>, copies: &'a Copies, now: WallTime) -> Blocks<'a> {
         Blocks {
             tariff: tariff.filter(|tariff| tariff.rates.iter().any(is_hand_made)),
+            copies,
             now,
         }
     }
@@ -99,7 +103,11 @@ impl<'a> Blocks<'a> {
             .tariff?
             .rate(Rated::outgoing(&rate.prefix, origin, time))
         {
-            Charged::Blocked(block) if is_hand_made(block) && !rate.incoming => Some(block),
+            Charged::Blocked(block)
+                if is_hand_made(block) && !self.copies.contains(block) && !rate.incoming =>
+            {
+                Some(block)
+            }
             _ => None,
         }
     }

@@ -9,6 +9,7 @@ mod blocklist;
 mod blocks;
 mod budget;
 mod cell;
+mod copies;
 mod countries;
 mod date;
 mod deck;

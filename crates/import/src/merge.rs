@@ -9,7 +9,8 @@ use trunk::{Imports, Name, Rate, RateHistory, Rates, SmolStr, Tariff};
 use utoipa::ToSchema;
 
 use crate::blocks::{Blocks, is_hand_made};
-use crate::deck::{Deck, Entry, EntryKind, Export, origins};
+use crate::copies::Copies;
+use crate::deck::{Deck, Entry, EntryKind, Export, is_dialled_form, origins};
 use crate::error::MergeError;
 use crate::options::RateOptions;
 use crate::{export, money};
@@ -87,7 +88,8 @@ pub fn merge(
         ..Tariff::default()
     });
     let before = std::mem::take(&mut tariff.rates);
-    let merger = Merger::new(old, deck, options, now);
+    let copies = Copies::of(old, deck);
+    let merger = Merger::new(old, deck, &copies, options, now);
     let mut changes = RateChanges::default();
     let mut rates = Vec::with_capacity(deck.entries.len());
     for rate in before.counted() {
@@ -143,6 +145,7 @@ pub fn merge(
         changes
             .warnings
             .extend(export_warning(deck, options, changes.kept));
+        changes.warnings.extend(copies.warning());
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -157,14 +160,7 @@ pub fn merge(
     }
     tariff.rates = rates.into();
     merger.check_rates_per_prefix(&tariff.rates)?;
-    let history = old
-        .map(|old| RateHistory::after_import(old, &tariff, now))
-        .unwrap_or_default();
-    let imports = Imports {
-        options: deck.options.decks.clone(),
-        amendment_options: deck.options.amendments.clone(),
-        history,
-    };
+    let imports = merger.imports(old, &tariff);
     // `None` would keep what the stored tariff has.
     if tariff.imports.is_some() || imports != Imports::default() {
         tariff.imports = Some(Box::new(imports));
@@ -214,11 +210,6 @@ fn kept_blocks_warning(prefixes: &BTreeSet<SmolStr>, withheld: usize) -> String 
     )
 }
 
-/// Whether a prefix is written as it is dialled, as that of a short number is. A carrier's deck has no such prefix.
-fn is_dialled_form(prefix: &str) -> bool {
-    !prefix.is_empty() && !prefix.starts_with('+')
-}
-
 /// `may_change`: the user has named the currency, and no old price stays.
 fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<String, MergeError> {
     match (
@@ -241,6 +232,7 @@ fn currency(old: Option<&Tariff>, deck: &Deck, may_change: bool) -> Result<Strin
 struct Merger<'a> {
     deck: &'a Deck,
     blocks: Blocks<'a>,
+    copies: &'a Copies,
     /// The entries of each direction and prefix.
     listed: BTreeMap<(bool, &'a str), Vec<&'a Entry>>,
     /// The directions in which the deck has a prefix in dialled form.
@@ -266,6 +258,7 @@ impl<'a> Merger<'a> {
     fn new(
         old: Option<&'a Tariff>,
         deck: &'a Deck,
+        copies: &'a Copies,
         options: &RateOptions,
         now: WallTime,
     ) -> Merger<'a> {
@@ -275,7 +268,7 @@ impl<'a> Merger<'a> {
             None => false,
         };
         let keeps_blocks = !options.unblock && !replaces_all_kinds;
-        let blocks = Blocks::of(if keeps_blocks { old } else { None }, now);
+        let blocks = Blocks::of(if keeps_blocks { old } else { None }, copies, now);
         let mut listed: BTreeMap<(bool, &str), Vec<&Entry>> = BTreeMap::new();
         for entry in &deck.entries {
             let key = (entry.rate.incoming, entry.rate.prefix.as_str());
@@ -295,12 +288,32 @@ impl<'a> Merger<'a> {
         Merger {
             deck,
             blocks,
+            copies,
             listed,
             dialled_directions,
             start,
             amends: options.amend,
             replaces_all_kinds,
             now,
+        }
+    }
+
+    /// What the new tariff stores for later imports.
+    fn imports(&self, old: Option<&Tariff>, new: &Tariff) -> Imports {
+        let is_taken = |rate: &Rate| {
+            let mut entries = self.entries(rate, origins(rate).next().unwrap_or_default());
+            // A block that the file only repeats stays the tariff's own.
+            entries.any(|entry| entry.rate == *rate) && !self.blocks.contains(rate)
+        };
+        Imports {
+            options: self.deck.options.decks.clone(),
+            amendment_options: self.deck.options.amendments.clone(),
+            history: old
+                .map(|old| RateHistory::after_import(old, new, self.now))
+                .unwrap_or_default(),
+            copies: self
+                .copies
+                .after_import(old, self.deck, &new.rates, is_taken),
         }
     }
 
@@ -374,7 +387,7 @@ impl<'a> Merger<'a> {
 
     /// Whether a replacing deck stands for all rates of this one's direction and form of prefix.
     fn replaces_kind_of(&self, old: &Rate) -> bool {
-        if self.replaces_all_kinds {
+        if self.replaces_all_kinds || self.copies.contains(old) {
             true
         } else if is_dialled_form(&old.prefix) {
             self.dialled_directions.contains(&old.incoming)

@@ -23,7 +23,7 @@ mod unused;
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{Rate, SmolStr, Tariff};
+use trunk::{Name, Rate, SmolStr, Tariff};
 
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
@@ -55,6 +55,8 @@ pub struct Deck {
     pub(crate) skipped: BTreeSet<SmolStr>,
     /// `None` for a carrier's deck. An export can state every kind of rate.
     pub(crate) export: Option<Export>,
+    /// The other tariff that it is an export of, if its rows name only one.
+    pub(crate) source: Option<Name>,
     /// The options that the tariff keeps for the next deck.
     pub(crate) options: Kept,
 }
@@ -157,6 +159,9 @@ pub fn read_deck(
         return Err(ReadError::NoRates);
     }
     deck.export = Export::of(&table, &given.tariff);
+    if deck.export == Some(Export::Other) {
+        deck.source = only_exported_tariff(&table);
+    }
     duplicates::resolve(&mut deck.entries, keep, reading);
     assumptions.check_notes_against_options(&findings, &mut settled)?;
     kept.save(&table, given, &options, settled, reading)?;
@@ -192,6 +197,19 @@ fn is_export(table: &Table) -> bool {
     ["exact_prefix", "tariff_increments", "blocked", "direction"]
         .iter()
         .all(|role| table.column(role).is_some())
+}
+
+fn only_exported_tariff(table: &Table) -> Option<Name> {
+    let column = table.column("exported_tariff");
+    let mut names = table
+        .body()
+        .map(|row| row.get(column))
+        .filter(|name| !name.is_empty());
+    let first = names.next()?;
+    if names.any(|name| name != first) {
+        return None;
+    }
+    Name::new(first).ok()
 }
 
 fn is_code(text: &str) -> bool {
@@ -249,6 +267,11 @@ pub(crate) fn origins(rate: &Rate) -> impl Iterator<Item = &str> {
         .iter()
         .map(String::as_str)
         .chain(rate.origins.is_empty().then_some(""))
+}
+
+/// Whether a prefix is written as it is dialled, as that of a short number is. A carrier's deck has no such prefix.
+pub(crate) fn is_dialled_form(prefix: &str) -> bool {
+    !prefix.is_empty() && !prefix.starts_with('+')
 }
 
 /// A rate's charges, for comparisons.

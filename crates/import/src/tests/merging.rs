@@ -461,3 +461,57 @@ fn the_export_of_another_tariff_lifts_a_block_only_with_unblock_or_without_its_n
     assert_eq!(listed(&new), "+31 1; +53 2");
     assert!(changes.warnings[0].starts_with("this export names no tariff"));
 }
+
+/// The tariff after the import of another one's export. That has a price for +31, and these rates.
+fn after_export(old: &Tariff, source: &str, rates: &[Rate]) -> (Tariff, RateChanges) {
+    let mut exported = tariff("31;1\n");
+    exported.name = trunk::Name::new(source).unwrap();
+    exported.rates.extend(rates.iter().cloned());
+    let file: String = crate::tariff_to_csv(&exported).collect();
+    import(Some(old), file.as_bytes(), &options(), NOW).unwrap()
+}
+
+#[test]
+fn only_the_export_of_its_source_lifts_a_copied_block() {
+    let mut old = tariff("31;2\n");
+    old.rates.extend([block("+252")]);
+    let short = Rate {
+        prefix: "1888".into(),
+        ..Rate::default()
+    };
+    let rates = [block("+252"), block("+53"), short];
+    let (copy, _) = after_export(&old, "master", &rates);
+    assert_eq!(after_export(&copy, "master", &rates).0, copy);
+
+    let (copy, _) = after(&copy, "31;1\n53;2\n", false, NOW);
+    let (mut copy, _) = after_export(&copy, "other", &[]);
+    assert!(listed(&copy).contains("+53 blocked") && listed(&copy).contains("1888"));
+    assert_eq!(
+        listed(&after_export(&copy, "master", &[]).0),
+        "+252 blocked; +31 1"
+    );
+
+    let edited = Rate {
+        destination: "Fraud".into(),
+        ..block("+53")
+    };
+    copy.rates = vec![edited].into();
+    assert!(listed(&after_export(&copy, "master", &[]).0).contains("+53 blocked"));
+}
+
+#[test]
+fn a_copy_that_an_earlier_release_has_made_is_recognised_by_its_prices() {
+    let mut old = tariff("31;1\n");
+    old.rates.extend([block("+252"), block("+53")]);
+    let (copy, changes) = after_export(&old, "master", &[block("+53")]);
+    assert!(
+        changes
+            .warnings
+            .concat()
+            .contains("1 hand-made block(s) are the same")
+    );
+    assert_eq!(
+        listed(&after_export(&copy, "master", &[]).0),
+        "+252 blocked; +31 1"
+    );
+}

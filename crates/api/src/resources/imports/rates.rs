@@ -158,10 +158,13 @@ fn drop_unstorable(node: &NodeHandle, tariff: &mut Tariff) -> Option<String> {
     let dropped = if tariff.key_newer_than(version).as_deref() == Some("imports") {
         tariff.imports = None;
         "options and former rates"
-    } else if cluster.read(|state| state.version().keeps_amendment_options()) {
+    } else if cluster.read(|state| state.version().keeps_amendment_options_and_copies()) {
         return None;
     } else {
-        tariff.imports.as_mut()?.amendment_options.take()?;
+        let imports = tariff.imports.as_mut()?;
+        // The first import after the upgrade recognises a copy by its prices.
+        imports.copies = None;
+        imports.amendment_options.take()?;
         "the options of an amendment"
     };
     Some(format!(

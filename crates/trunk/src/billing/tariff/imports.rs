@@ -4,6 +4,8 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::billing::tariff::Tariff;
 use crate::billing::tariff::history::RateHistory;
+use crate::billing::tariff::rates::Rates;
+use crate::value::name::Name;
 
 /// The options of a tariff's last import, and the rates that imports have replaced.
 #[derive(Debug, Clone, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
@@ -17,6 +19,9 @@ pub struct Imports {
     /// The options for amendments, if one had others than `options`.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub amendment_options: Option<DeckOptions>,
+    /// The other tariffs whose exports were imported, each with those of its rates that a deck would not replace.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub copies: Option<Vec<(Name, Rates)>>,
 }
 
 /// The options of an import that also apply to later decks of the same layout.
@@ -44,5 +49,13 @@ impl Tariff {
     /// The options that amendments have left for later amendments.
     pub fn amendment_options(&self) -> Option<&DeckOptions> {
         self.imports.as_deref()?.amendment_options.as_ref()
+    }
+
+    /// See [`Imports::copies`].
+    pub fn copies(&self) -> &[(Name, Rates)] {
+        self.imports
+            .as_deref()
+            .and_then(|imports| imports.copies.as_deref())
+            .unwrap_or_default()
     }
 }
