@@ -65,7 +65,7 @@ impl<'a> Medians<'a> {
             _ if states_unit && is_short && (amends || self.count == 1) => true,
             Some((new, old)) if UNIT_FACTORS.contains(&ratio(new, old)) => false,
             Some(_) => self.count == 1 || (amends && is_short),
-            None => self.may_be_premium(amends),
+            None => self.may_be_premium(),
         };
         if !is_credible {
             return Err(doubt);
@@ -91,15 +91,12 @@ impl<'a> Medians<'a> {
         }
     }
 
-    /// Whether most rates may be those of premium numbers, by their prices and destinations.
-    fn may_be_premium(&self, amends: bool) -> bool {
+    /// Whether most rates are for destinations that can cost that much. For others, such a price is more likely in cents.
+    fn may_be_premium(&self) -> bool {
         let scale = units_in_a_euro(self.currency).unwrap_or(1);
-        let is_short_amendment = amends && self.count < RATES_MIN;
         let premium = charged_rates(self.deck)
             .filter(|rate| PREMIUM_PRICES.contains(&(rate.per_minute.0 / scale)))
-            .filter(|rate| {
-                is_premium(rate) || (is_short_amendment && !is_cheap_destination(&rate.prefix))
-            });
+            .filter(|rate| is_premium(rate) || is_remote(&rate.prefix));
         premium.count() * 2 > self.count
     }
 }
@@ -122,15 +119,24 @@ fn ratio(first: u64, second: u64) -> u64 {
 
 /// Whether its name or a well-known range marks it as that of a premium or directory service.
 fn is_premium(rate: &Rate) -> bool {
-    const NAMES: &str = "premium prs iprn special service services directory audiotext satellite";
-    const RANGES: &str = "+1900 +3118 +3190 +3290 +33118 +3389 +34118 +3480 +3490 +35315 +3989 +4118 +4190 +43118 +439 \
-        +44118 +4487 +449 +46900 +46939 +46944 +4782 +4870 +49118 +49137 +49900 +6119";
+    const NAMES: &str = "premium prs iprn directory audiotext satellite";
+    const RANGES: &str = "+1900 +3190 +3290 +33118 +3389 +34118 +3480 +35315 +3989 +4118 +4190 +43118 +439 \
+        +44118 +449 +46900 +46939 +46944 +4782 +4870 +49118 +49900 +6119";
     RANGES
         .split_ascii_whitespace()
         .any(|range| rate.prefix.starts_with(range))
         || cell::words(&rate.destination)
             .iter()
             .any(|word| is_in(NAMES, word))
+}
+
+/// Whether it is for a remote island, to which no call costs only a few cents.
+fn is_remote(prefix: &str) -> bool {
+    const CODES: &str =
+        "+239 +246 +247 +290 +500 +672 +674 +675 +676 +677 +678 +681 +682 +683 +685 +686 +688 +690";
+    CODES
+        .split_ascii_whitespace()
+        .any(|code| prefix.starts_with(code))
 }
 
 fn compare_with_usual(deck: &Deck, currency: &str) -> Result<(), ReadError> {

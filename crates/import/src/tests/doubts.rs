@@ -422,6 +422,13 @@ fn an_unusual_median_only_warns_if_a_wrong_unit_is_unlikely() {
         ("Prefix,Rate\n49900,299\n44909,360\n", false, false),
         ("Prefix,Rate\n247,2.5\n690,3\n", true, true),
         ("Prefix,Rate\n49,2.5\n33,3\n", true, false),
+        ("Prefix,Rate\n52,2.5\n55,3\n", true, false),
+        ("Prefix,Rate\n31182,2.5\n44871,10\n", true, false),
+        (
+            "Prefix,Destination,Rate\n528,Mexico Special Services,4\n553,Brazil Special Services,9\n",
+            true,
+            false,
+        ),
     ] {
         assert_eq!(passes(Some(&old), file, amend), expected, "{file}");
     }
