@@ -191,7 +191,11 @@ impl<'a> Column<'a> {
     fn describes_the_route(&self) -> bool {
         let is_known =
             |word: &String| is_in(ROUTE_PROPERTIES, word) || is_in(ROUTE_QUALIFIERS, word);
-        self.has_word(ROUTE_PROPERTIES) && self.words.iter().all(is_known)
+        // `Calls` alone could head a fee or a permission.
+        let is_capacity = self.has_word("calls")
+            && self.has_word("max maximum simultaneous")
+            && self.distinct_values().all(cell::is_digits);
+        (is_capacity || self.has_word(ROUTE_PROPERTIES)) && self.words.iter().all(is_known)
     }
 
     /// Whether its heading is missing, or suggests fees, states, increments or another price to charge.
@@ -507,8 +511,7 @@ const KINDS_OF_NUMBERS: &str = "wireless wireline landline line mobile fixed geo
 /// Words for a route's quality, capacity and features. `38` is that of `T.38`.
 const ROUTE_PROPERTIES: &str =
     "mos ner aloc quality jitter latency channels ports concurrent cps 38 t38 dtmf srtp tls";
-const ROUTE_QUALIFIERS: &str =
-    "t fax max min avg average score call calls ms sec support supported enabled available";
+const ROUTE_QUALIFIERS: &str = "t fax max maximum simultaneous min avg average score call calls ms sec support supported enabled available";
 /// Further words in the headings of what may change a call's price or permission.
 const TERMS: &str = "extra additional discount first initial init next subsequent new future night day evening weekend \
     eea flagfall status state removed unit units free";

@@ -387,6 +387,8 @@ fn a_column_that_is_doubtful_only_by_its_values_does_not_stop_a_later_deck() {
     for (heading, [first, second], expected) in [
         ("MOS", ["4.1", "3.9"], [true, true]),
         ("T.38", ["yes", "no"], [true, true]),
+        ("Max calls", ["30", "60"], [true, true]),
+        ("Max calls", ["0.5", "1.5"], [false, false]),
         ("Max channels", ["30", "60"], [true, true]),
         ("Rate incl. VAT", ["0.0121", "0.0242"], [false, true]),
         ("Blacklisted", ["yes", "no"], [false, false]),
