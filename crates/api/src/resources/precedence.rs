@@ -23,6 +23,7 @@ pub(crate) struct Warning {
 /// The warnings about one trunk that a client may see.
 pub(crate) fn of_trunk(all: &Resources, trunk: &Trunk, client: &Client) -> BTreeSet<Warning> {
     let mut warnings = BTreeSet::from_iter(hidden_extensions(all, trunk));
+    warnings.extend(hidden_emergency_numbers(trunk));
     warnings.extend(stopped_queue(all, trunk));
     if client.tenant.is_none() {
         warnings.extend(overlaps(all, &[trunk]));
@@ -104,6 +105,9 @@ impl Affected {
                 warnings.extend(hidden_extensions(all, trunk));
             }
         }
+        for trunk in self.trunks(all, &[]) {
+            warnings.extend(hidden_emergency_numbers(trunk));
+        }
         for trunk in self.trunks(all, &[Kind::Flow]) {
             if client.can_see(trunk.tenant.as_ref()) {
                 warnings.extend(stopped_queue(all, trunk));
@@ -146,6 +150,33 @@ pub(crate) fn hidden_extensions(all: &Resources, trunk: &Trunk) -> Option<Warnin
         advice: "renumber the extension, or list the number in the trunk's `destinations.prefer_extension` or \
                  `destinations.prefer_emergency`"
             .to_owned(),
+    })
+}
+
+/// A warning if a trunk prefers an extension to 112 or 911, which people dial for help in any country.
+fn hidden_emergency_numbers(trunk: &Trunk) -> Option<Warning> {
+    let has = |list: &[String], number: &str| {
+        list.iter()
+            .any(|listed| listed.trim_start_matches('+') == number)
+    };
+    let mut numbers = vec!["112", "911"];
+    numbers.retain(|number| {
+        has(&trunk.destinations.prefer_extension, number)
+            && !has(&trunk.destinations.prefer_emergency, number)
+    });
+    if numbers.is_empty() {
+        return None;
+    }
+    Some(Warning {
+        check: "extensions",
+        found: format!(
+            "calls of trunk `{}` to {} reach no emergency service while the customer has an extension of that number",
+            trunk.name,
+            numbers.join(", ")
+        ),
+        advice:
+            "renumber the extension, and take the number out of `destinations.prefer_extension`"
+                .to_owned(),
     })
 }
 

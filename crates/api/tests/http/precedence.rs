@@ -115,3 +115,21 @@ async fn a_dialled_prefix_that_covers_a_more_specific_one_is_reported() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_extension_that_is_preferred_to_112_or_911_is_reported() {
+    let api = TestApi::start(None, 0).await;
+    api.agreed().await;
+    for (settings, is_expected) in [
+        ("prefer_extension = ['140']", false),
+        ("prefer_extension = ['112']", true),
+        ("prefer_extension = ['911']", true),
+        (
+            "prefer_extension = ['911'], prefer_emergency = ['911']",
+            false,
+        ),
+    ] {
+        let file = format!("trunk = [{{ name = 'pbx', destinations = {{ {settings} }} }}]");
+        check(&api, &file, "reach no emergency service", is_expected).await;
+    }
+}
