@@ -19,6 +19,8 @@ pub struct Arguments {
     pub minutes: Option<f64>,
     /// The number of parallel processes.
     pub jobs: usize,
+    /// Whether a sweep continues after a failure.
+    pub keep_going: bool,
     /// The file for the trace.
     pub trace: Option<String>,
     /// The filter for logging to stderr.
@@ -37,7 +39,7 @@ pub struct Arguments {
     pub seconds: u64,
     /// The mutant to activate.
     pub plant: Option<String>,
-    /// The mutants to search for.
+    /// The mutants to search for, or the plans to play.
     pub names: Vec<String>,
     /// The maximum number of seeds to try for each bug.
     pub seeds_max: u64,
@@ -47,7 +49,7 @@ pub struct Arguments {
     pub rows_only: bool,
     /// A text of the violation or known failure that a shrunk plan must keep.
     pub keep: Option<String>,
-    /// The file into which the plan is written.
+    /// The file into which the plan is written, or the folder for those of a sweep.
     pub save: Option<String>,
 }
 
@@ -58,7 +60,8 @@ impl Arguments {
             seed: None,
             seeds: None,
             minutes: None,
-            jobs: 1,
+            jobs: std::thread::available_parallelism().map_or(1, usize::from),
+            keep_going: false,
             trace: None,
             log: None,
             svg: None,
@@ -136,6 +139,7 @@ impl Arguments {
             "--digest" => Some(&mut self.digest),
             "--busy" => Some(&mut self.cut.busy),
             "--conversations" => Some(&mut self.cut.conversations),
+            "--keep-going" => Some(&mut self.keep_going),
             "--anew" => Some(&mut self.anew),
             "--rows-only" => Some(&mut self.rows_only),
             _ => None,

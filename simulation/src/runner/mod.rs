@@ -2,11 +2,15 @@
 //! that replays it. Exit codes: 0 success, 1 a failed run, 2 invalid usage.
 
 mod arguments;
+mod children;
 mod failure;
+mod groups;
 mod ladder;
 mod log;
 mod museum;
 mod pairs;
+mod plans;
+mod progress;
 mod report;
 mod shrink;
 mod svg;
@@ -35,11 +39,15 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        commands take --plan too
        banyan-sim plan --seed N [--save FILE]
                                        prints a seed's plan; --save stores it
-       banyan-sim sweep --seeds A..B [--minutes M] [--jobs N]
-                                       runs many seeds, each in its own process, until one fails
+       banyan-sim sweep --seeds A..B [--minutes M] [--jobs N] [--keep-going [--save FOLDER]]
+                                       runs many seeds, each in its own process, until one fails. --keep-going runs all,
+                                       groups the failures by kind and saves a plan of each, by default in `failures`
+                                       beside this program
        banyan-sim coverage --seeds A..B [--jobs N]
-                                       the same without stopping; reports the effects of faults and the pairs of features covered
-       banyan-sim shrink --seed N [--keep TEXT] [--save FILE]
+                                       the same as --keep-going; also reports the effects of faults and the pairs of features covered
+       banyan-sim plans [--jobs N] [NAME|FILE …]
+                                       plays these plans, or all stored ones, and searches them for their known failures
+       banyan-sim shrink --seed N [--jobs N] [--keep TEXT] [--save FILE]
                                        fewer faults, calls and features with the same failure, or with one whose report has TEXT
        banyan-sim faults               lists the kinds of fault
        banyan-sim features             the features of conversations, each with its place in a plan
@@ -53,6 +61,7 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        simulated seconds per second of CPU, without faults
 
 --digest     faster: keeps only the digest of the trace, unless a file needs its lines, and prints no ladder
+--jobs N     the number of worlds that run at once; by default one for each core
 --parts 0,2  keeps only these features, steps, conversations and outages, as shrink prints them; or none
 
 A run's first line has the digest of its trace; the calls placed, answered (without conversations) and that survived the
@@ -70,7 +79,7 @@ pub fn main(words: &[String]) -> ExitCode {
     if let Err(code) = museum::plant(arguments.plant.as_deref()) {
         return code;
     }
-    if !arguments.names.is_empty() && command != "museum" {
+    if !arguments.names.is_empty() && !matches!(command.as_str(), "museum" | "plans") {
         return usage();
     }
     let is_stored = arguments.cut.stored.is_some() && arguments.seeds.is_none();
@@ -85,9 +94,12 @@ pub fn main(words: &[String]) -> ExitCode {
             println!("{}", report::of_plan(&plan));
             save(plan, &arguments).err().unwrap_or(ExitCode::SUCCESS)
         }
-        ("sweep", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, true),
-        ("coverage", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, false),
-        ("shrink", Some(seed), None) => shrink::shrink(seed, &arguments),
+        ("sweep", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, false),
+        ("coverage", None, Some(seeds)) => sweep::sweep(seeds.clone(), &arguments, true),
+        ("shrink", Some(seed), None) => {
+            shrink::shrink(seed, &arguments).unwrap_or_else(|code| code)
+        }
+        ("plans", None, None) => plans::run(&arguments).unwrap_or_else(|code| code),
         ("faults", None, None) => {
             for kind in Kind::all() {
                 let (name, description) = kind.describe();
@@ -125,19 +137,25 @@ fn save(plan: Plan, arguments: &Arguments) -> Result<(), ExitCode> {
     let Some(file) = &arguments.save else {
         return Ok(());
     };
+    with_planted_bug(plan)
+        .write(file.as_ref())
+        .map_err(|error| {
+            eprintln!("cannot write {file}: {error}");
+            ExitCode::from(2)
+        })
+}
+
+/// A plan with the bug that is planted in this process, if any.
+fn with_planted_bug(plan: Plan) -> Stored {
     let planted = machine::museum::chosen().and_then(machine::museum::named);
     let (about, plant) = planted
         .map(|bug| (bug.what.to_owned(), bug.name.to_owned()))
         .unzip();
-    let stored = Stored {
+    Stored {
         about: about.unwrap_or_default(),
         plant,
         plan,
-    };
-    stored.write(file.as_ref()).map_err(|error| {
-        eprintln!("cannot write {file}: {error}");
-        ExitCode::from(2)
-    })
+    }
 }
 
 fn run(seed: u64, arguments: &Arguments) -> ExitCode {
@@ -189,7 +207,7 @@ fn speed(arguments: &Arguments) -> ExitCode {
     let lasting = std::time::Duration::from_secs(arguments.seconds);
     let plan = Plan::steady(1, arguments.rate, lasting);
     let run = Run::of(&plan, false);
-    let cpu = sweep::cpu_seconds();
+    let cpu = children::cpu_seconds();
     let lasted = run.figures.lasted_ms as f64 / 1_000.0;
     println!(
         "{} calls, {lasted:.1} simulated seconds, {cpu:.2} s of CPU: {:.1}",

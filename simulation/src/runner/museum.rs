@@ -1,14 +1,15 @@
 //! The museum: runs each planted bug until an invariant catches it. A bug is searched in the timings of the stored plans
 //! that name it, else in drawn worlds from seed 1 on. No seed is recorded, so a change of timing only moves the catch.
 
-use std::io::IsTerminal as _;
 use std::process::ExitCode;
+use std::sync::{Mutex, mpsc};
 
 use anstream::println;
 use machine::museum::{self, PLANTS, Plant};
 
 use super::arguments::Arguments;
-use super::sweep::{self, SeedResult};
+use super::children::{self, Outcome};
+use super::progress::Progress;
 use crate::stored::Stored;
 
 /// A bug and the worlds in which it must be caught.
@@ -117,7 +118,7 @@ pub fn plant(name: Option<&str>) -> Result<(), ExitCode> {
 /// A mutant may make a run loop forever: a run that uses too much CPU time is ended and counts as a failure.
 pub(super) fn limit_cpu_time() {
     std::thread::spawn(|| {
-        while sweep::cpu_seconds() < RUN_CPU_S_MAX {
+        while children::cpu_seconds() < RUN_CPU_S_MAX {
             std::thread::sleep(std::time::Duration::from_millis(500));
         }
         println!("VIOLATION 0.000 ms: {ENDS}: it takes more than {RUN_CPU_S_MAX} s of CPU\nbad");
@@ -201,29 +202,54 @@ fn search_all(
     plans: &[(String, Stored)],
     arguments: &Arguments,
 ) -> Result<Totals, ExitCode> {
-    #[expect(clippy::disallowed_methods, reason = "the budget is in real time")]
-    let started = std::time::Instant::now();
-    let is_out_of_time = || {
-        arguments
-            .minutes
-            .is_some_and(|minutes| started.elapsed().as_secs_f64() > minutes * 60.0)
-    };
+    let progress = Progress::start();
+    let is_out_of_time = progress.time_limit(arguments.minutes);
     if !arguments.rows_only {
         println!(
             "{:32} {:>6} {:>6} {:>7}  caught by",
             "bug", "seed", "seeds", "CPU s"
         );
     }
-    let mut totals = Totals::default();
-    for plant in plants {
-        let mut results = Vec::new();
-        for search in Search::of(plant, plans) {
-            let result = run_search(&search, arguments, is_out_of_time)?;
-            println!("{}", line(&search.name, &result));
-            results.push(result);
+    // The first seed catches most bugs, so the cores are shared among bugs before they are among seeds.
+    let each = Arguments {
+        jobs: (arguments.jobs / plants.len().max(1)).max(1),
+        ..arguments.clone()
+    };
+    let (senders, receivers): (Vec<_>, Vec<_>) = plants.iter().map(|_| mpsc::channel()).unzip();
+    let waiting = Mutex::new(plants.iter().zip(senders));
+    let next = || {
+        waiting
+            .lock()
+            .expect("no holder of this lock panics")
+            .next()
+    };
+    let work = || {
+        while let Some((plant, sender)) = next() {
+            for search in Search::of(plant, plans) {
+                let result = run_search(&search, &each, &is_out_of_time);
+                if sender.send((search.name, result)).is_err() {
+                    return;
+                }
+            }
         }
-        totals.add(&results);
-    }
+    };
+    let totals = std::thread::scope(|scope| -> Result<Totals, ExitCode> {
+        for _ in 0..arguments.jobs.min(plants.len()) {
+            scope.spawn(work);
+        }
+        let mut totals = Totals::default();
+        for searches in receivers {
+            let mut results = Vec::new();
+            for (name, result) in searches {
+                let result = result?;
+                progress.clear();
+                println!("{}", line(&name, &result));
+                results.push(result);
+            }
+            totals.add(&results);
+        }
+        Ok(totals)
+    })?;
     if !arguments.rows_only {
         let Totals {
             caught,
@@ -257,60 +283,54 @@ fn run_search(
     arguments: &Arguments,
     is_out_of_time: impl Fn() -> bool,
 ) -> Result<SearchResult, ExitCode> {
-    let mut left = (search.first_seed..)
-        .take(arguments.seeds_max as usize)
-        .peekable();
     let planted = [
         &search.options[..],
         &["--plant".to_owned(), search.plant.name.to_owned()],
     ]
     .concat();
-    let before = sweep::cpu_seconds();
-    let mut running = Vec::new();
-    let mut seeds = 0_u64;
-    let mut caught: Option<Catch> = None;
-    while caught.is_none() && seeds < arguments.seeds_max && !is_out_of_time() {
-        while let Some(seed) = left.next_if(|_| running.len() < arguments.jobs) {
-            running.push(sweep::start(seed, &planted)?);
-        }
-        // In the order of seeds, so that the answer does not depend on how many run at once.
-        let run = sweep::finish(running.remove(0));
+    let worlds = (search.first_seed..)
+        .take(arguments.seeds_max as usize)
+        .take_while(|_| !is_out_of_time())
+        .map(|seed| (seed, children::world(seed, &planted)));
+    let mut progress = Progress::start();
+    let mut seeds = 0;
+    let mut cpu_s = 0.0;
+    let mut caught = None;
+    for result in children::in_order(arguments.jobs, worlds) {
+        let (seed, run) = result?;
         seeds += 1;
-        caught = (!run.passed && passes_without_mutant(search, &run)?).then(|| Catch {
-            seed: run.seed,
-            clause: clause(&run),
-        });
-        if std::io::stderr().is_terminal() {
-            eprint!("\r{}: {seeds} seeds \r", search.name);
+        cpu_s += run.cpu_s;
+        if run.passed {
+            progress.show(&format!("{}: {seeds} seeds", search.name));
+            continue;
         }
-    }
-    for child in running {
-        sweep::end(child);
-    }
-    let is_cut_off = caught.is_none() && seeds < arguments.seeds_max;
-    Ok(SearchResult {
-        caught,
-        is_cut_off,
-        seeds,
-        cpu_s: sweep::cpu_seconds() - before,
-    })
-}
-
-/// Whether a failing seed passes without the mutant; otherwise it has caught another bug.
-fn passes_without_mutant(search: &Search, run: &SeedResult) -> Result<bool, ExitCode> {
-    let passed = sweep::finish(sweep::start(run.seed, &search.options)?).passed;
-    if !passed {
+        // A seed that fails without the mutant too has caught another bug.
+        let control = children::run(children::world(seed, &search.options))?;
+        cpu_s += control.cpu_s;
+        if control.passed {
+            caught = Some(Catch {
+                seed,
+                clause: clause(&run),
+            });
+            break;
+        }
+        progress.clear();
         eprintln!(
-            "--seed {} {} is bad without any planted bug",
-            run.seed,
+            "--seed {seed} {} is bad without any planted bug",
             search.options.join(" ")
         );
     }
-    Ok(passed)
+    progress.clear();
+    Ok(SearchResult {
+        is_cut_off: caught.is_none() && seeds < arguments.seeds_max,
+        caught,
+        seeds,
+        cpu_s,
+    })
 }
 
 /// The invariant of the first violation.
-fn clause(run: &SeedResult) -> String {
+fn clause(run: &Outcome) -> String {
     let first = run
         .stdout
         .lines()
@@ -334,9 +354,9 @@ const RUN_CPU_S_MAX: f64 = 120.0;
 mod tests {
     use super::*;
 
-    fn ran(stdout: &str) -> SeedResult {
-        SeedResult {
-            seed: 3,
+    fn ran(stdout: &str) -> Outcome {
+        Outcome {
+            cpu_s: 0.0,
             stdout: stdout.to_owned(),
             passed: false,
         }

@@ -1,38 +1,29 @@
-//! Runs many seeds, each in its own process: only then does the entropy that libraries draw follow from the seed.
+//! `banyan-sim sweep` and `coverage`: many seeds, with their totals and their kinds of failure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{IsTerminal as _, Read as _};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode};
 
-use anstream::println;
+use anstream::{print, println};
 
 use super::arguments::{Arguments, cut_options};
+use super::children::{self, Outcome, cpu_seconds, program};
+use super::groups::Groups;
 use super::pairs::Pairs;
+use super::progress::Progress;
 use super::report;
-use crate::Cut;
 use crate::branches::WANTED;
 use crate::fault::Kind;
 use crate::invariants::Exception;
-
-/// A process that runs a seed.
-pub(super) struct Running {
-    seed: u64,
-    child: Child,
-}
-
-/// The result of a seed: its output, and whether it passed.
-pub(super) struct SeedResult {
-    pub(super) seed: u64,
-    pub(super) stdout: String,
-    pub(super) passed: bool,
-}
+use crate::{Cut, Plan};
 
 /// The totals of a sweep.
 #[derive(Default)]
 struct Totals {
     seeds: u64,
+    /// The CPU time of each world, with its seed.
+    cpu_s: Vec<(f64, u64)>,
     bad: Vec<u64>,
     /// The seeds of each known failure.
     known: BTreeMap<String, BTreeSet<u64>>,
@@ -49,7 +40,8 @@ struct Totals {
 }
 
 impl Totals {
-    fn add(&mut self, result: &SeedResult) {
+    fn add(&mut self, seed: u64, result: &Outcome) {
+        self.cpu_s.push((result.cpu_s, seed));
         self.seeds += 1;
         self.calls += report::figure(&result.stdout, "placed");
         self.simulated_ms += report::figure(&result.stdout, "lasted_ms");
@@ -72,13 +64,10 @@ impl Totals {
         self.not_played += report::figure(&result.stdout, "not_played");
         self.conversations_in_full += report::figure(&result.stdout, "conversations_in_full");
         for name in report::known_failures(&result.stdout) {
-            self.known
-                .entry(name.to_owned())
-                .or_default()
-                .insert(result.seed);
+            self.known.entry(name.to_owned()).or_default().insert(seed);
         }
         if !result.passed {
-            self.bad.push(result.seed);
+            self.bad.push(seed);
         }
     }
 
@@ -92,6 +81,22 @@ impl Totals {
             simulated / cpu,
             self.bad.len()
         )
+    }
+
+    fn cpu_s_mean(&self) -> f64 {
+        let all: f64 = self.cpu_s.iter().map(|(cpu_s, _)| cpu_s).sum();
+        all / self.seeds.max(1) as f64
+    }
+
+    fn cpu_line(&self) -> Option<String> {
+        let mut sorted = self.cpu_s.clone();
+        sorted.sort_by(|left, right| left.0.total_cmp(&right.0));
+        let (median, _) = sorted.get(sorted.len() / 2)?;
+        let (max, seed) = sorted.last()?;
+        Some(format!(
+            "CPU time of a world: mean {:.2} s, median {median:.2} s, at most {max:.2} s (seed {seed})",
+            self.cpu_s_mean()
+        ))
     }
 
     fn table(&self) -> String {
@@ -125,49 +130,39 @@ impl Totals {
     }
 }
 
-/// Runs seeds until the first failure, or else all of them, and then prints the coverage.
-pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops_at_failure: bool) -> ExitCode {
-    // The time limit is in real time.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the runner stands outside the simulated world"
-    )]
-    let began = std::time::Instant::now();
-    let is_out_of_time = || {
-        arguments
-            .minutes
-            .is_some_and(|minutes| began.elapsed().as_secs_f64() > minutes * 60.0)
-    };
+/// Runs the seeds. Without `shows_coverage` or `--keep-going`, it stops at the first failure.
+pub fn sweep(seeds: Range<u64>, arguments: &Arguments, shows_coverage: bool) -> ExitCode {
+    let stops_at_failure = !shows_coverage && !arguments.keep_going;
+    let mut progress = Progress::start();
+    let is_out_of_time = progress.time_limit(arguments.minutes);
+    let options = cut_options(&arguments.cut);
+    let worlds = seeds
+        .clone()
+        .take_while(|_| !is_out_of_time())
+        .map(|seed| (seed, children::world(seed, &options)));
     let mut totals = Totals::default();
-    let mut running = Vec::new();
-    let mut remaining = seeds.clone().peekable();
-    let shows_progress = std::io::stderr().is_terminal();
-    loop {
-        let full = running.len() >= arguments.jobs;
-        let ends = is_out_of_time()
-            || remaining.peek().is_none()
-            || (stops_at_failure && !totals.bad.is_empty());
-        match (full, ends, running.is_empty()) {
-            (_, true, true) => break,
-            (false, false, _) => {
-                let Some(seed) = remaining.next() else { break };
-                match start(seed, &cut_options(&arguments.cut)) {
-                    Ok(started) => running.push(started),
-                    Err(code) => return code,
-                }
-            }
-            _ => {
-                let result = finish(running.remove(0));
-                totals.add(&result);
-                if shows_progress {
-                    eprint!("\r{}   ", totals.line());
-                }
-            }
+    let mut groups = Groups::default();
+    for result in children::in_order(arguments.jobs, worlds) {
+        let (seed, outcome) = match result {
+            Ok(ended) => ended,
+            Err(code) => return code,
+        };
+        totals.add(seed, &outcome);
+        progress.clear();
+        if !stops_at_failure {
+            group_failures(&mut groups, seed, &outcome, arguments);
+        } else if !outcome.passed {
+            break;
         }
+        progress.show(&format!(
+            "{} of {} worlds, {} bad, {:.2} s of CPU each",
+            totals.seeds,
+            seeds.end - seeds.start,
+            totals.bad.len(),
+            totals.cpu_s_mean()
+        ));
     }
-    if shows_progress {
-        eprintln!();
-    }
+    progress.clear();
     println!("seeds {}..{}: {}", seeds.start, seeds.end, totals.line());
     let share = 100.0 * totals.judged_in_full as f64 / totals.calls.max(1) as f64;
     println!(
@@ -182,9 +177,15 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops_at_failure: bool) -
     for (name, seeds) in &totals.known {
         println!("known failure {name}: seeds {:?}", Vec::from_iter(seeds));
     }
-    if !stops_at_failure {
+    if shows_coverage {
         println!("{}\n\n{}", totals.table(), totals.pairs.picture());
         println!("{}", totals.pairs.unmet());
+    }
+    if let Some(line) = totals.cpu_line() {
+        println!("{line}");
+    }
+    if !stops_at_failure {
+        print!("{groups}");
         println!("bad: {:?}", totals.bad);
     }
     match totals.bad.first() {
@@ -198,47 +199,32 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, stops_at_failure: bool) -
     }
 }
 
-/// Starts a seed in a process of its own, with these words on its command line.
-pub(super) fn start(seed: u64, words: &[String]) -> Result<Running, ExitCode> {
-    let program = program();
-    let mut command = Command::new(&program);
-    command
-        .args(["run", "--digest", "--seed", &seed.to_string()])
-        .args(words);
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-    child.map(|child| Running { seed, child }).map_err(|error| {
-        eprintln!("cannot run {}: {error}", program.display());
-        ExitCode::from(2)
-    })
-}
-
-/// Kills a run whose result is no longer needed.
-pub(super) fn end(mut running: Running) {
-    // It may have ended by itself.
-    let _ = running.child.kill();
-    let _ = running.child.wait();
-}
-
-/// Waits for a run to end.
-pub(super) fn finish(mut running: Running) -> SeedResult {
-    let mut stdout = String::new();
-    let read = running
-        .child
-        .stdout
-        .take()
-        .map(|mut out| out.read_to_string(&mut stdout));
-    let passed = running.child.wait().is_ok_and(|status| status.success())
-        && read.is_some_and(|read| read.is_ok());
-    SeedResult {
-        seed: running.seed,
-        stdout,
-        passed,
+/// Adds a world to its groups. The first of a kind is reported and saved at once, so that tracing need not wait.
+fn group_failures(groups: &mut Groups, seed: u64, outcome: &Outcome, arguments: &Arguments) {
+    let new = groups.add(seed, outcome);
+    if new.is_empty() {
+        return;
     }
-}
-
-/// Runs a seed to its end in a child process.
-pub(super) fn run_seed(seed: u64, cut: &Cut) -> Option<SeedResult> {
-    start(seed, &cut_options(cut)).ok().map(finish)
+    for kind in &new {
+        eprintln!("seed {seed}: {kind}");
+    }
+    let folder = match &arguments.save {
+        Some(folder) => PathBuf::from(folder),
+        None => program().with_file_name("failures"),
+    };
+    let file = folder.join(format!("{seed}.toml"));
+    let mut stored = super::with_planted_bug(Plan::of(seed, &arguments.cut));
+    stored.about = new.join("\n");
+    let saved = std::fs::create_dir_all(&folder)
+        .map_err(Into::into)
+        .and_then(|()| stored.write(&file));
+    match saved {
+        Ok(()) => groups.set_plan(seed, &file),
+        Err(error) => eprintln!(
+            "cannot write {}: {error}; --save names another folder",
+            file.display()
+        ),
+    }
 }
 
 /// Reruns a failing seed and returns its full output.
@@ -258,23 +244,3 @@ fn rerun(seed: u64, cut: &Cut) -> String {
         Err(error) => format!("seed {seed} can't be run again: {error}"),
     }
 }
-
-fn program() -> PathBuf {
-    std::env::current_exe().unwrap_or_else(|_| "banyan-sim".into())
-}
-
-/// The CPU time of this process and of its children that have ended, in seconds (proc(5), stat).
-pub(super) fn cpu_seconds() -> f64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The second field, a name in brackets, may hold spaces; of the rest the 12th to 15th are the times.
-    let rest = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let ticks: u64 = rest
-        .split_whitespace()
-        .skip(11)
-        .take(4)
-        .filter_map(|field| field.parse::<u64>().ok())
-        .sum();
-    ticks as f64 / TICKS_PER_SECOND
-}
-
-const TICKS_PER_SECOND: f64 = 100.0;

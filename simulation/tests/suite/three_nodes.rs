@@ -26,9 +26,6 @@ const MISTAKES: [&str; 5] = [
     "clock-wrong",
 ];
 
-/// The number of timings of a plan in which its known failure is searched.
-const TIMINGS_MAX: u32 = 20;
-
 #[test]
 fn thirty_seeds_break_no_invariant() {
     let (stdout, good) = sim(&["sweep", "--seeds", "101..131", "--jobs", "2"]);
@@ -83,51 +80,26 @@ fn clusters_with_non_voters_break_no_invariant() {
 
 /// `cargo xtask museum` checks that each plan still catches its planted bug.
 #[test]
-fn stored_plans_break_no_invariant() {
-    let plans = Stored::all().expect("the plans can be read");
-    assert!(!plans.is_empty());
-    for (name, stored) in plans {
-        let (stdout, good) = sim(&["run", "--digest", "--plan", &name]);
-        assert!(good, "{name}: {}\n{stdout}", stored.about);
-    }
-}
-
-/// Any new field or message changes the timing of a plan, so only `cargo xtask prove` fails for an entry that is not found.
-#[test]
-fn each_known_failure_is_searched_in_its_plans() {
-    let mut missing = Vec::new();
+fn stored_plans_break_no_invariant_and_show_their_known_failures() {
+    let (stdout, good) = sim(&["plans"]);
+    assert!(good, "{stdout}");
     for known in known_failures::ALL {
         assert!(!known.plans.is_empty(), "{}", known.name);
         for plan in known.plans {
-            let shows_failure = |timing: &u32| {
-                let (report, _) = sim(&[
-                    "run",
-                    "--digest",
-                    "--plan",
-                    plan,
-                    "--seed",
-                    &timing.to_string(),
-                ]);
-                assert!(report.starts_with("seed "), "{plan} can't be played");
-                report.contains(&format!("\nKNOWN {} ", known.name))
-            };
-            match (0..TIMINGS_MAX).find(shows_failure) {
-                Some(0) => {}
-                Some(timing) => println!("{}: shown by --plan {plan} --seed {timing}", known.name),
-                None => {
-                    println!(
-                        "{}: not shown by {TIMINGS_MAX} timings of --plan {plan}",
-                        known.name
-                    );
-                    missing.push(plan);
-                }
-            }
+            assert!(
+                stdout.contains(&format!("\n{plan} ")),
+                "{plan} is not played"
+            );
         }
     }
+    for line in stdout.lines().filter(|line| line.contains(" shown by ")) {
+        println!("{line}");
+    }
+    // Any new field or message changes the timing of a plan, so only `cargo xtask prove` fails for that.
     if std::env::var_os("BANYAN_PROVE").is_some() {
         assert!(
-            missing.is_empty(),
-            "{missing:?}: write another plan, unless the cause has been fixed"
+            !stdout.contains(": not shown by "),
+            "write another plan, unless the cause has been fixed"
         );
     }
 }
