@@ -77,6 +77,7 @@ struct Span {
 /// The event that is being sent.
 #[derive(Clone, Copy, Debug)]
 struct OutgoingEvent {
+    ssrc: u32,
     timestamp: u32,
     duration: u32,
     segments: Segments,
@@ -381,16 +382,31 @@ impl Converter {
             return Action::Omit;
         };
         let is_tone = matches!(self.from, DigitsAs::Tones { .. }) && self.tones.may_be_tone();
+        // Under another SSRC, the rest of an event would be a second digit. Nor can it end under its own, whose next
+        // sequence numbers are not ours. The receiver ends it by its timeout (RFC 4733 §2.5.2.2).
+        let is_cut_off = self.outgoing.is_some_and(|event| event.ssrc != header.ssrc);
+        if is_cut_off {
+            self.discard_released_key();
+        }
         match self.to {
             DigitsAs::Info if is_event => Action::Omit,
             DigitsAs::Events {
                 outbound: payload, ..
-            } if !self.presses.is_empty() => self.send_event(header, payload, span, buffer),
+            } if !is_cut_off && !self.presses.is_empty() => {
+                self.send_event(header, payload, span, buffer)
+            }
             DigitsAs::Info | DigitsAs::Events { .. } if is_tone => Action::Mute,
             DigitsAs::Info | DigitsAs::Events { .. } => Action::Pass,
             DigitsAs::Tones { law, .. } => {
                 self.send_tone(header, self.law.unwrap_or(law), span, is_event, buffer)
             }
+        }
+    }
+
+    /// Discards the event that is being sent, once its key is up. Until then, the tone would be detected again.
+    fn discard_released_key(&mut self) {
+        if self.presses.pop_front_if(|press| press.is_over).is_some() {
+            self.outgoing = None;
         }
     }
 
@@ -408,6 +424,7 @@ impl Converter {
         let is_first = self.outgoing.is_none();
         let timestamp = press.began.unwrap_or(span.at);
         let mut outgoing = self.outgoing.unwrap_or(OutgoingEvent {
+            ssrc: header.ssrc,
             timestamp,
             duration: 0,
             segments: Segments::default(),

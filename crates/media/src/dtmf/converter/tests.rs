@@ -431,3 +431,25 @@ fn a_long_digit_is_sent_in_segments_and_received_as_one() {
     assert!(matches!(receiver.poll_info(), Some(('5', 2_999..=3_000))));
     assert_eq!(receiver.poll_info(), None);
 }
+
+/// A receiver tells events apart by their source and timestamp.
+#[test]
+fn a_digit_is_sent_once_wherever_its_source_changes() {
+    let samples = [vec![0; 320], typed("57", 100, 200)].concat();
+    for change in 0..15 {
+        let mut packets = stream(&samples);
+        for packet in &mut packets[change..] {
+            packet[8] = 0xFF;
+        }
+        let mut converter = Converter::new(TONES, EVENTS);
+        let mut digits: Vec<_> = packets
+            .iter()
+            .filter_map(|packet| convert(&mut converter, packet))
+            .filter(|packet| packet[1] & 0x7F == 96)
+            .map(|packet| packet[4..13].to_vec())
+            .collect();
+        digits.dedup();
+        let codes: Vec<u8> = digits.iter().map(|digit| digit[8]).collect();
+        assert_eq!(codes, [5, 7], "at packet {change}");
+    }
+}
