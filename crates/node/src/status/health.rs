@@ -220,9 +220,14 @@ fn write(report: &HealthReport) -> Vec<u8> {
         interface,
         at,
         reaches,
+        misses,
     } in &report.endpoints
     {
         let _ = writeln!(text, "probe {at} {} {interface}", u8::from(*reaches));
+        if let Some(misses) = misses {
+            let sockets: Vec<String> = misses.iter().map(ToString::to_string).collect();
+            let _ = writeln!(text, "misses {}", sockets.join(","));
+        }
     }
     let Networks { links, routes } = &report.networks;
     for (kind, states) in [("link", links), ("route", routes)] {
@@ -257,7 +262,14 @@ fn read(bytes: &[u8]) -> HealthReport {
                         interface: interface.to_owned(),
                         at,
                         reaches: flag == "1",
+                        misses: None,
                     });
+                }
+            }
+            ["misses", sockets] => {
+                if let Some(endpoint) = report.endpoints.last_mut() {
+                    let sockets = sockets.split(',').filter_map(|socket| socket.parse().ok());
+                    endpoint.misses = Some(sockets.collect());
                 }
             }
             ["link", flag, network] => {
@@ -296,6 +308,7 @@ mod tests {
                 interface: String::new(),
                 at: "[2001:db8::1]:40000".parse().unwrap(),
                 reaches: false,
+                misses: None,
             }],
             networks: Networks {
                 links: [(NetworkId("IPv6/sip/0/".to_owned()), false)].into(),
@@ -312,5 +325,13 @@ mod tests {
             read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()),
             report
         );
+    }
+
+    #[test]
+    fn the_sockets_that_an_endpoint_misses_follow_its_line() {
+        let text = b"probe 192.0.2.1:1 1 \nmisses \nprobe 192.0.2.1:2 0 b\nmisses 192.0.2.2:1,192.0.2.3:1\n";
+        let report = read(text);
+        assert_eq!(report.endpoints[0].misses, Some(Vec::new()));
+        assert_eq!(&write(&report)[1..], text);
     }
 }

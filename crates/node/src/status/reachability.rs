@@ -2,7 +2,7 @@
 //!
 //! A node sends UDP probes from each of its addresses to up to four other nodes, which send them back. Both ends of a path
 //! probe it, so that a stateful firewall passes them. A node blames its own link only if all its paths have failed, while
-//! a node at the end of one still reaches another.
+//! a node at the end of one still reaches another, and has no reply from this one either.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -32,6 +32,16 @@ pub(crate) struct Endpoint {
     pub(crate) at: SocketAddr,
     /// Whether one of its last two probes on any path was answered.
     pub(crate) reaches: bool,
+    /// The sockets that have not answered its last two probes. Release 0.5 does not report them.
+    pub(crate) misses: Option<Vec<SocketAddr>>,
+}
+
+impl Endpoint {
+    /// Whether it shows that the link of another socket is at fault. A node replies only to the sockets that it probes, so
+    /// its silence means nothing while it lacks their node's report.
+    fn is_witness_against(&self, socket: SocketAddr) -> bool {
+        self.reaches && self.misses.as_ref().is_none_or(|all| all.contains(&socket))
+    }
 }
 
 /// The endpoint of another node, and the age of the report about it.
@@ -97,10 +107,14 @@ impl Reachability {
     }
 
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
-        let endpoint = |prober: &Arc<Prober>| Endpoint {
-            interface: prober.interface.clone(),
-            at: prober.socket.local(),
-            reaches: lock(&prober.paths).reaches(),
+        let endpoint = |prober: &Arc<Prober>| {
+            let paths = lock(&prober.paths);
+            Endpoint {
+                interface: prober.interface.clone(),
+                at: prober.socket.local(),
+                reaches: paths.reaches(),
+                misses: Some(paths.misses()),
+            }
         };
         self.probers.iter().map(endpoint).collect()
     }
@@ -118,7 +132,7 @@ impl Reachability {
                 self.site.cluster.node(),
                 others.iter().filter(is_peer).collect(),
             );
-            let verdict = lock(&prober.paths).next_round(&neighbours);
+            let verdict = lock(&prober.paths).next_round(local, &neighbours);
             let request = |(_, endpoint, _): &&Reported| Outgoing {
                 to: endpoint.at,
                 bytes: Bytes::from_static(REQUEST),
@@ -225,9 +239,17 @@ impl Paths {
             .any(|path| path.has_worked && path.unanswered <= 1)
     }
 
+    fn misses(&self) -> Vec<SocketAddr> {
+        self.by_address
+            .iter()
+            .filter(|(_, path)| path.unanswered > 1)
+            .map(|(address, _)| *address)
+            .collect()
+    }
+
     /// Counts a probe to each neighbour, and judges those before. Probes are counted and not timed, so that a pause of
     /// this process is no failure.
-    fn next_round(&mut self, neighbours: &[&Reported]) -> Verdict {
+    fn next_round(&mut self, local: SocketAddr, neighbours: &[&Reported]) -> Verdict {
         let mut paths = BTreeMap::new();
         for (_, endpoint, _) in neighbours {
             let path = self
@@ -253,9 +275,9 @@ impl Paths {
             .values()
             .all(|path| path.unanswered > UNANSWERED_MAX)
         {
-            self.has_witness |= neighbours
-                .iter()
-                .any(|(_, endpoint, age)| endpoint.reaches && *age <= WITNESS_AGE_MAX);
+            self.has_witness |= neighbours.iter().any(|(_, endpoint, age)| {
+                endpoint.is_witness_against(local) && *age <= WITNESS_AGE_MAX
+            });
         } else if !self.has_witness {
             return Verdict::Good;
         }
@@ -310,6 +332,9 @@ const REPLY: &[u8] = b"banyan probe!";
 mod tests {
     use super::*;
 
+    const OWN: SocketAddr =
+        SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)), 40_000);
+
     fn reported(node: u64, reaches: bool) -> Reported {
         let at = SocketAddr::from(([192, 0, 2, node as u8], 40_000));
         (
@@ -318,6 +343,7 @@ mod tests {
                 interface: String::new(),
                 at,
                 reaches,
+                misses: Some(vec![OWN]),
             },
             Duration::ZERO,
         )
@@ -350,26 +376,41 @@ mod tests {
         let failed = reported(2, false);
         let stale = (working.0, working.1.clone(), Duration::from_secs(2));
         let mut paths = Paths::default();
-        assert!((0..20).all(|_| paths.next_round(&[&failed]) == Verdict::Good));
-        assert_eq!(paths.next_round(&[&working]), Verdict::Unproven);
+        assert!((0..20).all(|_| paths.next_round(OWN, &[&failed]) == Verdict::Good));
+        assert_eq!(paths.next_round(OWN, &[&working]), Verdict::Unproven);
         assert!(!paths.reaches());
         paths.answered(working.1.at);
         assert!(paths.reaches());
-        assert!((0..6).all(|_| paths.next_round(&[&working]) == Verdict::Good));
-        assert_eq!(paths.next_round(&[&failed]), Verdict::Unclear);
-        assert_eq!(paths.next_round(&[&stale]), Verdict::Unclear);
+        assert!((0..6).all(|_| paths.next_round(OWN, &[&working]) == Verdict::Good));
+        assert_eq!(paths.next_round(OWN, &[&failed]), Verdict::Unclear);
+        assert_eq!(paths.next_round(OWN, &[&stale]), Verdict::Unclear);
         // A node that has just started has not been probed long enough.
         assert_eq!(
-            paths.next_round(&[&working, &reported(3, true)]),
+            paths.next_round(OWN, &[&working, &reported(3, true)]),
             Verdict::Good
         );
-        assert_eq!(paths.next_round(&[&working]), Verdict::Dead);
+        assert_eq!(paths.next_round(OWN, &[&working]), Verdict::Dead);
         // Only a reply ends that.
         assert_eq!(
-            paths.next_round(&[&failed, &reported(3, true)]),
+            paths.next_round(OWN, &[&failed, &reported(3, true)]),
             Verdict::Dead
         );
         paths.answered(failed.1.at);
-        assert_eq!(paths.next_round(&[&failed]), Verdict::Good);
+        assert_eq!(paths.next_round(OWN, &[&failed]), Verdict::Good);
+    }
+
+    #[test]
+    fn a_node_that_does_not_probe_this_one_is_no_witness() {
+        let mut other = reported(2, true);
+        other.1.misses = Some(Vec::new());
+        let mut paths = Paths::default();
+        paths.next_round(OWN, &[&other]);
+        paths.answered(other.1.at);
+        assert!(paths.misses().is_empty());
+        assert!((0..20).all(|_| paths.next_round(OWN, &[&other]) != Verdict::Dead));
+        assert_eq!(paths.misses(), [other.1.at]);
+        // A node of release 0.5 is taken to probe it.
+        other.1.misses = None;
+        assert_eq!(paths.next_round(OWN, &[&other]), Verdict::Dead);
     }
 }
