@@ -10,7 +10,7 @@ use transaction::{ClientInput, InviteServer, NonInviteServer, Output as Tx, Serv
 use crate::base::call_context::CallContext;
 use crate::base::io::CachedResponse;
 use crate::base::profile::CallProfile;
-use crate::dialogs::any_transaction::Server;
+use crate::dialogs::any_transaction::{Client, Server};
 use crate::dialogs::exchange::{
     Exchange, Incoming, Kind, ReceivedRequest, Reply, Response, SentRequest, Step, pump_ok,
     repeat_until_ack,
@@ -359,6 +359,17 @@ impl Exchanges {
             }
         }
         timeouts
+    }
+
+    /// Gives each pending re-INVITE 64·T1 for its final response: after a provisional one it has no timer (RFC 3261
+    /// §17.1.1.2). No CANCEL is sent, since the BYE has its effect (§15.1.2).
+    pub(super) fn abandon_invites(&mut self, cx: &mut CallContext) {
+        for sent in self.all_sent() {
+            if let Client::Invite(client) = &mut sent.client {
+                client.handle(cx.now(), ClientInput::Cancel);
+            }
+        }
+        self.pump(cx);
     }
 
     /// Removes terminated exchanges. Gives whether a request still has no final response.

@@ -103,6 +103,7 @@ impl Dialogs {
         self.accept_all(cx, &Kind::Cancel);
         self.accept_all(cx, &Kind::Bye);
         self.respond_to_all(cx, |_, _| Some(487));
+        self.exchanges.abandon_invites(cx);
     }
 
     /// The leg of a side is about to be replaced. Its pending requests get 487, and those that were passed on to it 491.

@@ -252,3 +252,24 @@ fn i19_requests_follow_a_peer_to_its_new_connection() {
     w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
     assert_eq!(w.expect(CALLEE, "BYE").connection, 0);
 }
+
+#[test]
+fn an_ended_call_gives_up_a_reinvite_that_has_only_a_provisional_response() {
+    let mut w = World::new();
+    let (_, ok) = connected(&mut w);
+    let hold = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
+    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &hold));
+    w.commit_all();
+    let reinvite = w.take("INVITE").remove(0);
+    w.receive(CALLEE, &response(&reinvite, "100 Trying", "", "", ""));
+    w.receive(CALLER, &from_caller(&ok, "BYE", 3, ""));
+    w.commit_all();
+    let bye = w.take("BYE").remove(0);
+    w.receive(CALLEE, &response(&bye, "200 OK", "", "", ""));
+    // A 487 needs its ACK for 64·T1 (RFC 3261 §9.1).
+    w.after(Duration::from_secs(31));
+    assert!(!w.ended);
+    w.after(Duration::from_secs(2));
+    assert!(w.ended);
+    assert!(w.take("CANCEL").is_empty());
+}
