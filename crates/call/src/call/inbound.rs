@@ -276,6 +276,13 @@ impl Call {
                 }
             }),
         }
+        if !self.media.is_anchored()
+            && self.cx.is_answered()
+            && let Some(side) = self.dialogs.exchanges().side_of_own(number)
+            && self.cx.is_internal(side)
+        {
+            self.transferring().follow_joined_call(side);
+        }
     }
 
     pub(super) fn unreachable(&mut self, flow: Flow) {

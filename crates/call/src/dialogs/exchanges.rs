@@ -67,6 +67,13 @@ impl Exchanges {
         sent.is_some_and(|sent| !sent.client.is_final() && !sent.client.is_terminated())
     }
 
+    /// The side to which the exchange with this number has sent a request that we have originated.
+    pub fn side_of_own(&self, number: u32) -> Option<Side> {
+        let exchange = self.all.get(self.find(number)?)?;
+        let sent = exchange.sent.as_ref()?;
+        exchange.received.is_none().then_some(sent.side)
+    }
+
     /// The server transaction of the exchange at `index`, and what belongs to it.
     pub(super) fn received(&self, index: usize) -> Option<&ReceivedRequest> {
         self.all.get(index)?.received.as_deref()

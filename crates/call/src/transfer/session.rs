@@ -164,3 +164,12 @@ pub(super) fn offer_for(media: &Media, side: Side, in_any_case: bool) -> Option<
         .and_then(|codec| narrowed(&far_theirs, codec))
         .or_else(|| Some(media.theirs(side.other())))
 }
+
+/// With direct media, whether the peer of a side sends its audio to another address than the other side has now.
+pub(super) fn has_stale_address(media: &Media, side: Side) -> bool {
+    let address = |body: &Bytes| {
+        let session = Session::parse(body).ok()?;
+        Some(session.audio()?.endpoint()?.rtp)
+    };
+    address(&media.ours(side)) != address(&media.theirs(side.other()))
+}

@@ -199,6 +199,20 @@ impl Transferring<'_> {
         self.cx.lazy(Change::Transfers(Box::new(self.record())));
     }
 
+    /// The call behind this side has answered an offer of our own. If its relay has moved, the party that sends there
+    /// directly needs the new address.
+    pub fn follow_joined_call(&mut self, joined: Side) {
+        let side = joined.other();
+        // Between two other calls, parties that take new ports for each answer would be sent offers without end.
+        let may_loop = self.cx.is_internal(side) && !self.state.stale.sides.is_empty();
+        if may_loop || !self.cx.may_reinvite(side) || !session::has_stale_address(self.media, side)
+        {
+            return;
+        }
+        self.state.stale.sides.push(side);
+        self.cx.lazy(Change::Transfers(Box::new(self.record())));
+    }
+
     /// Offers a stale side what the other one has, where that differs. Gives whether a side is done.
     pub(super) fn renegotiate(&mut self) -> bool {
         let before = self.state.stale.sides.len();
