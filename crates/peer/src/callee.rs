@@ -43,6 +43,8 @@ pub struct Callee {
     challenged: bool,
     /// The second fork, if any.
     fork: Option<SecondFork>,
+    /// The outcome of the ended call, until it is reported.
+    outcome: Option<Outcome>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +69,8 @@ enum Timer {
     Answer,
     Update,
     SecondFork,
+    /// The ACK and the BYE of the second fork are due.
+    ForkReleased,
     HangUp,
     Linger,
 }
@@ -131,6 +135,7 @@ impl Callee {
             overdue: false,
             challenged: false,
             fork: None,
+            outcome: None,
         }
     }
 
@@ -546,6 +551,7 @@ impl Callee {
             }
             (Timer::Update, State::Ringing) => self.update(now),
             (Timer::SecondFork, State::Up) => self.answer_from_fork(now),
+            (Timer::ForkReleased, _) => self.report(),
             // A timer left over from an earlier state.
             (
                 Timer::Ring
@@ -579,6 +585,8 @@ impl Callee {
         let pending = |bytes| Pending::response(now, local, 200, cseq, bytes, flow);
         let output = fork.answer(&self.invite, (&sdp, &self.lines), pending);
         self.session.outputs.push_back(output);
+        self.timers
+            .set(Timer::ForkReleased, now + FORK_RELEASED_WITHIN);
     }
 
     fn end(&mut self, now: Instant, outcome: Outcome) {
@@ -586,9 +594,25 @@ impl Callee {
             return;
         }
         self.state = State::Ended;
+        self.outcome = Some(outcome);
+        let fork_deadline = self.timers.get(Timer::ForkReleased);
         self.timers.clear_all();
         self.timers.set(Timer::Linger, now + LINGER);
         self.session.close();
+        match (fork_deadline, &self.fork) {
+            // Its 2xx has only just left.
+            (Some(at), Some(fork)) if fork.check().is_err() => {
+                self.timers.set(Timer::ForkReleased, at)
+            }
+            _ => self.report(),
+        }
+    }
+
+    /// Reports the outcome once, if the call has ended.
+    fn report(&mut self) {
+        let Some(outcome) = self.outcome.take() else {
+            return;
+        };
         if let Some(Err(violation)) = self.fork.as_ref().map(SecondFork::check) {
             self.session.note_violation(violation);
         }
@@ -613,7 +637,10 @@ impl Machine for Callee {
             Input::Probe => {}
             Input::FinishRinging => self.on_timer(now, Timer::Answer),
             Input::HangUp => self.on_timer(now, Timer::HangUp),
-            Input::Abandon => self.end(now, Outcome::TimedOut("end of the call before the run's")),
+            Input::Abandon => {
+                self.end(now, Outcome::TimedOut("end of the call before the run's"));
+                self.report();
+            }
         }
     }
 
@@ -657,6 +684,8 @@ const MOVED: u16 = 302;
 const REDIRECTS_MAX: u32 = 6;
 /// Delay of the second fork's 2xx.
 const FORK_ANSWER_AFTER: std::time::Duration = std::time::Duration::from_millis(20);
+/// The time for the ACK and the BYE of that 2xx: T1, the estimate of a round trip.
+const FORK_RELEASED_WITHIN: std::time::Duration = std::time::Duration::from_millis(500);
 /// Delay before retrying an UPDATE that met glare or came too early (RFC 3261 §14.1: up to 2 s).
 const UPDATE_AGAIN: std::time::Duration = std::time::Duration::from_millis(700);
 /// Delay before a slow callee's first response.

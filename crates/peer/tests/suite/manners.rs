@@ -260,3 +260,56 @@ fn a_caller_without_credentials_is_challenged() {
     }
     assert!((5..20).contains(&challenged), "{challenged}");
 }
+
+#[test]
+fn a_fork_that_answers_just_before_the_bye_has_time_for_its_own() {
+    let outcomes = |releases_fork: bool| {
+        let mut callee = end(CALLEE, Manners::of([Manner::Fork]));
+        let request = |call: &str, method: &str, to: &str| {
+            let cseq = if method == "BYE" { 2 } else { 1 };
+            let sdp = "v=0\r\no=- 1 1 IN IP4 192.0.2.1\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\nm=audio 4000 RTP/AVP 8\r\n";
+            let body = if method == "INVITE" { sdp } else { "" };
+            format!(
+                "{method} sip:b@{CALLEE} SIP/2.0\r\nVia: SIP/2.0/UDP {CALLER};branch=z9hG4bK{call}{method}\r\n\
+                 Max-Forwards: 70\r\nFrom: <sip:a@x>;tag=1\r\nTo: {to}\r\nCall-ID: {call}\r\nCSeq: {cseq} {method}\r\n\
+                 Contact: <sip:a@{CALLER}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            )
+        };
+        let mut requests: Vec<String> = (0..CALLS)
+            .map(|call| request(&call.to_string(), "INVITE", "<sip:b@x>"))
+            .collect();
+        for ms in 0..1_500 {
+            let now = Instant::ZERO + Duration::from_millis(ms);
+            for text in requests.drain(..) {
+                callee.agent.receive(
+                    now,
+                    Flow::Datagram(CALLER.parse().unwrap()),
+                    text.as_bytes(),
+                );
+            }
+            for (_, bytes) in callee.turn(now) {
+                let text = String::from_utf8(bytes).unwrap();
+                if !text.starts_with("SIP/2.0 200") || !text.contains("1 INVITE") {
+                    continue;
+                }
+                let [call, to] = ["Call-ID: ", "To: "].map(|name| {
+                    text.lines()
+                        .find_map(|line| line.strip_prefix(name))
+                        .unwrap()
+                });
+                requests.push(request(call, "ACK", to));
+                if let Some(first) = to.strip_suffix(".2") {
+                    requests.push(request(call, "BYE", first));
+                    requests.extend(releases_fork.then(|| request(call, "BYE", to)));
+                }
+            }
+        }
+        BTreeSet::from_iter(callee.ended)
+    };
+    assert_eq!(outcomes(true), [Outcome::Completed].into());
+    assert_eq!(
+        outcomes(false),
+        [Outcome::Broken(peer::Violation::ForkLeft)].into()
+    );
+}
