@@ -541,6 +541,24 @@ impl Wire {
         });
     }
 
+    /// Closes the listeners of processes that have ended. One that was killed during its start may never drop them.
+    pub(crate) fn close_dead_listeners(self: &Arc<Wire>) {
+        let mut dead = Vec::new();
+        for (at, bindings) in &lock(&self.state).listeners {
+            for binding in bindings.iter().filter(|binding| binding.process.is_over()) {
+                dead.push(MemoryListener {
+                    at: *at,
+                    number: binding.number,
+                    backlog: binding.receiver.clone(),
+                    wire: self.clone(),
+                    process: binding.process.clone(),
+                });
+            }
+        }
+        // Closing takes the lock again.
+        drop(dead);
+    }
+
     /// Starts a packet fault under this id, or with `None` ends it.
     pub fn set_packet_fault(&self, id: usize, fault: Option<PacketFault>) {
         lock(&self.packet_faults).set(id, fault);

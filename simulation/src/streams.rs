@@ -34,6 +34,8 @@ pub(crate) struct Connection {
     serial: u64,
     /// The node at one of its ends.
     node: u64,
+    /// The connection as that node knows it, which may be behind NAT.
+    at_node: LostConnection,
     /// The addresses of the dialling and the accepting end.
     ends: [SocketAddr; 2],
     /// The direction towards each end.
@@ -50,7 +52,7 @@ enum State {
     /// Half-open: nothing arrives, and no error is raised. Holds the time of the first dropped bytes.
     Silent(Option<Instant>),
     /// The node's end is gone, and no FIN has left. The machine that has its address resets the next segment.
-    Orphaned(LostConnection),
+    Orphaned,
     Broken,
 }
 
@@ -192,7 +194,18 @@ impl Wire {
                 self.clock.sleep_until(self.clock.now() + syn_timeout).await;
                 syn_timeout *= 2;
             };
-            let connection = lock(&self.connections).add(from, to, acceptor.max(process.node()));
+            let is_inbound = acceptor > process.node();
+            let (node, local, remote) = if is_inbound {
+                (acceptor, destination, source)
+            } else {
+                (process.node(), from, to)
+            };
+            let at_node = LostConnection {
+                local,
+                remote,
+                is_inbound,
+            };
+            let connection = lock(&self.connections).add([from, to], node, at_node);
             let near = MemoryStream {
                 connection: connection.clone(),
                 side: 0,
@@ -230,22 +243,31 @@ impl Wire {
         broken
     }
 
-    /// Resets those of a node's lost connections that are orphaned.
+    /// Resets those of a node's lost connections that no machine with their address has.
     pub(crate) fn reset_streams(
         self: &Arc<Wire>,
         process: &Process,
         lost_connections: &[LostConnection],
     ) {
         let connections = lock(&self.connections).live();
-        for connection in connections {
-            let State::Orphaned(lost) = lock(&connection).state else {
-                continue;
-            };
-            if lost_connections.contains(&lost)
-                && !process.is_over()
-                && self.guards.has(process.node(), lost.local.ip())
+        for shared in connections {
+            let mut connection = lock(&shared);
+            let lost = connection.at_node;
+            if !lost_connections.contains(&lost)
+                || process.is_over()
+                || !self.guards.has(process.node(), lost.local.ip())
             {
-                self.reset_when_held(self.arrival(), Arc::downgrade(&connection));
+                continue;
+            }
+            // A paused node still has its socket, but the peer's challenge ACK goes to the successor.
+            if connection.state == State::Intact
+                && !self.guards.has(connection.node, lost.local.ip())
+            {
+                connection.interrupt_calls(self);
+                connection.state = State::Orphaned;
+            }
+            if connection.state == State::Orphaned {
+                self.reset_when_held(self.arrival(), Arc::downgrade(&shared));
             }
         }
     }
@@ -258,10 +280,10 @@ impl Wire {
                 return;
             };
             let mut orphan = lock(&shared);
-            let State::Orphaned(lost) = orphan.state else {
+            if orphan.state != State::Orphaned {
                 return;
-            };
-            if wire.guards.receiver_of(lost.local.ip()) == Some(None) {
+            }
+            if wire.guards.receiver_of(orphan.at_node.local.ip()) == Some(None) {
                 wire.reset_when_held(at + RETRANSMISSION, connection);
             } else {
                 orphan.reset(&wire);
@@ -275,7 +297,7 @@ impl Wire {
         let mut connection = lock(connection);
         // Bytes that a node sent before it lost its address still arrive.
         let is_for_peer =
-            matches!(connection.state, State::Orphaned(lost) if lost.is_inbound == (side == 0));
+            connection.state == State::Orphaned && connection.at_node.is_inbound == (side == 0);
         if connection.state != State::Intact && !is_for_peer {
             if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
                 self.effects.lose(number);
@@ -303,7 +325,12 @@ impl Wire {
 }
 
 impl Connections {
-    fn add(&mut self, from: SocketAddr, to: SocketAddr, node: u64) -> Arc<Mutex<Connection>> {
+    fn add(
+        &mut self,
+        ends: [SocketAddr; 2],
+        node: u64,
+        at_node: LostConnection,
+    ) -> Arc<Mutex<Connection>> {
         self.made += 1;
         let pipes = <[Pipe; 2]>::default();
         let state = State::Intact;
@@ -311,7 +338,8 @@ impl Connections {
         let connection = Connection {
             serial: self.made,
             node,
-            ends: [from, to],
+            at_node,
+            ends,
             pipes,
             state,
             broken,
@@ -429,7 +457,7 @@ impl MemoryStream {
                 }
             }
         }
-        if matches!(connection.state, State::Orphaned(_)) {
+        if connection.state == State::Orphaned {
             self.wire
                 .reset_when_held(self.wire.arrival(), Arc::downgrade(&self.connection));
             return;
@@ -485,11 +513,7 @@ impl Drop for MemoryStream {
                 || self.wire.has_dead_link(self.process.node()))
             && self.process.node() != 0
         {
-            connection.state = State::Orphaned(LostConnection {
-                local: self.local,
-                remote: self.remote,
-                is_inbound: self.side == 1,
-            });
+            connection.state = State::Orphaned;
             return;
         }
         self.launch(&mut connection, None);

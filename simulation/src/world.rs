@@ -233,6 +233,7 @@ impl World {
             ),
         );
         process.end();
+        self.wire.close_dead_listeners();
         self.links.kill(process.node());
         disk.crash(&mut self.world_rng.rng)
     }

@@ -73,6 +73,19 @@ fn a_successor_resets_the_connections_of_a_dead_node() {
 }
 
 #[test]
+fn a_successor_resets_the_connections_of_a_paused_node() {
+    let ladder = with_moving_address(PARTIES);
+    let pbx = ladder.tcp("192.0.2.1");
+    let options = pbx.request("OPTIONS", "ping").send().receives(200);
+    ladder.wait(Duration::from_secs(1));
+    ladder.while_halted(ladder.holder(), || {
+        assert!(options.is_connected());
+        ladder.wait(Duration::from_secs(5));
+        assert!(!options.is_connected());
+    });
+}
+
+#[test]
 fn a_drain_closes_its_connections_before_the_address_leaves() {
     // Version 15 records no connections, so the successor resets none.
     let ladder = Ladder::configured(1, PARTIES, |mut config| {
