@@ -127,7 +127,11 @@ impl Detector {
             .filter(|(_, frames)| *frames < 3)
             .map(|(key, frames)| (key, frames + 1));
         match self.run {
-            (Sound::Tone(index), 3..) => {
+            // Only a new tone needs three frames in a row. An Opus decoder that has missed a packet, libopus too,
+            // distorts single frames of a pure tone for seconds.
+            (Sound::Tone(index), frames)
+                if frames >= 3 || self.current(now) == Some(TONES[index].0) =>
+            {
                 *self.frames.entry(TONES[index].0).or_default() += 1;
                 self.last = Some((TONES[index].0, now));
             }
@@ -260,5 +264,17 @@ mod tests {
         );
         assert_eq!(detector.keys, ['#', '#']);
         assert_eq!(detector.current(Instant::ZERO), None);
+    }
+
+    #[test]
+    fn a_distorted_frame_costs_only_itself() {
+        let mut detector = Detector::default();
+        let music = Tone::Music.frame(FRAME);
+        detector.push(Instant::ZERO, music.repeat(3));
+        detector.push(
+            Instant::ZERO,
+            [Tone::Prompt.frame(FRAME), music].concat().repeat(4),
+        );
+        assert_eq!(detector.frames, [(Tone::Music, 5)].into());
     }
 }
