@@ -294,16 +294,18 @@ impl Invariant for CommitBeforeSend {
         if node == 0 || !(to_caller || to_callee) {
             return None;
         }
-        let number = message
-            .number
-            .filter(|number| !self.effects.is_corrupted(*number))?;
+        let number = message.number?;
+        // The BYE counts also if the network has corrupted the ACK before it.
+        if message.start == Start::Request("BYE") && self.early_acks.remove(&number).is_some() {
+            self.effects.except(number, Exception::Unresolved);
+        }
+        if self.effects.is_corrupted(number) {
+            return None;
+        }
         if crate::conversations::conversation_of(number).is_some() {
             // An emergency call tries every gateway, also those of plain calls.
             self.effects.except(number, Exception::Unavailable);
             return None;
-        }
-        if message.start == Start::Request("BYE") && self.early_acks.remove(&number).is_some() {
-            self.effects.except(number, Exception::Unresolved);
         }
         let promise = self.promise(&message, to_callee)?;
         let sender = sent.node(node)?;

@@ -9,6 +9,7 @@ use call::Phase;
 
 use super::redirects::to_and_request_uri;
 use super::{Exception, Invariant, Sent, number_of, records};
+use crate::accounts::DESK;
 use crate::conversations::NEIGHBOURS_CALL;
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
@@ -28,6 +29,12 @@ pub struct OneFinal {
     invited_as: BTreeMap<(u32, IpAddr, String), Vec<String>>,
     /// The Call-IDs under which each callee has challenged: it is invited once more, with credentials.
     challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
+    /// The source of each call's first INVITE to the registered PBX.
+    first_sources: BTreeMap<u32, IpAddr>,
+    /// The calls that have had their second try there.
+    tried_again: BTreeSet<u32>,
+    /// The Call-IDs whose INVITE has had a response other than 403, and no CANCEL.
+    reached: BTreeSet<String>,
     /// The Call-IDs of the neighbours' calls, which share one number.
     neighbours_calls: BTreeSet<String>,
     /// Emergency calls that were answered before any record showed it, with the node and its process number.
@@ -44,6 +51,9 @@ impl OneFinal {
             ended: BTreeSet::new(),
             invited_as: BTreeMap::new(),
             challenged: BTreeMap::new(),
+            first_sources: BTreeMap::new(),
+            tried_again: BTreeSet::new(),
+            reached: BTreeSet::new(),
             neighbours_calls: BTreeSet::new(),
             unrecorded: BTreeMap::new(),
         }
@@ -119,6 +129,26 @@ impl OneFinal {
         self.unrecorded.get(&number).is_some_and(|by| *by != sender)
     }
 
+    /// A registered PBX gets a second try from another address, once the first is given up (`source-addresses.md`).
+    fn note_source(&mut self, number: u32, source: IpAddr, call_id: &str) {
+        let first = *self.first_sources.entry(number).or_insert(source);
+        let mut of_call = self
+            .invited_as
+            .iter()
+            .filter(|((known, ..), _)| *known == number);
+        let last = of_call.find_map(|(_, call_ids)| call_ids.last());
+        // A response that was lost or late has not kept the node from giving up.
+        let is_given_up = last.is_some_and(|last| {
+            last != call_id
+                && (!self.reached.contains(last)
+                    || self.effects.is_harmed(number)
+                    || self.effects.lateness(number).is_some())
+        });
+        if source != first && is_given_up {
+            self.tried_again.insert(number);
+        }
+    }
+
     fn invited(
         &mut self,
         number: u32,
@@ -137,7 +167,7 @@ impl OneFinal {
         let calls = if number == NEIGHBOURS_CALL {
             self.neighbours_calls.len()
         } else {
-            1
+            1 + usize::from(self.tried_again.contains(&number))
         };
         (invited_as.len() > calls + challenged)
             .then(|| format!("{callee} was invited as {}", invited_as.join(" and ")))
@@ -161,6 +191,15 @@ impl Invariant for OneFinal {
             .filter(|number| !self.effects.is_corrupted(*number))?;
         if message.start == Start::Request("BYE") {
             self.ended.insert(message.call_id.to_owned());
+        }
+        match (message.start, message.cseq.1) {
+            (Start::Request("CANCEL"), _) | (Start::Response(403 | 487), "INVITE") => {
+                self.reached.remove(message.call_id);
+            }
+            (Start::Response(_), "INVITE") if is_callee(sent.from.ip()) => {
+                self.reached.insert(message.call_id.to_owned());
+            }
+            _ => {}
         }
         if sent.process.node() == 0 {
             if number == NEIGHBOURS_CALL && message.start == Start::Request("INVITE") {
@@ -188,6 +227,9 @@ impl Invariant for OneFinal {
                 if is_callee(sent.to.ip()) && message.to_tag.is_empty() =>
             {
                 let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
+                if uri.contains(DESK) {
+                    self.note_source(number, sent.from.ip(), message.call_id);
+                }
                 // A call that is forwarded is for another number.
                 let user = || uri.split('@').next().unwrap_or_default().to_owned();
                 let target = if to_uri == uri {
@@ -259,5 +301,27 @@ mod tests {
                 )
                 .is_some()
         );
+    }
+
+    #[test]
+    fn i13_one_second_try_from_another_address_follows_a_first_that_is_given_up() {
+        let is_allowed = |sources: &[u8], rings: bool| {
+            let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+            finals.reached.extend(rings.then(|| "a".to_owned()));
+            sources.iter().zip(["a", "b", "c"]).all(|(node, call_id)| {
+                finals.note_source(1, IpAddr::from([10, 0, 0, *node]), call_id);
+                let invite = SipText {
+                    call_id,
+                    ..message("")
+                };
+                finals
+                    .invited(1, IpAddr::from([10, 0, 2, 1]), String::new(), &invite)
+                    .is_none()
+            })
+        };
+        assert!(is_allowed(&[1, 3], false));
+        assert!(!is_allowed(&[1, 3], true));
+        assert!(!is_allowed(&[1, 1], false));
+        assert!(!is_allowed(&[1, 3, 2], false));
     }
 }

@@ -2,7 +2,7 @@
 //! line never falls, and another description has another version (RFC 3264 §8), over takeovers too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent};
@@ -13,8 +13,8 @@ use crate::sip_text::Start;
 #[derive(Debug)]
 pub struct OneOffer {
     effects: Arc<Effects>,
-    /// The SDP sent to each peer in a leg, by version.
-    legs: BTreeMap<(String, SocketAddr), BTreeMap<u64, String>>,
+    /// The SDP sent to each peer in a leg, by version. A peer's port changes with its connection.
+    legs: BTreeMap<(String, IpAddr), BTreeMap<u64, String>>,
     /// The version of each offer in an INVITE, by Call-ID and CSeq.
     offers: BTreeMap<(String, u32), u64>,
     /// The offers that got 491, by Call-ID and version.
@@ -47,12 +47,7 @@ impl OneOffer {
         }
     }
 
-    fn check_sent(
-        &mut self,
-        leg: (String, SocketAddr),
-        version: u64,
-        text: &str,
-    ) -> Option<String> {
+    fn check_sent(&mut self, leg: (String, IpAddr), version: u64, text: &str) -> Option<String> {
         let to = leg.1;
         let last_sent = self.legs.entry(leg).or_default();
         let newest = last_sent
@@ -105,7 +100,7 @@ impl Invariant for OneOffer {
         }
         // The first copy of a 200 may never have left its node. Its peer refuses later offers until it has one.
         if message.is_final_to_invite() == Some(200)
-            && let Some(last_sent) = self.legs.get_mut(&(call_id(), sent.to))
+            && let Some(last_sent) = self.legs.get_mut(&(call_id(), sent.to.ip()))
             && last_sent
                 .range(version + 1..)
                 .all(|(later, _)| self.crossed.contains(&(call_id(), *later)))
@@ -123,7 +118,7 @@ impl Invariant for OneOffer {
             message.call_id,
             if is_released_fork { message.to_tag } else { "" }
         );
-        let found = self.check_sent((leg, sent.to), version, text);
+        let found = self.check_sent((leg, sent.to.ip()), version, text);
         found.map(|found| format!("call #{number}: {found}"))
     }
 }
@@ -134,7 +129,7 @@ mod tests {
 
     #[test]
     fn i12_a_changed_description_under_an_old_version_is_found() {
-        let leg = || ("c".to_owned(), SocketAddr::from(([10, 0, 2, 1], 5060)));
+        let leg = || ("c".to_owned(), IpAddr::from([10, 0, 2, 1]));
         let mut offers = OneOffer::new(Arc::default());
         assert_eq!(offers.check_sent(leg(), 1, "a"), None);
         assert_eq!(offers.check_sent(leg(), 1, "a"), None, "a repetition");

@@ -62,8 +62,10 @@ struct Attempt {
     to_uri: String,
     at: SocketAddr,
     hops: u8,
-    /// The Contacts of its 3xx, best first.
+    /// The Contacts of all its 3xx.
     contacts_offered: Vec<String>,
+    /// Those of the last 3xx before the ACK, best first. A callee sends another only after it has given one up.
+    contacts_received: Vec<String>,
     /// Whether its 3xx was acknowledged before the next attempt, and whether it rang before that.
     acknowledged: bool,
     late: bool,
@@ -162,6 +164,7 @@ impl Chain {
             at,
             hops,
             contacts_offered: Vec::new(),
+            contacts_received: Vec::new(),
             acknowledged: false,
             late: false,
         });
@@ -242,7 +245,7 @@ impl Chain {
         let fresh =
             |contact: &&String| !self.attempts.iter().any(|attempt| attempt.uri == **contact);
         let mut good = last
-            .contacts_offered
+            .contacts_received
             .iter()
             .filter(|contact| classify(contact) != ContactClass::Untrusted)
             .filter(fresh);
@@ -315,6 +318,9 @@ impl Redirected {
             // A callee that has forgotten the call may return other Contacts the next time.
             if attempt.contacts_offered.is_empty() {
                 attempt.late = chain.rings.is_some();
+            }
+            if !attempt.acknowledged {
+                attempt.contacts_received = contacts(bytes);
             }
             let fresh = contacts(bytes)
                 .into_iter()
@@ -582,6 +588,7 @@ mod tests {
             .iter()
             .map(|contact| (*contact).to_owned())
             .collect();
+        attempt.contacts_received = attempt.contacts_offered.clone();
         attempt.acknowledged = true;
         chain
     }
