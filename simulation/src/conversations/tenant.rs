@@ -294,7 +294,9 @@ impl Tenant {
             .find(|conversation| match named {
                 Some(number) => number.conversation == conversation.id(),
                 // An emergency call names no conversation if it has the trunk's main number and the node's own offer.
-                None => is_new && message.user() == "112" && conversation.awaits_emergency_leg(),
+                None if message.user() == "112" => is_new && conversation.awaits_emergency_leg(),
+                // Nor does its transfer to the account, whose caller is the emergency number.
+                None => is_new && device == Device::Pbx && conversation.is_transferred_emergency(),
             });
         let agent = &mut self.shared.devices[device];
         match (device, conversation, called) {

@@ -137,6 +137,13 @@ impl Conversation {
             && self.legs.iter().all(|leg| leg.role != Role::Customer)
     }
 
+    /// Whether it is an emergency call on its way to the target of a transfer.
+    pub fn is_transferred_emergency(&self) -> bool {
+        self.has(Feature::Emergency)
+            && self.phase == Phase::Running
+            && (self.transfer.is_some() || self.route.as_ref().is_some_and(|route| route.index > 0))
+    }
+
     /// The set-up fees of the carriers' legs so far.
     pub fn fees(&self) -> u64 {
         self.legs

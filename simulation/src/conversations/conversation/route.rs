@@ -164,8 +164,17 @@ pub(in crate::conversations) fn may_use_channel(conversation: &Conversation, now
         // The cluster may learn of the end only when a transaction times out.
         Phase::Over(at) => {
             let is_disturbed = conversation.verdict.disturbed_at >= Some(at);
-            now < at.max(conversation.outage_end.unwrap_or(at))
-                + Duration::from_secs(if is_disturbed { 40 } else { 1 })
+            // If its CANCEL or its answer was lost in a long outage, a call rings on in the cluster.
+            let has_unanswered_leg = conversation
+                .legs
+                .iter()
+                .any(|leg| leg.confirmed_at.is_none());
+            let noticed = match conversation.outage_end {
+                Some(end) if has_unanswered_leg => end + DEFAULT_RING,
+                Some(end) => end,
+                None => at,
+            };
+            now < at.max(noticed) + Duration::from_secs(if is_disturbed { 40 } else { 1 })
         }
     }
 }
@@ -403,6 +412,8 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
 
 /// The time for which a queue's agent is busy at first.
 const AGENT_BUSY: Duration = Duration::from_secs(2);
+/// The default of `timers.ring`.
+const DEFAULT_RING: Duration = Duration::from_secs(60);
 const BOT_DURATION: Duration = Duration::from_secs(4);
 const KEY_REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// A takeover repeats a second of a prompt, and what was played while its position was being committed.

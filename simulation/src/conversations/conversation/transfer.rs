@@ -185,9 +185,25 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
         return;
     };
     transfer.is_accepted = true;
+    // A flow takes an order only while it calls nobody. So if its own person rings by now, the order's target has failed
+    // and the next step has followed.
+    let person = conversation
+        .route
+        .as_ref()
+        .map(|route| Role::Staff(route.index));
+    let has_flow_continued = transfer.route.is_some()
+        && conversation.legs.iter().any(|leg| {
+            Some(leg.role) == person
+                && leg.phone.began >= transfer.began
+                && leg.phone.is_live()
+                && !leg.phone.is_up()
+        });
     match transfer.transferor {
         None if conversation.partner.is_some() && transfer.route.is_some() => {
             transfer.transferor = conversation.partner
+        }
+        None if has_flow_continued => {
+            fail_transfer(conversation, cx, &Failure::silent("its flow continues"))
         }
         None => switch_route(conversation, cx),
         // A transferor that leaves before a REFER has been passed on would end the call.
