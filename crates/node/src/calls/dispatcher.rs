@@ -131,6 +131,13 @@ impl Dispatcher {
         lock(&self.common.directory).ids()
     }
 
+    /// The calls that have an armed timer.
+    pub(crate) fn with_timers(&self) -> Vec<CallId> {
+        self.threads()
+            .flat_map(|calls| calls.wheel.calls())
+            .collect()
+    }
+
     /// The number of armed timers.
     pub(crate) fn timers(&self) -> usize {
         self.threads().map(|calls| calls.wheel.len()).sum()

@@ -362,6 +362,15 @@ impl NodeHandle {
         ]
     }
 
+    /// The calls of which this node keeps an actor, a timer or a media session.
+    pub fn kept_calls(&self) -> BTreeSet<CallId> {
+        let calls = &self.parts.calls;
+        let mut kept = BTreeSet::from_iter(calls.ids());
+        kept.extend(calls.with_timers());
+        kept.extend(calls.common.sessions.calls());
+        kept
+    }
+
     /// Ends a call on behalf of an operator, on whichever node it runs. False if no node has it, or that node is
     /// unreachable.
     pub fn hang_up(&self, call: CallId) -> bool {

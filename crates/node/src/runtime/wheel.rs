@@ -50,6 +50,12 @@ impl Wheel {
         lock(&self.set).deadlines.len()
     }
 
+    /// The calls that have a deadline.
+    pub(crate) fn calls(&self) -> Vec<CallId> {
+        let set = lock(&self.set);
+        set.deadlines.iter().map(|(_, call)| *call).collect()
+    }
+
     /// Calls `fire` for every call whose deadline has passed, then sleeps until the next one. Never returns.
     pub(crate) async fn run(
         self: Arc<Wheel>,

@@ -213,6 +213,14 @@ impl MediaSessions {
         lock(&self.handles).is_empty()
     }
 
+    /// The calls that have a session.
+    pub(crate) fn calls(&self) -> Vec<::call::CallId> {
+        lock(&self.handles)
+            .values()
+            .map(|handle| handle.session().call)
+            .collect()
+    }
+
     /// The number of sessions.
     pub(crate) fn len(&self) -> usize {
         lock(&self.handles).len()
