@@ -5,6 +5,9 @@ mod options;
 mod tally;
 
 use std::process::Stdio;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use self::bug::Bug;
@@ -14,7 +17,7 @@ use crate::nextest::{self, TEST_RUN_FAILED, Tests};
 use crate::shell::{self, Failure, PROFILE, Run};
 use crate::source::Source;
 
-/// Tries the selected bugs one after the other, until the budget is spent.
+/// Tries the selected bugs on all cores, until the budget is spent.
 pub fn run(options: &Options) -> Result<(), Failure> {
     nextest::build()?;
     let listing = simulation("plants").read()?;
@@ -24,6 +27,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     }
     let museum = Museum {
         options,
+        at_once: options.jobs().min(bugs.len()),
         started: shell::now(),
     };
     let mut tally = Tally::new(bugs.len());
@@ -31,21 +35,36 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         "{:18}{:32} {:>6} {:>6} {:>7}  caught by",
         "", "bug", "seed", "seeds", "CPU s"
     );
-    for (index, bug) in bugs.iter().enumerate() {
-        if museum.time_left() == Some(Duration::ZERO) {
-            break;
+    let next = AtomicUsize::new(0);
+    let work = |trials: mpsc::Sender<_>| {
+        while museum.time_left() != Some(Duration::ZERO)
+            && let Some(bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed))
+        {
+            // The receiver is gone after an error.
+            if trials.send((bug, museum.try_bug(bug))).is_err() {
+                return;
+            }
         }
-        let trial = museum.try_bug(bug)?;
-        for row in trial.rows.lines() {
-            println!(
-                "{:>3}/{:<3} {:>6} s  {row}",
-                index + 1,
-                bugs.len(),
-                museum.started.elapsed().as_secs()
-            );
+    };
+    thread::scope(|scope| -> Result<(), Failure> {
+        let (sender, trials) = mpsc::channel();
+        for sender in vec![sender; museum.at_once] {
+            scope.spawn(move || work(sender));
         }
-        tally.add(bug.name, trial.verdict);
-    }
+        for (index, (bug, trial)) in trials.into_iter().enumerate() {
+            let trial = trial?;
+            for row in trial.rows.lines() {
+                println!(
+                    "{:>3}/{:<3} {:>6} s  {row}",
+                    index + 1,
+                    bugs.len(),
+                    museum.started.elapsed().as_secs()
+                );
+            }
+            tally.add(bug.name, trial.verdict);
+        }
+        Ok(())
+    })?;
     println!("\n{tally}");
     tally.result()
 }
@@ -58,6 +77,8 @@ pub fn all() -> Result<(), Failure> {
 /// One run of the command.
 struct Museum<'a> {
     options: &'a Options,
+    /// The number of bugs that are tried in parallel.
+    at_once: usize,
     started: Instant,
 }
 
@@ -116,7 +137,7 @@ impl Museum<'_> {
     fn simulate(&self, bug: &str) -> Result<Trial, Failure> {
         let mut run = simulation("museum")
             .args(["--rows-only", bug])
-            .args(self.options.for_simulation());
+            .args(self.options.for_simulation(self.at_once));
         if let Some(left) = self.time_left() {
             // The option must be above zero.
             let minutes = left.as_secs_f64().max(0.001) / 60.0;

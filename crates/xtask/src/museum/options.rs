@@ -14,7 +14,7 @@ pub struct Options {
     /// Stops this long after the build, such as 90s, 10m or 2h. The commit determines which bug comes first.
     #[arg(long, value_name = "TIME", value_parser = parse_budget)]
     pub budget: Option<Duration>,
-    /// The number of seeds that run at once. Default: one for each core.
+    /// The number of worlds or tests that run at once. Default: one for each core.
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
     /// The number of seeds after which a bug counts as missed. Default: 1000.
@@ -26,9 +26,13 @@ pub struct Options {
 }
 
 impl Options {
-    /// The options that are passed on to `banyan-sim museum`.
-    pub(super) fn for_simulation(&self) -> Vec<String> {
-        let jobs = self.jobs.map_or_else(shell::cores, usize::from);
+    pub(super) fn jobs(&self) -> usize {
+        self.jobs.map_or_else(shell::cores, usize::from)
+    }
+
+    /// The options that are passed on to each of `at_once` runs of `banyan-sim museum`.
+    pub(super) fn for_simulation(&self, at_once: usize) -> Vec<String> {
+        let jobs = self.jobs() / at_once;
         let mut arguments = vec!["--jobs".to_owned(), jobs.to_string()];
         if let Some(seeds_max) = self.seeds_max {
             arguments.extend(["--seeds-max".to_owned(), seeds_max.to_string()]);
