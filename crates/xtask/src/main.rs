@@ -10,6 +10,7 @@ mod check;
 mod compare;
 mod compose;
 mod corpus;
+mod cpu;
 mod demo;
 mod ebpf;
 mod fuzz;

@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::cpu;
+
 /// One command to run at the root of the repository.
 #[derive(Debug)]
 pub struct Run {
@@ -75,13 +77,14 @@ impl Run {
     pub fn run(&self) -> Result<(), Failure> {
         note(&format!("$ {}", self.line()));
         let mut command = self.command();
-        if let Some((output, errors)) = Background::output().zip(Background::output()) {
-            command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        }
-        let status = command
-            .status()
-            .map_err(|error| self.spawn_failure(error))?;
-        self.check_status(status)
+        let status = match Background::output().zip(Background::output()) {
+            Some((output, errors)) => {
+                command.stdin(Stdio::null()).stdout(output).stderr(errors);
+                command.spawn().and_then(cpu::wait_in_background)
+            }
+            None => command.status(),
+        };
+        self.check_status(status.map_err(|error| self.spawn_failure(error))?)
     }
 
     /// Runs the command and returns what it wrote to standard output; its errors go to ours.

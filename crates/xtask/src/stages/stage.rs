@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::history::History;
 use crate::junit::Outcome;
 use crate::shell::{self, Background, Failure};
-use crate::{nextest, reports};
+use crate::{cpu, nextest, reports};
 
 /// One stage of a suite.
 pub struct Stage {
@@ -24,6 +24,7 @@ impl Stage {
     /// Runs it in this thread and records the result.
     pub fn run(self, history: Option<&History>) -> Report {
         let started = shell::now();
+        let cpu_before = cpu::used(self.mode.is_background());
         let mut log = None;
         let mut result = if self.mode.is_background() {
             let path = log.insert(reports::folder().join(format!("{}.log", self.name)));
@@ -68,6 +69,7 @@ impl Stage {
             name: self.name,
             verdict,
             duration,
+            cpu: cpu::used(self.mode.is_background()).saturating_sub(cpu_before),
             tests: nextest::take_outcomes(),
         }
     }
@@ -95,6 +97,7 @@ pub struct Report {
     pub name: &'static str,
     pub verdict: Verdict,
     pub duration: Duration,
+    pub cpu: Duration,
     pub tests: Vec<Outcome>,
 }
 
@@ -105,6 +108,7 @@ impl Report {
             name,
             verdict,
             duration: Duration::ZERO,
+            cpu: Duration::ZERO,
             tests: Vec::new(),
         }
     }

@@ -20,19 +20,20 @@ pub fn slowest(reports: &[Report]) -> String {
     text
 }
 
-/// The result and duration of each stage.
+/// The result, duration and CPU time of each stage. Stages overlap, so only the CPU times add up.
 pub fn table(command: &str, reports: &[Report], total: Duration) -> String {
-    let row = |name: &str, label: &str, duration: Duration| {
+    let row = |name: &str, label: &str, duration: Duration, cpu: Duration| {
         format!(
-            "  {name:<14} {label:<8} {:>7.1} s\n",
-            duration.as_secs_f64()
+            "  {name:<14} {label:<8} {:>7.1} s {:>8.1} s of CPU\n",
+            duration.as_secs_f64(),
+            cpu.as_secs_f64()
         )
     };
     let mut text = format!("\ncargo xtask {command}\n");
     for report in reports {
         text += &match &report.verdict {
             Verdict::NotRun { needs } => format!("  {:<14} not run: needs {needs}\n", report.name),
-            verdict => row(report.name, verdict.label(), report.duration),
+            verdict => row(report.name, verdict.label(), report.duration, report.cpu),
         };
     }
     let label = if reports.iter().all(Report::passed) {
@@ -40,7 +41,8 @@ pub fn table(command: &str, reports: &[Report], total: Duration) -> String {
     } else {
         "FAILED"
     };
-    text + &row("total", label, total)
+    let cpu = reports.iter().map(|report| report.cpu).sum();
+    text + &row("total", label, total, cpu)
 }
 
 /// Every failed stage and test, with the command that reruns it. `xtask` is the beginning of those commands.
@@ -129,6 +131,7 @@ mod tests {
         vec![
             Report {
                 duration: Duration::from_millis(1_500),
+                cpu: Duration::from_millis(2_800),
                 ..Report::new("build", Verdict::Passed)
             },
             Report::new(
@@ -141,6 +144,7 @@ mod tests {
             Report::new("unit", Verdict::NotRun { needs: "packages" }),
             Report {
                 tests,
+                cpu: Duration::from_millis(400),
                 ..Report::new(
                     "kernel",
                     Verdict::Failed {
@@ -181,11 +185,11 @@ FAILED test b::slow
     fn the_table_shows_each_stage_and_the_total() {
         let expected = "
 cargo xtask test
-  build          ok           1.5 s
-  packages       FAILED       0.0 s
+  build          ok           1.5 s      2.8 s of CPU
+  packages       FAILED       0.0 s      0.0 s of CPU
   unit           not run: needs packages
-  kernel         FAILED       0.0 s
-  total          FAILED       3.5 s
+  kernel         FAILED       0.0 s      0.4 s of CPU
+  total          FAILED       3.5 s      3.2 s of CPU
 ";
         assert_eq!(
             table("test", &reports(), Duration::from_millis(3_500)),
