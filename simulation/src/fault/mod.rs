@@ -9,6 +9,7 @@ mod operator;
 mod schedule;
 mod shards;
 mod sites;
+mod storm;
 mod wan;
 
 use std::fmt;
@@ -18,7 +19,8 @@ use machine::Instant;
 pub use effects::{Adoption, Effects};
 pub use inject::perform;
 pub use injector::Injector;
-pub use schedule::{draw, draw_only, is_busy};
+pub use schedule::{draw, draw_for_service, draw_only, is_busy};
+pub use storm::storm_start;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use machine::{Instant, Rng};
 
-use super::{Fault, Kind, Who, wan};
+use super::{Fault, Kind, Who, storm, wan};
 use crate::plan::{CALM, FIRST, Plan};
+use crate::variety::Homes;
 
-/// The fault profile of a run. Many faults excuse nearly any failed call; a light profile excuses none.
+/// The fault profile of a storm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Profile {
     /// Many faults, of any kinds.
     Heavy,
     /// A few.
     Light,
-    /// Only operator orders, among many calls: no lost call is excused.
+    /// Only operator orders, among many calls.
     Orders,
     /// The kinds that seldom take effect.
     Rare,
@@ -67,6 +68,32 @@ pub fn draw(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
     faults.extend(shard_faults(plan));
     faults.extend(site_faults(plan));
     faults.sort_by_key(|fault| (fault.from, fault.kind));
+    faults
+}
+
+/// The faults of a service world: one, or two with the time to recover between them.
+pub fn draw_for_service(rng: &mut Rng, plan: &Plan) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    let mut from = FIRST + Duration::from_millis(500 + rng.below(7_000));
+    while faults.len() < 2 && from + Duration::from_secs(2) < CALM {
+        let kind = match OF_SERVICE[rng.below(OF_SERVICE.len() as u64) as usize] {
+            _ if rng.below(3) == 0 => Kind::Crash,
+            Kind::TcpReset if !plan.has_streams() => Kind::Crash,
+            kind => kind,
+        };
+        let mut fault = fault(rng, plan, kind, from);
+        // Conversations can aim their steps at the death of the holder.
+        if matches!(fault.who, Who::Node(_)) && plan.variety.homes == Homes::Floating {
+            fault.who = Who::Holder;
+        }
+        faults.push(fault);
+        // A stopping node may wait for ringing calls until the faults are over.
+        if kind == Kind::Restart {
+            break;
+        }
+        let settled = storm::settled_after(&fault).expect("its kind is within the promise");
+        from = settled + Duration::from_millis(1_000 + rng.below(3_000));
+    }
     faults
 }
 
@@ -410,6 +437,28 @@ const SITES: u64 = 0x0051_7E50_0051_7E50;
 /// The maximum number of fault series in a run.
 const SERIES_MAX: u64 = 34;
 const LIGHT_SERIES_MAX: u64 = 2;
+/// The faults of service worlds, besides crashes.
+const OF_SERVICE: [Kind; 19] = [
+    Kind::CrashAtSync,
+    Kind::GuardMute,
+    Kind::Isolation,
+    Kind::LeaderDeposed,
+    Kind::ShortPause,
+    Kind::LongPause,
+    Kind::Restart,
+    Kind::DrainAndResume,
+    Kind::DeadLink,
+    Kind::MemberAdded,
+    Kind::MemberRemoved,
+    Kind::DiskLost,
+    Kind::SlowDisk,
+    Kind::DiskFull,
+    Kind::ClockJump,
+    Kind::Loss,
+    Kind::Duplication,
+    Kind::Reordering,
+    Kind::TcpReset,
+];
 const ORDERS: [Kind; 3] = [Kind::DrainAndResume, Kind::Restart, Kind::MemberRemoved];
 /// Separate groups, since faults that kill nodes leave no target for the others.
 const RARE: [&[Kind]; 2] = [

@@ -6,7 +6,7 @@ use std::time::Duration;
 use machine::{Instant, Rng};
 use peer::Mix;
 
-use super::{CALM, Cut, FIRST, Placed, Plan, SALT};
+use super::{CALM, Cut, FIRST, Placed, Plan, SALT, WorldKind};
 use crate::conversations;
 use crate::deployment::Deployment;
 use crate::fault::{self, Kind};
@@ -19,6 +19,7 @@ impl Plan {
     pub(super) fn draw(seed: u64, cut: &Cut) -> Plan {
         let mut rng = Rng::from_u64(seed ^ SALT);
         let mut options = Rng::from_u64(seed ^ OPTIONS);
+        let is_service = is_service(seed, cut);
         let nodes = nodes(seed, cut, &mut rng, &mut options);
         let homes = 1 + rng.below(4) as u8;
         let glare = if rng.below(4) == 0 { 0.6 } else { 0.0 };
@@ -62,6 +63,7 @@ impl Plan {
             redirects::widen(&mut plan);
         }
         plan.faults = match cut.only {
+            None if is_service => fault::draw_for_service(&mut rng, &plan),
             None => fault::draw(&mut rng, &plan),
             Some(kind) => {
                 plan.restrict_to(kind, cut.faults.as_ref().is_some_and(BTreeSet::is_empty));
@@ -88,7 +90,7 @@ impl Plan {
         }
         plan.add_registered_pbx();
         redirects::assign_contacts(&mut plan);
-        let busy = cut.only.is_none() && fault::is_busy(&plan);
+        let busy = cut.only.is_none() && !is_service && fault::is_busy(&plan);
         if busy {
             plan.limit = 1_000;
         }
@@ -100,23 +102,34 @@ impl Plan {
         plan.schedule_calls(&mut rng, rate_factor);
         plan.homes = plan.variety.floating(homes);
         if cut.only.is_none() || cut.conversations {
-            conversations::draw(&mut plan);
+            conversations::draw(&mut plan, is_service);
         }
         if cut.only.is_none() {
             plan.keep_floating(&mut options);
             plan.crowd_ports(&mut options);
         }
-        plan.calm = plan
-            .faults
-            .iter()
-            .map(|fault| fault.until)
-            .fold(CALM, Instant::max);
+        plan.end_fault_phase(is_service);
         // An older program has none of these settings.
         if cut.only.is_none() && !has_old_program && !plan.old {
             limits::draw(&mut plan);
             plan.add_third_hosts();
         }
         plan
+    }
+
+    /// Sets when faults and new calls stop. A service world needs no calls long after its last fault.
+    fn end_fault_phase(&mut self, is_service: bool) {
+        let last = self
+            .faults
+            .iter()
+            .map(|fault| fault.until)
+            .fold(FIRST, Instant::max);
+        self.calm = if is_service {
+            last + Duration::from_secs(2)
+        } else {
+            last.max(CALM)
+        };
+        self.calls.retain(|call| call.at < self.calm);
     }
 
     /// Appends the PBX that registers to the callees, after the targets of gateways and redirects.
@@ -288,12 +301,18 @@ impl Plan {
     }
 }
 
+/// Whether the world has one fault at a time. `only` draws a series of its own.
+fn is_service(seed: u64, cut: &Cut) -> bool {
+    cut.only.is_none() && cut.kind.unwrap_or(WorldKind::of(seed)) == WorldKind::Service
+}
+
 /// Draws the number of nodes that found the cluster.
 fn nodes(seed: u64, cut: &Cut, rng: &mut Rng, options: &mut Rng) -> u64 {
     let few = if rng.below(8) == 0 { 5 } else { 3 };
     // More nodes than voters: expensive, so rare, and not among the suite's hundred seeds.
     cut.nodes.unwrap_or(match options.below(64) {
         _ if cut.only.is_some_and(Kind::needs_shards) => 6,
+        ..4 if is_service(seed, cut) => 6,
         0 if seed > 100 => 9,
         1 if seed > 100 => 15,
         _ => few,

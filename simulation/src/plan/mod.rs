@@ -4,6 +4,7 @@ mod addresses;
 mod draw;
 mod node_config;
 mod resources;
+mod world_kind;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,6 +29,7 @@ pub use addresses::{
     other_stranger, sip_of, stranger,
 };
 pub(crate) use node_config::config;
+pub use world_kind::WorldKind;
 
 /// The plan of a run.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -115,6 +117,8 @@ pub struct Placed {
 pub struct Cut {
     /// The stored plan that takes the place of a drawn one, with its name or path. The seed then varies only its timing.
     pub stored: Option<(String, Box<Plan>)>,
+    /// The kind of world, overriding the seed.
+    pub kind: Option<WorldKind>,
     /// Only these faults, by their indexes.
     pub faults: Option<BTreeSet<usize>>,
     /// Only these parts of the conversations, by their indexes.

@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::Cut;
 use crate::fault::Kind;
 use crate::manners::Choice;
+use crate::plan::WorldKind;
 use crate::stored::Stored;
 
 /// The options that follow the command.
@@ -101,6 +102,11 @@ impl Arguments {
         if cut.stored.is_some() && (cut.only.is_some() || cut.nodes.is_some()) {
             eprintln!("--only and --nodes are ignored with --plan; edit its file instead");
         }
+        if cut.kind.is_some() && (cut.stored.is_some() || cut.only.is_some()) {
+            eprintln!(
+                "--kind is ignored with --plan and --only; their faults decide how calls are judged"
+            );
+        }
         Some(read)
     }
 
@@ -158,6 +164,7 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
         }
         "--faults" => cut.faults = Some(read_indexes(value)?),
         "--parts" => cut.parts = Some(read_indexes(value)?),
+        "--kind" => cut.kind = Some(WorldKind::named(value)?),
         "--only" => cut.only = Some(Kind::named(value)?),
         "--manner" => cut.manner = Some(Choice::named(value)?),
         "--nodes" => {
@@ -209,6 +216,7 @@ pub fn cut_options(cut: &Cut) -> Vec<String> {
         |name: &str, value: Option<String>| value.map(|value| vec![name.to_owned(), value]);
     let options = [
         option("--plan", cut.stored.as_ref().map(|(name, _)| name.clone())),
+        option("--kind", cut.kind.map(|kind| kind.name().to_owned())),
         option("--only", cut.only.map(|kind| kind.to_string())),
         option("--manner", cut.manner.map(|manner| manner.to_string())),
         cut.conversations
@@ -246,6 +254,7 @@ mod tests {
         for line in [
             "--faults 0,3 --calls 7",
             "--only crash --faults none",
+            "--kind storm",
             "--manner fork",
             "--manner rude --calls 2",
             "--calls 1",

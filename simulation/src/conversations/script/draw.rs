@@ -14,16 +14,18 @@ use crate::services::{Health, Service};
 use crate::variety::Homes;
 
 /// Adds them to the plan.
-pub(crate) fn draw(plan: &mut Plan) {
+pub(crate) fn draw(plan: &mut Plan, is_service: bool) {
     let mut generator = Generator {
         rng: Rng::from_u64(plan.seed ^ SALT),
         plan,
+        is_service,
     };
+    let count = if is_service { 2 } else { 6 };
     let enabled = generator.enabled();
     let mut tenants = Vec::new();
     let mut next_id = 0;
-    while next_id < CONVERSATIONS {
-        let end = CONVERSATIONS.min(next_id + 1 + generator.rng.below(3) as u8);
+    while next_id < count {
+        let end = count.min(next_id + 1 + generator.rng.below(3) as u8);
         let mut tenant = generator.tenant(&enabled);
         tenant.conversations = (next_id..end)
             .map(|id| generator.conversation(id, &enabled))
@@ -57,6 +59,8 @@ pub(crate) fn draw(plan: &mut Plan) {
 struct Generator<'a> {
     rng: Rng,
     plan: &'a Plan,
+    /// Whether the world has few faults, which its few conversations should meet.
+    is_service: bool,
 }
 
 impl Generator<'_> {
@@ -127,6 +131,7 @@ impl Generator<'_> {
         // Some are established when the first fault begins, and some begin after the last.
         let at = match self.rng.below(3) {
             0 => FIRST - self.millis(1_500),
+            _ if self.is_service => FIRST + self.millis(self.first_fault_ms() + 1_000),
             _ => FIRST + self.millis(self.plan.calm.since(FIRST).as_millis() as u64 + 6_000),
         };
         let mut script = Script {
@@ -334,6 +339,12 @@ impl Generator<'_> {
         outages
     }
 
+    /// The time from the first call to the first fault.
+    fn first_fault_ms(&self) -> u64 {
+        let first = self.plan.faults.first().expect("a service world has one");
+        first.from.since(FIRST).as_millis() as u64
+    }
+
     fn server(&mut self) -> IpAddr {
         let home = self.rng.below(u64::from(self.plan.homes.max(1))) as u8;
         self.plan
@@ -346,7 +357,6 @@ impl Generator<'_> {
     }
 }
 
-const CONVERSATIONS: u8 = 6;
 /// The time within which the actions of a conversation are due.
 const ACTIONS: Duration = Duration::from_secs(16);
 /// The longest time between two callers who are sent to one shard.
