@@ -191,8 +191,13 @@ impl RtpNetwork {
                     reception.receive(now);
                 }
             }
-            // A corrupted packet has no valid label.
-            None => {}
+            // Only conversations send RTP without a label. RTCP has types from 192 to 223 (RFC 5761 §4).
+            None if matches!(bytes, [_, 192..=223, ..]) => {}
+            None => {
+                let description =
+                    format!("call #{number} receives RTP of a conversation at {local} from {from}");
+                received.misdirected.push((now, number, description));
+            }
             Some(label) => {
                 let ms = now.as_nanos() / 1_000_000;
                 let description = format!(

@@ -15,6 +15,7 @@ use machine::museum::planted;
 
 use crate::deployment::is_server;
 use crate::fault::Kind;
+use crate::invariants::Exception;
 use crate::network::{Hop, InTransit, Wire, lock, wake};
 use crate::plan::node_at;
 use crate::process::Process;
@@ -90,12 +91,8 @@ impl Segment {
     pub(crate) fn note_delay(&self, wire: &Wire) {
         wire.effects.count(Kind::DeadLink);
         lock(&self.connection).interrupt_calls(wire);
-        if let Some(number) = self
-            .bytes
-            .as_ref()
-            .and_then(|bytes| SipText::read(bytes)?.number)
-        {
-            wire.effects.lose(number);
+        if let Some(bytes) = &self.bytes {
+            wire.lose_with_connection(bytes);
         }
     }
 
@@ -138,8 +135,9 @@ impl Connection {
     /// Marks the calls with requests pending on it as interrupted.
     fn interrupt_calls(&self, wire: &Wire) {
         let lost = lock(&wire.connections).lost(self.serial);
-        for number in lost {
-            wire.effects.interrupt(number);
+        for (number, method) in lost {
+            wire.effects
+                .lose(wire.clock.now(), number, &method, Exception::ConnectionLost);
         }
     }
 
@@ -292,6 +290,20 @@ impl Wire {
         self.schedule(at, Box::new(retransmit));
     }
 
+    /// Records that the message in these bytes may never arrive.
+    fn lose_with_connection(&self, bytes: &[u8]) {
+        if let Some(message) = SipText::read(bytes)
+            && let Some(number) = message.number
+        {
+            self.effects.lose(
+                self.clock.now(),
+                number,
+                message.cseq.1,
+                Exception::ConnectionLost,
+            );
+        }
+    }
+
     /// Delivers the bytes of a segment.
     fn deliver_bytes(&self, connection: &Mutex<Connection>, side: usize, bytes: &[u8]) {
         let mut connection = lock(connection);
@@ -299,9 +311,7 @@ impl Wire {
         let is_for_peer =
             connection.state == State::Orphaned && connection.at_node.is_inbound == (side == 0);
         if connection.state != State::Intact && !is_for_peer {
-            if let Some(number) = SipText::read(bytes).and_then(|message| message.number) {
-                self.effects.lose(number);
-            }
+            self.lose_with_connection(bytes);
             return;
         }
         if let Some(message) = SipText::read(bytes) {
@@ -374,12 +384,12 @@ impl Connections {
     }
 
     /// The calls with requests pending on a lost connection.
-    fn lost(&mut self, serial: u64) -> Vec<u32> {
+    fn lost(&mut self, serial: u64) -> Vec<(u32, String)> {
         let lost = self
             .pending
-            .values()
-            .filter(|(_, on)| *on == serial)
-            .map(|(number, _)| *number)
+            .iter()
+            .filter(|(_, (_, on))| *on == serial)
+            .map(|((.., method), (number, _))| (*number, method.clone()))
             .collect();
         self.pending.retain(|_, (_, on)| *on != serial);
         lost
@@ -444,18 +454,13 @@ impl MemoryStream {
     fn record_dropped(&self, connection: &mut Connection, bytes: &[u8]) {
         let message = SipText::read(bytes);
         let number = message.as_ref().and_then(|message| message.number);
-        if let Some(number) = number {
-            self.wire.effects.lose(number);
-            if self.process.node() == 0 {
-                let effects = &self.wire.effects;
-                match message.map(|message| message.start) {
-                    Some(Start::Request("BYE")) => effects.lose_bye(number),
-                    Some(Start::Request("INFO")) => {
-                        effects.lose_info(self.wire.clock.now(), number)
-                    }
-                    _ => {}
-                }
-            }
+        self.wire.lose_with_connection(bytes);
+        let is_bye = message.is_some_and(|message| message.start == Start::Request("BYE"));
+        if is_bye
+            && self.process.node() == 0
+            && let Some(number) = number
+        {
+            self.wire.effects.lose_bye(number);
         }
         if connection.state == State::Orphaned {
             self.wire

@@ -1,5 +1,6 @@
 //! Whether faults disturb the world. The oracle's deadlines run only while they don't.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use machine::Instant;
@@ -9,13 +10,17 @@ use crate::fault::{Fault, Kind, Who};
 use crate::members::Members;
 use crate::plan::Plan;
 use crate::services::{Health, Service};
+use crate::world::DETECT;
 
 /// The faults and outages of a world so far.
 pub(super) struct Conditions {
     faults: Vec<Fault>,
     outages: Vec<Outage>,
-    /// The last moment at which a fault lasted, or the cluster changed or lacked a holder for a floating home.
-    fault_at: Option<Instant>,
+    /// The times in which a fault lasted, or the cluster changed or lacked a holder for a floating home, each with its recovery.
+    disturbances: Vec<Range<Instant>>,
+    /// The time for which no node was ready, since the first fault.
+    outage: Duration,
+    observed_at: Instant,
     /// The id and process number of each ready node, its leader, and the sum of the epochs of all homes.
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
@@ -29,7 +34,9 @@ impl Conditions {
         Conditions {
             faults: plan.faults.clone(),
             outages: plan.outages.clone(),
-            fault_at: None,
+            disturbances: Vec::new(),
+            outage: Duration::ZERO,
+            observed_at: Instant::ZERO,
             cluster: Vec::new(),
             changes: Vec::new(),
             calendar_since: None,
@@ -66,8 +73,15 @@ impl Conditions {
             .any(|fault| fault.from <= now && !is_harmless(fault));
         let has_changed = cluster != self.cluster || cluster.is_empty() || !is_serving;
         if has_begun && has_changed || self.faults.iter().any(|fault| disturbs(fault, now)) {
-            self.fault_at = Some(now);
+            match self.disturbances.last_mut() {
+                Some(last) if now <= last.end => last.end = now + RECOVERY,
+                _ => self.disturbances.push(now..now + RECOVERY),
+            }
         }
+        if has_begun && cluster.is_empty() {
+            self.outage += now.since(self.observed_at);
+        }
+        self.observed_at = now;
         if cluster != self.cluster {
             self.changes.push(now);
         }
@@ -76,7 +90,7 @@ impl Conditions {
 
     /// Whether the cluster has had the time to recover from the last fault. A node may be down meanwhile.
     pub fn is_calm(&self, now: Instant) -> bool {
-        self.fault_at.is_none_or(|at| now.since(at) > RECOVERY)
+        self.disturbances.last().is_none_or(|last| now > last.end)
     }
 
     /// Whether a fault of one of these kinds lasted at some time of an interval.
@@ -96,22 +110,32 @@ impl Conditions {
 
     /// Whether a call that began at this time is timed by wall clocks, and one of those has been set.
     pub fn is_timed_by_wrong_clock(&self, began: Instant) -> bool {
-        self.calendar_since.is_none_or(|since| began < since)
-            && self
-                .faults
-                .iter()
-                .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
+        self.calendar_since.is_none_or(|since| began < since) && self.has_wrong_clock()
     }
 
-    /// Whether nothing worse than the death of nodes happened in an interval, or shortly before it.
-    pub fn had_only_deaths(&self, from: Instant, until: Instant) -> bool {
-        let mut faults = self
-            .faults
+    /// The disturbance that may have delayed a message of this time, or else an empty range there.
+    pub fn disturbance_at(&self, at: Instant) -> Range<Instant> {
+        // A pause or a partition shows only when it is detected, and a retransmission may follow the recovery.
+        let mut all = self.disturbances.iter();
+        match all.find(|span| (span.start - DETECT..span.end + RECOVERY).contains(&at)) {
+            Some(span) => span.start.min(at)..span.end + RECOVERY,
+            None => at..at,
+        }
+    }
+
+    /// The time that may be missing from a bill: only wall clocks that agree can measure an outage of all nodes (I-77).
+    pub fn disputed_outage(&self) -> Duration {
+        if self.has_wrong_clock() {
+            self.outage
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn has_wrong_clock(&self) -> bool {
+        self.faults
             .iter()
-            .filter(|fault| fault.from <= until && from <= end_of(fault) + RECOVERY);
-        faults.all(|fault| {
-            is_harmless(fault) || matches!(fault.kind, Kind::Crash | Kind::CrashAtSync)
-        })
+            .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
     }
 
     /// The health of a service; `None` stands for the recorders.
@@ -154,18 +178,7 @@ impl Conditions {
 
 /// Faults that the parties of conversations must not notice.
 const fn is_harmless(fault: &Fault) -> bool {
-    fault.kind.needs_names()
-        || matches!(fault.who, Who::Peer(_))
-        || matches!(
-            fault.kind,
-            Kind::Reapplication
-                | Kind::LimitLowered
-                | Kind::Overload
-                | Kind::ClockDrift
-                | Kind::ClockJump
-                | Kind::ClockWrong
-                | Kind::Duplication
-        )
+    fault.kind.needs_names() || matches!(fault.who, Who::Peer(_)) || fault.kind.is_unnoticed()
 }
 
 fn disturbs(fault: &Fault, now: Instant) -> bool {

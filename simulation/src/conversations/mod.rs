@@ -234,11 +234,8 @@ impl Conversations {
             for exception in &verdict.exceptions {
                 world.effects.except(number, *exception);
             }
-            // A call with a corrupted message is counted as an exception. Pauses and balances hold for it too.
             for (at, clause, found) in &verdict.violations {
-                if !world.effects.is_corrupted(number)
-                    || [oracle::PAUSED, oracle::BALANCE].contains(clause)
-                {
+                if !world.effects.is_corrupted(number) || oracle::UNCONDITIONAL.contains(clause) {
                     oracle.found(*at, clause, format!("call #{number}: {found}"));
                 }
             }

@@ -10,8 +10,8 @@ use machine::Instant;
 use super::Kind;
 use super::delivery::Delivery;
 use crate::invariants::Exception;
-use crate::plan::is_caller;
-use crate::sip_text::{header, number_in};
+use crate::plan::{FIRST, is_caller};
+use crate::sip_text::{SipText, header, number_in};
 
 /// The number of effects of each kind of fault, and the calls that the network has harmed.
 #[derive(Debug, Default)]
@@ -24,20 +24,16 @@ struct State {
     affected: BTreeMap<u32, Delivery>,
     /// Calls of which the network has changed bytes.
     corrupted: BTreeSet<u32>,
-    /// Calls of which a message was lost with its connection.
-    disconnected: BTreeSet<u32>,
-    /// Calls of which a party's transaction timed out in a long outage.
-    timed_out: BTreeSet<u32>,
+    /// For each call, the times at which a fault took one of its messages.
+    losses: BTreeMap<u32, Vec<(Instant, Exception)>>,
+    /// When the faults exceed the promise.
+    storm_start: Option<Instant>,
+    /// When the cluster had recovered from all faults.
+    recovered: Option<Instant>,
     /// Calls of which a peer's BYE was lost with its connection.
     lost_byes: BTreeSet<u32>,
-    /// When a peer of each call has last sent an INFO into a dead connection.
-    lost_infos: BTreeMap<u32, Instant>,
     /// The times at which a peer could not open a connection, with its address.
     refusals: Vec<(Instant, IpAddr)>,
-    /// Calls with a transaction that was open when its connection ended.
-    interrupted: BTreeSet<u32>,
-    /// Calls for which a target's name had no address, or a wrong one.
-    misresolved: BTreeSet<u32>,
     /// Calls for which a node sent a message into a connection that the peer had lost, each with the time at which the
     /// last such connection times out.
     silently_lost: BTreeMap<u32, Instant>,
@@ -97,10 +93,53 @@ impl Effects {
         exception.is_some()
     }
 
-    /// The exception for a call whose messages did not arrive, by harm or because their address was lost.
-    pub fn harm_or_adoption(&self, number: u32) -> Option<Exception> {
-        self.harm_to(number)
-            .or(self.adoption(number).and(Some(Exception::FixedHomeLost)))
+    /// Records when the faults will exceed the promise.
+    pub fn expect_storm(&self, start: Option<Instant>) {
+        self.lock().storm_start = start;
+    }
+
+    /// Records that the cluster has recovered from all faults.
+    pub fn recover(&self, at: Instant) {
+        self.lock().recovered = Some(at);
+    }
+
+    /// [`Exception::Storm`], if one lasted at some time of an interval.
+    pub fn storm(&self, from: Instant, until: Instant) -> Option<Exception> {
+        let state = self.lock();
+        let was_over = state.recovered.is_some_and(|at| at < from);
+        (state.storm_start? <= until && !was_over).then_some(Exception::Storm)
+    }
+
+    /// The excuse of a lost message whose transaction may have lasted into an interval.
+    pub fn lost_message(&self, number: u32, from: Instant, until: Instant) -> Option<Exception> {
+        let state = self.lock();
+        let mut losses = state.losses.get(&number)?.iter();
+        let loss = losses.rfind(|(at, _)| *at <= until && from <= *at + TRANSACTION);
+        loss.map(|(_, exception)| *exception)
+    }
+
+    /// The same at one time, only for a message that was lost with a node's own address.
+    pub fn lost_with_fixed_home(&self, number: u32, now: Instant) -> Option<Exception> {
+        let state = self.lock();
+        let mut losses = state.losses.get(&number)?.iter();
+        losses
+            .any(|(at, cause)| *cause == Exception::FixedHomeLost && now <= *at + TRANSACTION)
+            .then_some(Exception::FixedHomeLost)
+    }
+
+    /// The exception for a call whose service has failed in an interval, if any.
+    pub fn exception(&self, number: u32, from: Instant, until: Instant) -> Option<Exception> {
+        // A changed byte may have changed the dialog for good.
+        if self.is_corrupted(number) {
+            return Some(Exception::Storm);
+        }
+        self.storm(from, until)
+            .or(self.lost_message(number, from, until))
+    }
+
+    /// Counts that exception. Returns whether there is one.
+    pub fn excuses_between(&self, number: u32, from: Instant, until: Instant) -> bool {
+        self.excuses(number, self.exception(number, from, until))
     }
 
     /// The exceptions that were made for a call.
@@ -125,7 +164,7 @@ impl Effects {
                     .exceptions
                     .entry(number)
                     .or_default()
-                    .insert(Exception::CorruptedMessage);
+                    .insert(Exception::Storm);
             }
         }
     }
@@ -144,35 +183,36 @@ impl Effects {
             && bytes.ends_with(b"\r\n\r\n")
             && is_caller(to.ip())
             && header(bytes, "RSeq").is_none();
-        match delay {
-            None if is_optional => {}
-            None => state.affected.entry(number).or_default().lose(now, bytes),
-            Some(delay) => {
-                if let Some(delivery) = state.affected.get_mut(&number) {
-                    delivery.deliver(now, bytes, delay);
-                }
+        let is_withheld = match delay {
+            None if is_optional => false,
+            // In a storm, its sender may die before the retransmission.
+            None => {
+                state.affected.entry(number).or_default().lose(now, bytes)
+                    || state.storm_start.is_some()
             }
+            Some(delay) => state
+                .affected
+                .get_mut(&number)
+                .is_some_and(|delivery| delivery.deliver(now, bytes, delay)),
+        };
+        drop(state);
+        if is_withheld && let Some(message) = SipText::read(bytes) {
+            self.lose(now, number, message.cseq.1, Exception::HarmedMessage);
         }
     }
 
-    /// Records that a message of a call was lost with its connection.
-    pub fn lose(&self, number: u32) {
-        self.lock().disconnected.insert(number);
-    }
-
-    /// Records that a party's transaction has timed out in a long outage.
-    pub fn time_out(&self, number: u32) {
-        self.lock().timed_out.insert(number);
-    }
-
-    /// Records that a peer has sent an INFO into a dead connection.
-    pub fn lose_info(&self, now: Instant, number: u32) {
-        self.lock().lost_infos.insert(number, now);
-    }
-
-    /// When a peer of a call has last done that.
-    pub fn info_lost_at(&self, number: u32) -> Option<Instant> {
-        self.lock().lost_infos.get(&number).copied()
+    /// Records that a fault has taken a request with this method, or its response.
+    pub fn lose(&self, at: Instant, number: u32, method: &str, cause: Exception) {
+        // These only ask whether a dialog exists, and nothing else of the call waits for them.
+        if method == "OPTIONS" {
+            return;
+        }
+        tracing::debug!("#{number} has the excuse {} for its {method}", cause.name());
+        self.lock()
+            .losses
+            .entry(number)
+            .or_default()
+            .push((at, cause));
     }
 
     /// Records that a peer's BYE was lost with its connection.
@@ -183,7 +223,8 @@ impl Effects {
     /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.
     pub fn must_find_hang_up(&self, number: u32) -> bool {
         let state = self.lock();
-        let is_harmed = state.affected.get(&number).is_some_and(Delivery::is_harmed)
+        let mut losses = state.losses.get(&number).into_iter().flatten();
+        let is_harmed = losses.any(|(_, cause)| *cause != Exception::ConnectionLost)
             || state.corrupted.contains(&number);
         state.lost_byes.contains(&number)
             && !is_harmed
@@ -196,22 +237,12 @@ impl Effects {
         self.lock().refusals.push((at, peer));
     }
 
-    /// Whether a peer's connection was refused in this interval.
+    /// Whether a peer could not connect for a request whose transaction may have lasted into this interval.
     pub fn was_refused(&self, peer: IpAddr, from: Instant, until: Instant) -> bool {
         self.lock()
             .refusals
             .iter()
-            .any(|(at, refused)| *refused == peer && (from..=until).contains(at))
-    }
-
-    /// Records that a connection has ended while a request of a call on it had no final response.
-    pub fn interrupt(&self, number: u32) {
-        self.lock().interrupted.insert(number);
-    }
-
-    /// Whether a transaction of a call was open when its connection ended.
-    pub fn is_interrupted(&self, number: u32) -> bool {
-        self.lock().interrupted.contains(&number)
+            .any(|(at, refused)| *refused == peer && *at <= until && from <= *at + TRANSACTION)
     }
 
     /// Records that a node sent a message of a call into a connection that the peer had lost, and when that times out.
@@ -251,45 +282,10 @@ impl Effects {
         self.lock().broken.contains(&connection)
     }
 
-    /// Whether the network has harmed a call. A duplicate, a delay or a loss that was repaired is no harm.
-    pub fn is_harmed(&self, number: u32) -> bool {
-        self.harm_to(number).is_some()
-    }
-
-    /// The exception for the harm that the network has done to a call so far, if any.
-    pub fn harm_to(&self, number: u32) -> Option<Exception> {
-        let state = self.lock();
-        if state.corrupted.contains(&number) {
-            return Some(Exception::CorruptedMessage);
-        }
-        if state.timed_out.contains(&number) {
-            return Some(Exception::TimedOutInOutage);
-        }
-        if state.disconnected.contains(&number) {
-            return Some(Exception::ConnectionLost);
-        }
-        state
-            .affected
-            .get(&number)?
-            .is_harmed()
-            .then_some(Exception::HarmedMessage)
-    }
-
-    /// The exception for a call with a message so late that a target may have been given up, if it has one.
-    pub fn lateness(&self, number: u32) -> Option<Exception> {
-        self.lock()
-            .affected
-            .get(&number)?
-            .is_late()
-            .then_some(Exception::LateMessage)
-    }
-
     /// Whether a fault of the network has affected any message of a call, with or without harm.
     pub fn is_affected(&self, number: u32) -> bool {
         let state = self.lock();
-        state.affected.contains_key(&number)
-            || state.disconnected.contains(&number)
-            || state.interrupted.contains(&number)
+        state.affected.contains_key(&number) || state.losses.contains_key(&number)
     }
 
     /// The time that the messages of a call have lost in the network. Checks add it to their deadlines.
@@ -298,27 +294,6 @@ impl Effects {
             .affected
             .get(&number)
             .map_or(Duration::ZERO, Delivery::total_delay)
-    }
-
-    /// Whether the network withheld a message of a callee's second fork at some time of an interval.
-    pub fn was_fork_in_transit(&self, number: u32, from: Instant, until: Instant) -> bool {
-        self.lock()
-            .affected
-            .get(&number)
-            .is_some_and(|delivery| delivery.was_fork_in_transit(from, until))
-    }
-
-    /// Records that a call got no address for a target, or a wrong one. It counts only after a DNS fault.
-    pub fn misresolve(&self, number: u32) {
-        let mut state = self.lock();
-        if state.counts.keys().any(|kind| kind.needs_names()) {
-            state.misresolved.insert(number);
-        }
-    }
-
-    /// Whether a DNS fault gave a call no address for a target, or a wrong one.
-    pub fn is_misresolved(&self, number: u32) -> bool {
-        self.lock().misresolved.contains(&number)
     }
 
     /// Whether the network has changed bytes of a call.
@@ -371,6 +346,13 @@ impl Effects {
             .unavailable
             .values()
             .any(|times| overlaps(times, from, until))
+    }
+
+    /// Whether a node stopped serving so near this time that it, or its successor, was handling what happened then.
+    pub fn was_node_lost_near(&self, at: Instant) -> bool {
+        let state = self.lock();
+        let mut losses = state.unavailable.values().flatten();
+        losses.any(|(lost, _)| *lost >= FIRST && lost.since(at).max(at.since(*lost)) <= GAP)
     }
 
     /// Whether any call was adopted.
@@ -428,12 +410,30 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
         .any(|(lost, found)| *lost <= until && from <= *found + GAP)
 }
 
+/// 64·T1, and the retransmission of what follows that timeout (T2).
+const TRANSACTION: Duration = Duration::from_secs(36);
 /// An election, and the first lease after it.
 const GAP: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_excuse_is_for_one_call_and_expires_with_its_transaction() {
+        let at = |second| Instant::ZERO + Duration::from_secs(second);
+        let effects = Effects::default();
+        effects.lose(at(10), 1, "BYE", Exception::ConnectionLost);
+        for (number, second, is_excused) in
+            [(1, 9, false), (1, 42, true), (1, 47, false), (2, 11, false)]
+        {
+            assert_eq!(
+                effects.excuses_between(number, at(second), at(second)),
+                is_excused,
+                "{second}"
+            );
+        }
+    }
 
     #[test]
     fn a_call_waits_for_each_of_its_half_open_connections() {

@@ -78,15 +78,10 @@ impl Acknowledged {
     /// The exception for a final response that gets no ACK, if any.
     fn exception(&self, number: u32, sent: &Sent<'_>) -> Option<Exception> {
         if self.effects.is_corrupted(number) {
-            return Some(Exception::CorruptedMessage);
+            return Some(Exception::Storm);
         }
-        // Adoptions are tracked only for the calls of the plan's callers.
-        let was_unavailable = |node| {
-            sent.is_of_conversation() && self.effects.was_unavailable(node, Instant::ZERO, sent.at)
-        };
-        let is_lost = self.effects.adoption(number).is_some()
-            || crate::plan::node_at(sent.to.ip()).is_some_and(was_unavailable);
-        is_lost.then_some(Exception::FixedHomeLost)
+        // A lost ACK is no excuse, since each copy of the response asks for another.
+        self.effects.lost_with_fixed_home(number, sent.at)
     }
 
     fn record_ack(&mut self, message: &SipText<'_>) {
@@ -105,15 +100,15 @@ impl Acknowledged {
         if sent.at.since(since) <= PRACK_WAIT_MAX + self.effects.delay(number) {
             return None;
         }
-        let delayed = self
-            .had_node_fault(since, sent.at)
-            .then_some(Exception::DelayedByFault);
-        let exception = self.effects.harm_or_adoption(number).or(delayed);
+        // The PRACK waits for the takeover.
+        if self.had_node_fault(since, sent.at) {
+            return None;
+        }
         let rings = |node: &node::NodeHandle| {
             let phase = |state: &State| record_of(state, number).map(|record| record.phase.clone());
             node.is_ready() && matches!(node.cluster().read(phase), Some(Phase::Ringing { .. }))
         };
-        if !sent.nodes.iter().all(rings) || self.effects.excuses(number, exception) {
+        if !sent.nodes.iter().all(rings) || self.effects.excuses_between(number, since, sent.at) {
             return None;
         }
         Some(format!(
@@ -146,9 +141,7 @@ impl Acknowledged {
             return None;
         }
         let number = message.number?;
-        let exempt = self
-            .effects
-            .excuses(number, self.effects.harm_or_adoption(number));
+        let exempt = self.effects.excuses_between(number, sent.at, sent.at);
         (!exempt).then(|| {
             format!(
                 "call #{number}: {} hears an 18x again that it has acknowledged",

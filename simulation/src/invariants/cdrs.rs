@@ -94,7 +94,7 @@ impl Invariant for OneCdrPerCall {
             } else if !self.admitted.contains(call)
                 && let Some(number) = number
             {
-                self.effects.except(*number, Exception::ShardLost);
+                self.effects.except(*number, Exception::Storm);
             }
         }
         view.changed.iter().find_map(|node| {

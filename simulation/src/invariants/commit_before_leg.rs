@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use call::{CallRecord, Phase};
+use machine::Instant;
 use node::NodeHandle;
 
-use super::{Exception, Invariant, Sent, records};
+use super::{Invariant, Sent, records};
 use crate::deployment::primary;
 use crate::fault::Effects;
 use crate::plan::node_at;
@@ -53,15 +54,12 @@ impl Invariant for CommitBeforeLeg {
             contradicting(holder)?;
         }
         let is_own_address = node_at(primary(sent.from.ip())).is_some();
-        let exception = if record.admit.emergency {
-            Some(Exception::EmergencyWithoutMajority)
-        } else if message.cseq.1 == "BYE" && is_own_address && !sender.cluster().may_send() {
-            Some(Exception::KeptAddress)
-        } else {
-            sent.is_for_starting_node(&record)
-                .then_some(Exception::NodeStarting)
-        };
-        if self.effects.excuses(number, exception) {
+        // These are the rules of `docs/internals/quorum-loss.md`.
+        let is_emergency_alone =
+            record.admit.emergency && self.effects.any_unavailable(Instant::ZERO, sent.at);
+        let is_bye_alone =
+            message.cseq.1 == "BYE" && is_own_address && !sender.cluster().may_send();
+        if is_emergency_alone || is_bye_alone || sent.is_for_starting_node(&record) {
             return None;
         }
 

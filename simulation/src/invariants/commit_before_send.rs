@@ -12,7 +12,7 @@ use machine::Instant;
 use machine::museum::planted;
 use node::NodeHandle;
 
-use super::{Exception, Invariant, Sent, View, in_shards, number_of, record_of, records};
+use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
 use crate::fault::Effects;
 use crate::plan::{is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
@@ -37,8 +37,7 @@ pub struct CommitBeforeSend {
     invite_cseq: BTreeMap<u32, u32>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
-    /// The violations of early ACKs after a DNS fault, by call. A successor that can't resolve its target gives the
-    /// callee up, and then a BYE follows at once.
+    /// The violations of early ACKs, by call. A callee that was given up rightly gets one, and then a BYE follows at once.
     early_acks: BTreeMap<u32, String>,
 }
 
@@ -216,50 +215,44 @@ impl CommitBeforeSend {
     }
 
     /// Whether a message is allowed regardless of the replica's state.
-    fn needs_no_commit(&self, promise: Promise, number: u32) -> bool {
+    fn needs_no_commit(&self, promise: Promise, number: u32, known: Known) -> bool {
         match promise {
             // It was admitted, and may be over: a copy of its INVITE came late.
             Promise::Trying => self.admitted.contains_key(&number),
+            // An earlier copy could not leave its machine, and the call has ended since.
+            Promise::Invite(_) => {
+                known == Known::Nothing
+                    && self.admitted.contains_key(&number)
+                    && self.effects.is_affected(number)
+            }
             Promise::Cancel => self.decided.contains(&number),
             _ => false,
         }
     }
 
-    /// The exception for a message that no replica supports, if any.
-    fn exception(&self, promise: Promise, number: u32, sent: &Sent<'_>) -> Option<Exception> {
-        // Without a majority, a node carries emergency calls on its own address without a commit.
+    /// Whether a rule of `docs/internals/quorum-loss.md` allows a message that no replica supports.
+    fn is_allowed_without_majority(
+        &self,
+        promise: Promise,
+        number: u32,
+        sent: &Sent<'_>,
+        sender: &NodeHandle,
+    ) -> bool {
+        let is_own_address = node_at(sent.from.ip()).is_some();
         if self.variety.is_emergency(number)
-            && (self.keeps_floating || node_at(sent.from.ip()).is_some())
+            && (self.keeps_floating || is_own_address)
+            && self.effects.any_unavailable(Instant::ZERO, sent.at)
         {
-            return Some(Exception::EmergencyWithoutMajority);
-        }
-        let record = sent
-            .node(sent.process.node())?
-            .cluster()
-            .read(|state| record_of(state, number).cloned());
-        if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
-            return Some(Exception::NodeStarting);
+            return true;
         }
         match promise {
-            // Under `keep-floating`, a node without a majority answers a BYE at its own address too.
-            Promise::Bye if self.keeps_floating && node_at(sent.from.ip()).is_some() => {
-                let has_lease = sent.node(sent.process.node())?.cluster().may_send();
-                (!has_lease).then_some(Exception::KeptAddress)
-            }
+            Promise::Bye => self.keeps_floating && is_own_address && !sender.cluster().may_send(),
             // A caller that waited this long for a commit is refused.
-            Promise::Refusal => (sent.at.since(*self.admitted.get(&number)?) >= OVERDUE)
-                .then_some(Exception::Unavailable),
-            // The first copy could not leave the machine, and the call has ended since.
-            Promise::Invite(_) if self.admitted.contains_key(&number) => {
-                self.effects.harm_to(number)
-            }
-            // The late answer of an abandoned callee is ended at once, perhaps before the next attempt is sent.
-            Promise::Ack if self.effects.is_misresolved(number) => Some(Exception::Unresolved),
-            Promise::Ack => self
-                .effects
-                .harm_or_adoption(number)
-                .or(self.effects.lateness(number)),
-            _ => None,
+            Promise::Refusal => self
+                .admitted
+                .get(&number)
+                .is_some_and(|at| sent.at.since(*at) >= OVERDUE),
+            _ => false,
         }
     }
 }
@@ -286,25 +279,18 @@ impl Invariant for CommitBeforeSend {
             self.invite_cseq
                 .extend(message.number.map(|number| (number, message.cseq.0)));
         }
-        if node != 0 && sent.node(node).is_none() {
-            // I-2 and I-7 can't read its state either.
-            self.effects
-                .except(message.number?, Exception::NodeStarting);
-        }
         if node == 0 || !(to_caller || to_callee) {
             return None;
         }
         let number = message.number?;
         // The BYE counts also if the network has corrupted the ACK before it.
-        if message.start == Start::Request("BYE") && self.early_acks.remove(&number).is_some() {
-            self.effects.except(number, Exception::Unresolved);
+        if message.start == Start::Request("BYE") {
+            self.early_acks.remove(&number);
         }
-        if self.effects.is_corrupted(number) {
-            return None;
-        }
-        if crate::conversations::conversation_of(number).is_some() {
-            // An emergency call tries every gateway, also those of plain calls.
-            self.effects.except(number, Exception::Unavailable);
+        // The emergency call of a conversation tries every gateway, also those of plain calls.
+        if self.effects.is_corrupted(number)
+            || crate::conversations::conversation_of(number).is_some()
+        {
             return None;
         }
         let promise = self.promise(&message, to_callee)?;
@@ -318,20 +304,22 @@ impl Invariant for CommitBeforeSend {
                 && promise.is_allowed_by(self::known(handle, sent.nodes, number))
         };
         let is_violation = !sent.nodes.iter().any(is_allowed_by)
-            && !self.needs_no_commit(promise, number)
-            && !self
-                .effects
-                .excuses(number, self.exception(promise, number, sent));
+            && !self.needs_no_commit(promise, number, known)
+            && !self.is_allowed_without_majority(promise, number, sent, sender);
         if !is_violation {
+            return None;
+        }
+        let record = sender
+            .cluster()
+            .read(|state| record_of(state, number).cloned());
+        if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
             return None;
         }
         let found = format!(
             "node {node} sends {} of call #{number}: {known:?}",
             promise.description()
         );
-        if matches!(promise, Promise::Ack)
-            && self.effects.counts().keys().any(|kind| kind.needs_names())
-        {
+        if matches!(promise, Promise::Ack) {
             self.early_acks.insert(number, found);
             return None;
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use call::Phase;
 
 use super::redirects::to_and_request_uri;
-use super::{Exception, Invariant, Sent, number_of, records};
+use super::{Invariant, Sent, records};
 use crate::accounts::DESK;
 use crate::conversations::NEIGHBOURS_CALL;
 use crate::fault::Effects;
@@ -79,8 +79,6 @@ impl OneFinal {
         if differs
             && ((refusable || is_late_copy) && *first >= 300 || *first == 503 && is_stateless(tag))
         {
-            self.effects
-                .except(message.number?, Exception::RefusalNotRepeated);
             return None;
         }
         // A delayed copy of a re-INVITE may reach a successor after the end of its call.
@@ -89,8 +87,6 @@ impl OneFinal {
             && self.ended.contains(message.call_id)
             && self.effects.is_affected(message.number?)
         {
-            self.effects
-                .except(message.number?, Exception::RequestAfterEnd);
             return None;
         }
         differs.then(|| {
@@ -113,11 +109,11 @@ impl OneFinal {
         let is_recorded = || {
             let mut all = sent.nodes.iter().flat_map(records);
             all.any(|record| {
-                number_of(&record) == Some(number) && matches!(record.phase, Phase::Answered { .. })
-            })
+                matches!(&record.phase, Phase::Answered { confirm, .. } if *confirm.ingress.dialog.call_id == *message.call_id)
+})
         };
-        let answers_emergency =
-            message.is_final_to_invite() == Some(200) && self.variety.is_emergency(number);
+        let answers_emergency = message.is_final_to_invite() == Some(200)
+            && (self.variety.is_emergency(number) || sent.is_of_emergency_conversation());
         let is_first = || {
             !self
                 .finals
@@ -139,10 +135,7 @@ impl OneFinal {
         let last = of_call.find_map(|(_, call_ids)| call_ids.last());
         // A response that was lost or late has not kept the node from giving up.
         let is_given_up = last.is_some_and(|last| {
-            last != call_id
-                && (!self.reached.contains(last)
-                    || self.effects.is_harmed(number)
-                    || self.effects.lateness(number).is_some())
+            last != call_id && (!self.reached.contains(last) || self.effects.is_affected(number))
         });
         if source != first && is_given_up {
             self.tried_again.insert(number);
@@ -212,15 +205,15 @@ impl Invariant for OneFinal {
             return None;
         }
         if self.is_restored_as_ringing(number, sent, &message) {
-            self.effects
-                .except(number, Exception::EmergencyWithoutMajority);
             return None;
         }
         let found = match (message.is_final_to_invite(), message.start) {
             (Some(status), _) if is_caller(sent.to.ip()) || sent.is_of_conversation() => {
                 let alone = node_at(sent.from.ip()).is_some() && status >= 300;
-                let is_lost =
-                    self.effects.is_harmed(number) || self.effects.lateness(number).is_some();
+                let is_lost = self
+                    .effects
+                    .lost_message(number, sent.at, sent.at)
+                    .is_some();
                 self.answered(&message, status, alone || is_lost)
             }
             (None, Start::Request("INVITE"))

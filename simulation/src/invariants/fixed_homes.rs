@@ -11,7 +11,7 @@ use cluster::{HomeKind, State};
 use machine::Instant;
 use node::NodeHandle;
 
-use super::{Invariant, Sent, View, number_of};
+use super::{Exception, Invariant, Sent, View, number_of};
 use crate::fault::{Adoption, Effects};
 use crate::plan::{Plan, is_callee, is_caller, node_at};
 use crate::sip_text::Start;
@@ -129,7 +129,14 @@ impl Rehomed {
                 return None;
             }
             let side = (0..2).find(|side| self.lacks_reinvite(number, &adoption, *side))?;
-            if self.effects.excuses(number, self.effects.harm_to(number)) {
+            // What was lost with the address must not keep the re-INVITE back.
+            let lost = self.effects.lost_message(number, adoption.at, at);
+            if self.effects.is_corrupted(number)
+                || self.effects.excuses(
+                    number,
+                    lost.filter(|cause| *cause != Exception::FixedHomeLost),
+                )
+            {
                 return None;
             }
             let who = ["caller", "callee"][side];

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{Exception, Invariant, Sent, View, live_number};
-use crate::fault::Effects;
+use super::{Invariant, Sent, View, live_number};
+
 use crate::guards::{Guards, Holding};
 use crate::plan::Plan;
 use crate::sip_text::Start;
@@ -191,7 +191,7 @@ pub fn is_ok_to_bye(sent: &Sent<'_>) -> bool {
 /// An invariant that does not see some of the datagrams from kept addresses, because I-63 covers them.
 pub struct ExceptKept {
     guards: Option<Arc<Guards>>,
-    effects: Arc<Effects>,
+
     is_excepted: fn(&Sent<'_>) -> bool,
     inner: Box<dyn Invariant>,
 }
@@ -206,7 +206,7 @@ impl ExceptKept {
     ) -> ExceptKept {
         ExceptKept {
             guards: plan.keeps_floating().map(|_| world.guards.clone()),
-            effects: world.effects.clone(),
+
             is_excepted,
             inner: Box::new(inner),
         }
@@ -225,8 +225,6 @@ impl Invariant for ExceptKept {
         if !self.guards.as_ref().is_some_and(is_kept) {
             return self.inner.sent(sent);
         }
-        self.effects
-            .except(sent.message?.number?, Exception::KeptAddress);
         None
     }
 

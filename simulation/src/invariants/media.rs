@@ -38,7 +38,7 @@ pub fn check_all_receive(
     let both = peer_state.established_calls();
 
     for ((number, end), reception) in &rtp_network.received().ends {
-        let exception = || exception_for_silence(*number, *end, peer_state, effects, plan);
+        let exception = || exception_for_silence(at, *number, *end, peer_state, effects, plan);
         let silent = reception.silent(at);
         if both.contains(number)
             && silent > reception.every * 2
@@ -58,6 +58,7 @@ pub fn check_all_receive(
 
 /// The exception for an end that receives no RTP after recovery, if any.
 fn exception_for_silence(
+    at: Instant,
     number: u32,
     end: SocketAddr,
     peer_state: &PeerState,
@@ -65,7 +66,7 @@ fn exception_for_silence(
     plan: &Plan,
 ) -> Option<Exception> {
     if effects.is_corrupted(number) {
-        return Some(Exception::CorruptedMessage);
+        return Some(Exception::Storm);
     }
     if is_rtp_lost(plan, number, end, effects) {
         return Some(Exception::ReinviteForbidden);
@@ -95,9 +96,8 @@ fn exception_for_silence(
         .filter(|callee| callee.answered.is_some())
         .count()
         > 1
-        && effects.is_harmed(number)
     {
-        return effects.harm_to(number);
+        return effects.lost_message(number, at, at);
     }
     // An SDP answer only in an unreliable 183 is sent once, perhaps while no node could receive it.
     let was_missed = |end: &End| {
@@ -105,7 +105,7 @@ fn exception_for_silence(
             .is_some_and(|at| effects.lacked_quorum(end.began, at))
     };
     if plan.variety.manners.has(Manner::PlainAnswer) && history.callees.iter().any(was_missed) {
-        return Some(Exception::AudioGap);
+        return Some(Exception::Storm);
     }
     super::one_sided_calls::may_be_uncommitted(number, history, effects, plan)
         .then_some(Exception::EmergencyWithoutMajority)
@@ -114,10 +114,10 @@ fn exception_for_silence(
 /// Whether the audio that an end receives is not judged. If so, the exception is counted.
 pub(super) fn is_skipped(plan: &Plan, number: u32, end: SocketAddr, effects: &Effects) -> bool {
     let forbidden = is_rtp_lost(plan, number, end, effects).then_some(Exception::ReinviteForbidden);
-    effects.excuses(number, effects.harm_to(number).or(forbidden))
+    effects.excuses(number, forbidden)
 }
 
-/// Whether a gap in a call's audio is too long. One that is longer than a takeover and has no bound is an exception.
+/// Whether a gap in a call's audio is too long.
 pub(super) fn is_too_long(
     number: u32,
     reception: &RtpReception,
@@ -126,13 +126,12 @@ pub(super) fn is_too_long(
     plan: &Plan,
 ) -> bool {
     let length = gap.1.since(gap.0).saturating_sub(effects.delay(number));
-    if let Some(bound) = bound(reception, gap, plan) {
-        return length > bound;
+    let bound = reception.every * 2 + interruption(gap, plan);
+    if length <= bound {
+        return false;
     }
-    if length > reception.every * 2 + TAKEOVER {
-        effects.except(number, Exception::AudioGap);
-    }
-    false
+
+    !effects.excuses_between(number, gap.0, gap.1)
 }
 
 /// Checks the RTP that all ends received, at the end of the run.
@@ -154,10 +153,7 @@ pub fn judge(
     let mut misdirected = received.misdirected.iter();
     let misdirected = misdirected.find(|(at, number, _)| {
         !effects.is_corrupted(*number)
-            && !effects.excuses(
-                *number,
-                corrupts(*at).then_some(Exception::CorruptedMessage),
-            )
+            && !effects.excuses(*number, corrupts(*at).then_some(Exception::Storm))
     });
     if let Some((_, _, description)) = misdirected {
         oracle.found(at, CROSSED, description.clone());
@@ -184,13 +180,9 @@ pub fn judge(
     }
 }
 
-/// The longest RTP gap allowed for an end; `None` if the faults at that time exceed one node's death.
-fn bound(
-    reception: &RtpReception,
-    (from, until): (Instant, Instant),
-    plan: &Plan,
-) -> Option<Duration> {
-    let mut deaths = 0;
+/// The time for which the faults during a gap may stop the audio, by `docs/operate/failures.md`.
+fn interruption((from, until): (Instant, Instant), plan: &Plan) -> Duration {
+    let mut longest = MOVE;
     for fault in &plan.faults {
         let over = if fault.kind == Kind::Crash {
             fault.from
@@ -200,25 +192,22 @@ fn bound(
         if fault.from > until || over + FAULT_AFTERMATH < from {
             continue;
         }
-        match fault.kind {
-            Kind::Crash | Kind::CrashAtSync => deaths += 1,
-            Kind::Reapplication
-            | Kind::LimitLowered
-            | Kind::Overload
-            | Kind::ClockJump
-            | Kind::ClockDrift
-            | Kind::Duplication
-            | Kind::Reordering => {}
-            kind if kind.needs_names() => {}
-            _ => return None,
-        }
+        let pause = match fault.kind {
+            // These take the packets themselves.
+            Kind::Loss | Kind::PeerCut => fault.until.since(fault.from) + MOVE,
+            Kind::DeadLink => DEAD_LINK,
+            kind if kind.is_unnoticed() || kind.needs_names() || kind == Kind::Reordering => MOVE,
+            _ => TAKEOVER,
+        };
+        longest = longest.max(pause);
     }
-    let interruption = [MOVE, TAKEOVER].get(deaths)?;
-    Some(reception.every * 2 + *interruption)
+    longest
 }
 
 /// How long the effects of a fault may outlast it.
 const FAULT_AFTERMATH: Duration = Duration::from_secs(4);
+/// Probes find a link that passes nothing, and its homes move.
+const DEAD_LINK: Duration = Duration::from_secs(5);
 /// The gap while a home is handed over gracefully.
 const MOVE: Duration = Duration::from_millis(500);
 /// The silence after which a node counts as dead, an election if it led, what is left of its lease, and a commit;

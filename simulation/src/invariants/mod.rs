@@ -34,6 +34,7 @@ mod keep_floating;
 mod leaders;
 mod leases;
 mod limits;
+mod lost_messages;
 pub mod media;
 mod minority;
 mod monotonic;
@@ -49,7 +50,6 @@ mod rates;
 mod redirects;
 mod refusals;
 mod registrants;
-mod resolutions;
 mod senders;
 mod sequence;
 mod shard_handover;
@@ -419,21 +419,18 @@ fn channel_invariants() -> Vec<Box<dyn Invariant>> {
     ]
 }
 
-/// The observer of DNS faults, and I-9 for the legs of calls with parties of their own.
+/// The observer of lost messages, and I-9 for the legs of calls with parties of their own.
 fn attempt_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
     let legs = commit_before_leg::CommitBeforeLeg::new(world.effects.clone());
-    let mut all: Vec<Box<dyn Invariant>> = vec![Box::new(ExceptKept::new(
-        plan,
-        world,
-        keep_floating::is_ok_to_bye,
-        legs,
-    ))];
-    if plan.faults.iter().any(|fault| fault.kind.needs_names()) {
-        all.push(Box::new(resolutions::Resolutions::new(
-            world.effects.clone(),
-        )));
-    }
-    all
+    vec![
+        Box::new(lost_messages::LostMessages::new(world.effects.clone())),
+        Box::new(ExceptKept::new(
+            plan,
+            world,
+            keep_floating::is_ok_to_bye,
+            legs,
+        )),
+    ]
 }
 
 /// The additional invariants of a world with accounts.

@@ -6,9 +6,9 @@ use machine::Instant;
 use peer::Outcome;
 
 use super::{Exception, Oracle};
-use crate::fault::{Effects, Kind};
+use crate::fault::Effects;
 use crate::peers::{CallHistories, CallHistory, End};
-use crate::plan::Plan;
+use crate::plan::{Plan, node_at};
 
 const LEFT: &str = "I-44 a call that one end has left ends at the other";
 
@@ -27,57 +27,38 @@ pub fn judge(
         if until.since(from) <= BYE_WITHIN + effects.delay(*number) {
             continue;
         }
-        let is_unrecorded = may_be_uncommitted(*number, history, effects, plan);
-        // A lost connection delays a hang-up only until the cluster has probed the peer.
-        let must_find = effects.must_find_hang_up(*number) && until.since(from) > FOUND_WITHIN;
-        let harm = if must_find {
-            None
-        } else {
-            effects.harm_or_adoption(*number)
-        };
-        if effects.excuses(
-            *number,
-            harm.or(is_unrecorded.then_some(Exception::EmergencyWithoutMajority)),
-        ) {
+        // A BYE waits for a takeover, and then for its next retransmission.
+        let is_delayed = effects.was_node_lost_near(from) || effects.must_find_hang_up(*number);
+        if is_delayed && until.since(from) <= FOUND_WITHIN {
             continue;
         }
-        // A fault or an unavailable node delays the BYE; its retransmission follows within T2.
-        let since = if must_find {
-            until - FOUND_WITHIN
+        let exception = if may_be_uncommitted(*number, history, effects, plan) {
+            Some(Exception::EmergencyWithoutMajority)
+        } else if effects.must_find_hang_up(*number) {
+            // A lost connection delays a hang-up only until the cluster has probed the peer.
+            effects.storm(until - FOUND_WITHIN, until)
+        } else if history
+            .ends()
+            .any(|end| effects.was_refused(end.peer.ip(), from, until))
+        {
+            Some(Exception::FixedHomeLost)
         } else {
-            from
+            effects.exception(*number, from, until)
         };
-        let overlaps = |fault: &crate::fault::Fault| {
-            !is_tracked_by_call(fault.kind)
-                && fault.from <= until
-                && since < fault.until + FAULT_AFTERMATH
-        };
-        if effects.any_unavailable(since, until) || plan.faults.iter().any(overlaps) {
-            effects.except(*number, Exception::DelayedByFault);
+        if effects.excuses(*number, exception) {
             continue;
         }
         let ms = until.since(from).as_millis();
         oracle.found(
             at,
             LEFT,
-            format!("call #{number}: {} stays up for {ms} ms", end.peer),
+            format!(
+                "call #{number}: {} stays up for {ms} ms{}",
+                end.peer,
+                super::call_outcomes::circumstances(history, effects)
+            ),
         );
     }
-}
-
-/// Whether the effects of a fault are known for each call, so that its mere presence excuses nothing.
-fn is_tracked_by_call(kind: Kind) -> bool {
-    kind.needs_names()
-        || matches!(
-            kind,
-            Kind::Loss
-                | Kind::Duplication
-                | Kind::Reordering
-                | Kind::Delay
-                | Kind::Corruption
-                | Kind::Mtu
-                | Kind::PeerCut
-        )
 }
 
 /// Whether a node may have carried an emergency call without a commit: it ends with the node, and gets no BYE.
@@ -87,10 +68,15 @@ pub(super) fn may_be_uncommitted(
     effects: &Effects,
     plan: &Plan,
 ) -> bool {
+    let mut placed = plan.calls.iter();
+    let may_be_alone = placed.any(|call| {
+        call.number == number && (node_at(call.to).is_some() || plan.keeps_floating().is_some())
+    });
     plan.variety.is_emergency(number)
-        && history
-            .ends()
-            .any(|end| effects.any_unavailable(end.began, end.began + BYE_WITHIN))
+        && may_be_alone
+        && history.ends().any(|end| {
+            effects.any_unavailable(end.began, end.answered.unwrap_or(end.began) + BYE_WITHIN)
+        })
 }
 
 /// An end that was answered and stayed up for long after the other had left; since when, and until when.
@@ -119,8 +105,6 @@ const BYE_WITHIN: Duration = Duration::from_secs(2);
 const FOUND_WITHIN: Duration = Duration::from_secs(5);
 /// 64·T1.
 const BYE_TIMEOUT: Duration = Duration::from_secs(32);
-/// Time for a message sent during a fault to be retransmitted (T2) and relayed.
-const FAULT_AFTERMATH: Duration = Duration::from_secs(8);
 
 #[cfg(test)]
 mod tests {

@@ -14,7 +14,7 @@ use cluster::State;
 use machine::Instant;
 use trunk::{Party, Scope};
 
-use super::{Exception, Invariant, Sent, View, number_of};
+use super::{Invariant, Sent, View, number_of};
 use crate::accounts::is_for_desk;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
@@ -331,18 +331,6 @@ impl Redirected {
         }
     }
 
-    /// The exception that lets a call skip the best Contact of a 3xx, if any.
-    fn exception(&self, number: u32) -> Option<Exception> {
-        let unresolved = self
-            .effects
-            .is_misresolved(number)
-            .then_some(Exception::Unresolved);
-        self.effects
-            .harm_or_adoption(number)
-            .or(unresolved)
-            .or(self.effects.lateness(number))
-    }
-
     /// Checks a message from a node.
     fn on_node_message(
         &mut self,
@@ -365,7 +353,7 @@ impl Redirected {
             Start::Request("INVITE") | Start::Response(480)
         );
         let strict =
-            is_redirected && is_decision && !self.effects.excuses(number, self.exception(number));
+            is_redirected && is_decision && !self.effects.excuses_between(number, sent.at, sent.at);
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
@@ -387,15 +375,6 @@ impl Redirected {
                 at: sent.to,
                 sender_knows_ringing,
             };
-            if !sender_knows_ringing
-                && uri != to_uri
-                && chain
-                    .attempts
-                    .iter()
-                    .any(|attempt| attempt.late && attempt.uri == to_uri)
-            {
-                self.effects.except(number, Exception::RingingLost);
-            }
             let is_forwarded = self.forwards && uri == to_uri && chain.forwarder_of(uri).is_some();
             return chain.record_attempt(
                 &invite,

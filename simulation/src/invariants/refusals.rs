@@ -10,7 +10,7 @@ use machine::Instant;
 use node::NodeHandle;
 use trunk::Scope;
 
-use super::{Exception, Invariant, Sent, View};
+use super::{Invariant, Sent, View};
 use crate::fault::{Effects, Kind};
 use crate::plan::trunk_name;
 use crate::prepaid::is_spent;
@@ -23,18 +23,12 @@ pub struct NoFalseRefusal {
     /// When a replica last had a full scope or a tenant without credit. It may also have had one between two checks,
     /// if it caught up by several entries or several calls ended.
     full: Option<Instant>,
-    /// When a replica was last seen to be full, without counting what is lent to shards.
-    seen_full: Option<Instant>,
     /// The progress of each node's replica at the last check.
     seen: BTreeMap<u64, Progress>,
     /// The time of each call's first INVITE: a retransmission gets the decision made for the first.
     invited_at: BTreeMap<u32, Instant>,
     /// Calls that were refused; their answers may be retransmitted, much later.
     refused: BTreeSet<u32>,
-}
-
-fn is_seen_full(node: &NodeHandle) -> bool {
-    node.cluster().read(|state| is_full(state, |_| 0))
 }
 
 /// The quota whose use is unknown: that of a shard without a majority (I-52), or that takes over a second to report.
@@ -96,7 +90,6 @@ impl NoFalseRefusal {
         NoFalseRefusal {
             effects,
             full: None,
-            seen_full: None,
             seen: BTreeMap::new(),
             invited_at: BTreeMap::new(),
             refused: BTreeSet::new(),
@@ -163,14 +156,6 @@ impl Invariant for NoFalseRefusal {
             .nodes
             .iter()
             .any(|node| has_skipped(node) || self.is_full(node));
-        let invited_at = self.invited_at.get(&number).copied().unwrap_or(sent.at);
-        let is_proven = self
-            .seen_full
-            .is_some_and(|full| full + RECENT > invited_at)
-            || sent.nodes.iter().any(is_seen_full);
-        if !is_proven {
-            self.effects.except(number, Exception::LimitUnobserved);
-        }
         let is_justified = self.record_refusal(sent.at, number, full_now);
         (!is_justified)
             .then(|| format!("call #{number} receives {status} although no limit is reached"))
@@ -183,9 +168,6 @@ impl Invariant for NoFalseRefusal {
                 .seen
                 .insert(node.cluster().node().0, now)
                 .unwrap_or_default();
-            if is_seen_full(node) {
-                self.seen_full = Some(view.at);
-            }
             if now.hides(before) || self.is_full(node) {
                 self.full = Some(view.at);
             }

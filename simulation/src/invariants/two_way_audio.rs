@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 
 use machine::Instant;
 
+use super::Oracle;
 use super::media::{is_skipped, is_too_long};
-use super::{Exception, Oracle};
 use crate::fault::Effects;
-use crate::plan::{Plan, is_caller};
+use crate::plan::Plan;
 use crate::rtp::{RtpNetwork, RtpReception};
 
 const PASSES: &str = "I-42 audio flows both ways unless a call is on hold";
@@ -31,17 +31,10 @@ pub fn judge(
         calls.entry(*number).or_default().push((*end, reception));
     }
     for (number, ends) in calls {
-        // A call that was redirected or tried twice may have several answered callees.
-        if ends.iter().filter(|(end, _)| !is_caller(end.ip())).count() > 1 {
-            effects.except(number, Exception::SeveralAnswers);
-            continue;
-        }
+        // Where an abandoned callee has answered too, I-41 and the check after recovery apply.
         let [(one, ours), (other, theirs)] = ends[..] else {
             continue;
         };
-        if effects.excuses(number, effects.harm_to(number)) {
-            continue;
-        }
         let spans = common(&spans(ours, at), &spans(theirs, at));
         for (end, reception) in [(one, ours), (other, theirs)] {
             if is_skipped(plan, number, end, effects) {

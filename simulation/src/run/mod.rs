@@ -232,6 +232,9 @@ fn world(plan: &Plan, lines: bool) -> World {
     let guarded = if plan.guarded { plan.homes } else { 0 };
     let floats = (0..guarded).flat_map(|index| plan.deployment.bound(plan::home(index)));
     let mut world = World::with((plan.seed, plan.timing), lines, floats);
+    world
+        .effects
+        .expect_storm(crate::fault::storm_start(&plan.faults));
     world.threads = plan.threads;
     world.kernel_relay = plan.deployment.kernel_relay;
     world.wire.deploy(plan.deployment);

@@ -57,6 +57,7 @@ pub(super) async fn run_phases(
             injector.plan,
         );
     }
+    injector.world.effects.recover(clock.now());
     for (instruction, wait) in [
         (Instruction::CallersProbe, PROBE),
         (Instruction::CalleesProbe, PROBE),

@@ -196,7 +196,7 @@ mod tests {
             placed: 7,
             judged: JudgedCalls {
                 in_full: 5,
-                exceptions: [(Exception::DnsFault, 2)].into(),
+                exceptions: [(Exception::FlowLost, 2)].into(),
             },
             effects: vec![(Kind::Loss, 3), (Kind::Crash, 1)],
             branches: vec![("boot=booted".to_owned(), 3)],
@@ -220,7 +220,7 @@ mod tests {
             },
         );
         assert_eq!(figure(&stdout, "judged_in_full"), 5);
-        assert_eq!(exceptions(&stdout), [("dns-fault".to_owned(), 2)].into());
+        assert_eq!(exceptions(&stdout), [("flow-lost".to_owned(), 2)].into());
         assert_eq!(figure(&stdout, "placed"), 7);
         assert_eq!(effects(&stdout), [(Kind::Loss, 3), (Kind::Crash, 1)].into());
         assert_eq!(branches(&stdout), [("boot=booted".to_owned(), 3)].into());

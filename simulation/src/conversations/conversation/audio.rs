@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::legs::Role;
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, route, transfer};
-use crate::conversations::oracle::{AUDIO, Endpoint, Expectation};
+use crate::conversations::oracle::{AUDIO, Endpoint, Expectation, FOREIGN};
 use crate::conversations::parties::{DigitMode, Stream};
 use crate::conversations::script::Feature;
 use crate::conversations::tone::{Speaker, Tone};
@@ -87,8 +87,7 @@ pub(in crate::conversations) fn exchange_audio(
     let number = conversation.call_number();
     conversation.digits.check(
         conversation.steady.map(|(_, since)| since),
-        || cx.effects.harm_to(number),
-        cx.effects.info_lost_at(number),
+        || cx.effects.lost_message(number, cx.now, cx.now),
         &mut conversation.verdict,
     );
 }
@@ -319,16 +318,16 @@ fn check_sources(conversation: &mut Conversation, cx: &Context<'_>) {
         .chain(bots)
         .collect();
     for listener in listeners {
-        let found = match tone_at(conversation, cx, listener) {
+        let (clause, found) = match tone_at(conversation, cx, listener) {
             Some(Tone::Voice(other, _)) if other != conversation.script.id => {
-                format!("call #{}", super::call_number(other))
+                (FOREIGN, format!("call #{}", super::call_number(other)))
             }
             Some(Tone::Voice(_, Speaker::Secret)) => continue,
-            Some(tone) if tone == tone_of(conversation, listener) => "itself".to_owned(),
+            Some(tone) if tone == tone_of(conversation, listener) => (AUDIO, "itself".to_owned()),
             _ => continue,
         };
         conversation.verdict.fail(
-            AUDIO,
+            clause,
             format!(
                 "{} hears {found}{}",
                 tone_of(conversation, listener),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use machine::Instant;
-use trunk::Transport;
 
 use super::legs::Role;
 use super::restrictions::{Failure, Restriction, judge_failure};
@@ -36,6 +35,7 @@ impl Conversation {
             return;
         }
         self.phase = Phase::Ending(cx.now);
+        self.ending_at = Some(cx.now);
         if let Some(consultation) = self
             .transfer
             .take()
@@ -50,7 +50,6 @@ impl Conversation {
         let mut timeouts = self.legs.iter().filter_map(|leg| leg.phone.timed_out);
         if let Some(end) = timeouts.find_map(|at| cx.conditions.outage_of_timeout(at)) {
             self.outage_end = Some(end);
-            cx.effects.time_out(self.call_number());
         }
     }
 
@@ -68,7 +67,6 @@ impl Conversation {
                 .operator
                 .may_have_applied(&[Feature::Delete], leg.phone.began)
         {
-            self.verdict.exceptions.insert(Exception::RefusedByRule);
             return;
         }
         let description = format!("{} ends with {ending:?}", leg.role);
@@ -111,11 +109,7 @@ impl Conversation {
             role => is_pending(role) && leg.phone.is_caller,
         };
         if let Ending::TimedOut(_) = ending {
-            let is_late =
-                !leg.phone.is_confirmed && self.verdict.disturbed_at >= Some(leg.phone.began);
-            let exception = self
-                .lost_message(cx)
-                .or(is_late.then_some(Exception::LateAnswer));
+            let exception = self.exception(cx, cx.now - TRANSACTION_TIMEOUT);
             self.verdict.fail_unless(
                 exception,
                 SURVIVES,
@@ -180,7 +174,7 @@ impl Conversation {
             self,
             (index, failure),
             restrictions,
-            self.unavailable(cx, since),
+            self.exception(cx, since),
             (SURVIVES, found),
         );
         self.end(cx);
@@ -194,7 +188,7 @@ impl Conversation {
             .filter(|transfer| transfer.route.is_some())
         {
             let is_silent = transfer.is_unreported()
-                || self.lost_message(cx).is_some()
+                || self.lost_message(cx, transfer.began).is_some()
                 || cx.is_restricted(transfer.began);
             if is_silent {
                 transfer::fail_transfer(self, cx, &Failure::silent("nothing happens"));
@@ -205,7 +199,9 @@ impl Conversation {
             return false;
         }
         let may_have_missed_refusal =
-            cx.effects.harm_to(self.call_number()) == Some(Exception::ConnectionLost);
+            cx.effects
+                .lost_message(self.call_number(), self.began, cx.now)
+                == Some(Exception::ConnectionLost);
         // A spending cap outlasts the run, and with it a queue whose only agent is outside.
         let waits_for_cap = cx.is_near_cap
             && self
@@ -230,7 +226,7 @@ impl Conversation {
     pub(super) fn may_be_back_in_flow(&self, cx: &Context<'_>) -> bool {
         self.route.as_ref().is_some_and(|route| {
             route.follows_flow
-                && (self.lost_message(cx).is_some()
+                && (self.lost_message(cx, route.began).is_some()
                     || !cx.restrictions(route.began).is_empty()
                     || self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel))
         })
@@ -303,44 +299,26 @@ impl Conversation {
         }
     }
 
-    /// The exception for a route that has failed. The takeover of a floating home is no reason for that.
-    pub(super) fn unavailable(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
-        let must_survive = cx.conditions.had_only_deaths(since, cx.now)
-            && !cx.effects.lacked_quorum(since, cx.now)
-            && !self.legs.is_empty()
-            && self.lost_message(cx).is_none()
-            && self
-                .devices()
-                .iter()
-                .all(|device| cx.hosts.transport(*device) == Transport::Udp);
-        if must_survive {
-            None
-        } else {
-            self.verdict.if_disturbed(since, Exception::Unavailable)
-        }
+    /// The exception for a step that began at a time and has failed. The takeover of a floating home is no reason for that.
+    pub(super) fn exception(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
+        self.verdict
+            .storm(since)
+            .or_else(|| self.lost_message(cx, since))
     }
 
-    /// The exception for a message that never arrived, if a fault explains that.
-    pub(super) fn lost_message(&self, cx: &Context<'_>) -> Option<Exception> {
-        if let Some(harm) = cx.effects.harm_to(self.call_number()) {
-            return Some(harm);
-        }
+    /// The excuse of a lost message whose transaction may have lasted until a time.
+    pub(super) fn lost_message(&self, cx: &Context<'_>, since: Instant) -> Option<Exception> {
         let was_refused = |device| {
             cx.effects
-                .was_refused(cx.hosts.address(device).ip(), self.began, cx.now)
+                .was_refused(cx.hosts.address(device).ip(), since, cx.now)
         };
-        let exception = if self.uses_fixed_home(cx) {
-            Exception::FixedHomeLost
-        } else if cx.effects.is_interrupted(self.call_number()) {
-            Exception::TransactionInterrupted
+        if let Some(excuse) = cx.effects.lost_message(self.call_number(), since, cx.now) {
+            Some(excuse)
         } else if self.legs.iter().any(|leg| was_refused(leg.phone.device)) {
-            Exception::ConnectionRefused
-        } else if flows::has_lost_flow(self, cx) {
-            Exception::FlowLost
+            Some(Exception::FixedHomeLost)
         } else {
-            return None;
-        };
-        self.verdict.if_disturbed(self.began, exception)
+            flows::has_lost_flow(self, cx, since).then_some(Exception::FlowLost)
+        }
     }
 
     /// The cluster has ended a leg without which the conversation can't continue.
@@ -366,7 +344,12 @@ impl Conversation {
             self.fail_route(cx, failure);
         } else {
             let stranded = self.has_stranded_leg.then_some(Exception::FlowLost);
-            let exception = cx.effects.harm_to(self.call_number()).or(stranded);
+            // Even in a storm, the cluster does not hang up on parties that have lost no message.
+            let lost = cx.effects.lost_message(self.call_number(), cx.now, cx.now);
+            let exception = lost
+                .filter(|cause| *cause != Exception::FixedHomeLost)
+                .or(stranded)
+                .or(self.outage_end.and(Some(Exception::Storm)));
             self.verdict.fail_unless(
                 exception,
                 SURVIVES,
@@ -379,3 +362,5 @@ impl Conversation {
 
 /// A transferor that stays gets its BYE after 2 s.
 const RELEASED_WITHIN: Duration = Duration::from_secs(4);
+/// 64·T1.
+pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);

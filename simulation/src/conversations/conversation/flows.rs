@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use machine::Instant;
+
 use super::{Context, Conversation};
 use crate::agent::Message;
 use crate::conversations::oracle::FLOW;
@@ -17,12 +19,10 @@ pub(in crate::conversations) fn judge_source(
     let began = conversation.began;
     // An INVITE that gets no response is tried again from the call's own home.
     let may_be_retry = !message.is_response() && !message.has_to_tag();
-    let exception = if has_lost_flow(conversation, cx) {
+    let exception = if has_lost_flow(conversation, cx, began) {
         Some(Exception::FlowLost)
     } else if may_be_retry {
-        conversation
-            .verdict
-            .if_disturbed(began, Exception::LateMessage)
+        conversation.exception(cx, began)
     } else {
         None
     };
@@ -47,13 +47,13 @@ pub(super) fn note_stranded_legs(conversation: &mut Conversation, cx: &Context<'
     }
 }
 
-/// Whether one of its peers has been unreachable since it began.
-pub(super) fn has_lost_flow(conversation: &Conversation, cx: &Context<'_>) -> bool {
+/// Whether one of its peers has been unreachable since a time.
+pub(super) fn has_lost_flow(conversation: &Conversation, cx: &Context<'_>, since: Instant) -> bool {
     conversation.has_stranded_leg
         || conversation
             .devices()
             .into_iter()
-            .any(|device| cx.flows_lost[device as usize] >= Some(conversation.began))
+            .any(|device| cx.flows_lost[device as usize] >= Some(since))
 }
 
 /// Whether one of its peers can't be called until there is a new registration.

@@ -83,14 +83,12 @@ impl Conversation {
             && device != Device::Carrier
             && self.reached.contains(&index)
         {
-            let number = self.call_number();
-            let late = cx.effects.lateness(number).map(|_| Exception::LateMessage);
+            let lost = cx.effects.lost_message(self.call_number(), now, now);
             let found = format!(
                 "route {index} is called again after its person was reached{}",
                 self.circumstances(cx)
             );
-            self.verdict
-                .fail_unless(cx.effects.harm_to(number).or(late), TRANSFER, found);
+            self.verdict.fail_unless(lost, TRANSFER, found);
         }
         let route = self.routes_mut().find(|route| Some(route.index) == index);
         let index = index.unwrap_or_default();
@@ -169,7 +167,7 @@ impl Conversation {
         if node_at(server)
             .is_some_and(|node| !cx.members.handle(node).is_some_and(|node| node.is_ready()))
         {
-            self.verdict.disturbed_at = Some(cx.now);
+            self.disturb(cx);
         }
         let agent = &mut cx.devices[device];
         agent.server = cx.hosts.server(device, server);
@@ -356,12 +354,12 @@ impl Conversation {
                 action.name(),
                 self.circumstances(cx)
             );
-            // An attempt that was admitted before the change may be sent much later during a fault.
-            let exception = self.verdict.if_disturbed(
-                cx.now - Duration::from_millis(100),
-                Exception::DelayedByFault,
-            );
-            self.verdict.fail_unless(exception, RULES, found);
+            // An attempt that was admitted before the change is sent only when a fault lets it.
+            let was_held_back = began <= since
+                && self.verdict.disturbed_at >= Some(cx.now - Duration::from_millis(100));
+            if !was_held_back {
+                self.verdict.fail(RULES, found);
+            }
         }
         if cx.has_stir
             && self.script.is_outgoing()
@@ -379,9 +377,7 @@ impl Conversation {
         };
         if let Some(earlier) = self.legs.iter().find(is_earlier) {
             // An attempt that was given up may not have got its CANCEL or BYE yet.
-            let exception = self
-                .verdict
-                .if_disturbed(earlier.phone.began, Exception::LateAnswer);
+            let exception = self.exception(cx, earlier.phone.began);
             let has_talked =
                 !earlier.phone.receiver.detector.frames.is_empty() && earlier.phone.is_confirmed;
             let found = format!("{role} is called twice{}", self.circumstances(cx));
@@ -408,7 +404,7 @@ impl Conversation {
         if !is_allowed && self.phase == Phase::Running {
             let exception = match status {
                 403 if self.has_stranded_leg => Some(Exception::FlowLost),
-                500.. => self.verdict.if_disturbed(cx.now, Exception::Unavailable),
+                500.. => self.exception(cx, cx.now),
                 _ => None,
             };
             let found = format!(

@@ -85,6 +85,8 @@ pub(super) struct Conversation {
     reached: Vec<usize>,
     /// When a transfer last took effect.
     transferred_at: Option<Instant>,
+    /// When a party left or the API ended it.
+    ending_at: Option<Instant>,
     /// The end of a long outage in which a party has given up. Only then can the cluster learn of that.
     outage_end: Option<Instant>,
     /// Whether a transfer took effect while the recordings were paused.
@@ -133,6 +135,7 @@ impl Conversation {
             transfer: None,
             reached: Vec::new(),
             transferred_at: None,
+            ending_at: None,
             outage_end: None,
             was_transferred_in_pause: false,
             is_redirected_by_order: false,
@@ -173,7 +176,7 @@ impl Conversation {
         }
         let is_active = self.has_begun() && !self.is_over();
         if is_active && (!self.is_calm(cx) || self.deadlines.is_recovering()) {
-            self.verdict.disturbed_at = Some(cx.now);
+            self.disturb(cx);
         }
         flows::note_stranded_legs(self, cx);
         self.poll_legs(cx);
@@ -219,17 +222,33 @@ impl Conversation {
         }
         if let Some(overdue) = self.deadlines.update(cx.now, is_calm, unmet).cloned() {
             self.report_overdue(cx, overdue);
-        } else if self.deadlines.needs_extension(cx.now) {
-            self.verdict.exceptions.insert(Exception::DelayedByFault);
+        } else if let Some(late) = self.deadlines.late(cx.now).cloned() {
+            let Some(exception) = self.exception(cx, self.deadlines.unmet_since()) else {
+                return self.report_overdue(cx, late);
+            };
+            self.verdict.exceptions.insert(exception);
             self.probe_legs(cx);
+        }
+    }
+
+    /// Records that a fault, or the recovery from one, affects it now.
+    fn disturb(&mut self, cx: &Context<'_>) {
+        self.verdict.disturbed_at = Some(cx.now);
+        if cx.effects.storm(Instant::ZERO, cx.now).is_some() {
+            self.verdict.storm_at = Some(cx.now);
         }
     }
 
     /// A party whose BYE may have been lost asks whether its dialog still exists.
     fn probe_legs(&mut self, cx: &mut Context<'_>) {
-        // After the loss of a connection, that is up to the cluster.
-        let harm = cx.effects.harm_to(self.call_number());
-        if cx.now < self.probe_at || matches!(harm, None | Some(Exception::ConnectionLost)) {
+        // After the loss of a connection or an address, that is up to the cluster.
+        let lost =
+            cx.effects
+                .lost_message(self.call_number(), self.deadlines.unmet_since(), cx.now);
+        let is_harmed = lost == Some(Exception::HarmedMessage)
+            || self.outage_end.is_some()
+            || cx.effects.is_corrupted(self.call_number());
+        if cx.now < self.probe_at || !is_harmed {
             return;
         }
         self.probe_at = cx.now + PROBE_INTERVAL;
@@ -298,24 +317,21 @@ impl Conversation {
         if overdue.clause == SERVED && self.fail_silently(cx) {
             return;
         }
-        let is_timed_out =
-            cx.effects.harm_to(self.call_number()) == Some(Exception::TimedOutInOutage);
+        let since = self.deadlines.unmet_since();
         let exception = match overdue.clause {
-            SERVED | AUDIO if is_timed_out => Some(Exception::TimedOutInOutage),
+            // A party has given up while all nodes were off, and will never say so again.
+            _ if self.outage_end.is_some() => Some(Exception::Storm),
             ENDS if cx.effects.must_find_hang_up(self.call_number())
                 && !self.uses_fixed_home(cx) =>
             {
                 None
             }
-            ENDS => self.lost_message(cx),
-            REQUESTS if self.has_interrupted_request() => self.lost_message(cx),
+            ENDS => self.lost_message(cx, since),
+            REQUESTS if self.has_interrupted_request() => self.lost_message(cx, since),
             _ => None,
         };
         let found = format!("{}{}", overdue.text, self.circumstances(cx));
         self.verdict.fail_unless(exception, overdue.clause, found);
-        if self.phase == Phase::Running {
-            self.verdict.exceptions.insert(Exception::CutShort);
-        }
         self.abandon(cx);
     }
 
@@ -406,6 +422,7 @@ impl Conversation {
             ),
             (self.orders.is_sending_digit(), "beside-api-digit"),
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
+            (self.has_ended_in_takeover(cx), "ended-in-takeover"),
             (self.was_transferred_in_pause, "transferred-in-pause"),
             (
                 self.orders.has_ended_ringing_call,
@@ -448,6 +465,16 @@ impl Conversation {
             .map(|(_, word)| word)
             .collect();
         format!(" [{}]", tags.join(" "))
+    }
+
+    /// Whether it, or one of its legs, began to end just as a node was lost.
+    fn has_ended_in_takeover(&self, cx: &Context<'_>) -> bool {
+        let ends = self
+            .legs
+            .iter()
+            .filter_map(|leg| Some(leg.phone.ended.as_ref()?.0));
+        ends.chain(self.ending_at)
+            .any(|at| cx.effects.was_node_lost_near(at))
     }
 
     /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.

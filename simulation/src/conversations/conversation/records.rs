@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use machine::Instant;
 use serde_json::Value;
 
+use super::endings::TRANSACTION_TIMEOUT;
 use super::legs::Leg;
 use super::{Context, Conversation, restrictions};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
-    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PAUSED, PRICED, RECORDER, Recording,
+    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, UNCONDITIONAL,
     judge_prices, millionths,
 };
-use crate::conversations::parties::{Receiver, Recorder};
+use crate::conversations::parties::{Ending, Receiver, Recorder};
 use crate::conversations::script::Feature;
 use crate::conversations::tone::Detector;
 use crate::fault::Kind;
@@ -51,7 +53,7 @@ pub(in crate::conversations) fn judge_records(
         conversation
             .verdict
             .violations
-            .retain(|(_, clause, _)| *clause == PAUSED);
+            .retain(|(_, clause, _)| UNCONDITIONAL.contains(clause));
         conversation
             .verdict
             .exceptions
@@ -141,7 +143,7 @@ fn judge_events_and_copies(
                     .conditions
                     .had_fault(&[Kind::Corruption], conversation.began, ended) =>
             {
-                Ok(Exception::CorruptedMessage)
+                Ok(Exception::Storm)
             }
             (true, true) => Ok(Exception::ServiceOutage),
             (true, false) if had_outage => Err("after an outage that no event reports".to_owned()),
@@ -170,7 +172,7 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     if phone.answered.is_none() && !(phone.is_caller && leg.is_timing_disturbed) {
         return None;
     }
-    let answered = phone.answered.unwrap_or(cx.now);
+    let answered = phone.answered.unwrap_or(phone.began);
     let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
     // The record of a leg that has left by a transfer lasts until the joined call ends.
     let last = if conversation.transferred_at.is_some() {
@@ -178,7 +180,7 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     } else {
         ended
     };
-    let is_exact = !leg.is_timing_disturbed && conversation.verdict.disturbed_at < Some(last);
+    let (short_by, long_by) = time_without_service(conversation, cx, leg, (ended, last));
     let change = cx
         .operator
         .changes
@@ -187,8 +189,10 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     Some(CarrierLeg {
         rate: leg.rate?,
         is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
-        duration: (ended.since(answered), last.since(answered)),
-        is_exact,
+        duration: (
+            ended.since(answered).saturating_sub(short_by),
+            last.since(answered) + long_by,
+        ),
         is_repriced: match change {
             _ if leg.is_timing_disturbed && change.is_some() => None,
             Some(change)
@@ -201,6 +205,49 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
             Some(change) if change.requested <= answered + Duration::from_secs(1) => None,
             _ => Some(false),
         },
+    })
+}
+
+/// By how much the cluster may see a leg as shorter, and as longer, than its carrier: the time for which its answer and its
+/// end could not pass between them. The record ends between `ended` and `last`.
+fn time_without_service(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+    leg: &Leg,
+    (ended, last): (Instant, Instant),
+) -> (Duration, Duration) {
+    let phone = &leg.phone;
+    let mut short_by = cx.conditions.disputed_outage();
+    let mut long_by = Duration::ZERO;
+    match phone.answered {
+        // The commit precedes the 200 to a caller, and lies between a callee's 200 and its ACK (I-9).
+        Some(at) if phone.is_caller => {
+            long_by += at.since(cx.conditions.disturbance_at(at).start.max(phone.began))
+        }
+        Some(at) => short_by += leg.confirmed_at.unwrap_or(ended).since(at),
+        None => short_by += ended.since(phone.began),
+    }
+    let left = conversation.ending_at.map_or(ended, |at| at.min(ended));
+    if is_hang_up_passed_on(conversation, left) && last.since(left) < PASSED_ON_WITHIN {
+        return (short_by, long_by);
+    }
+    // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
+    short_by += ended.since(cx.conditions.disturbance_at(left).start);
+    let mut known = cx.conditions.disturbance_at(last).end;
+    if conversation.lost_message(cx, left).is_some() || conversation.outage_end.is_some() {
+        known = known.max(conversation.ended(cx)) + TRANSACTION_TIMEOUT;
+    }
+    (short_by, long_by + known.since(last))
+}
+
+/// Whether one party hung up at this time and another was released at once, so that the cluster was serving.
+fn is_hang_up_passed_on(conversation: &Conversation, left: Instant) -> bool {
+    [Ending::Left, Ending::Released].iter().all(|wanted| {
+        let mut endings = conversation
+            .legs
+            .iter()
+            .filter_map(|leg| leg.phone.ended.as_ref());
+        endings.any(|(at, ending)| ending == wanted && (left..left + PASSED_ON_WITHIN).contains(at))
     })
 }
 
@@ -255,7 +302,7 @@ fn live_copies(
     let corruption = cx
         .conditions
         .had_fault(&[Kind::Corruption], conversation.began, closed)
-        .then_some(Exception::CorruptedMessage);
+        .then_some(Exception::Storm);
     for session in recorder
         .sessions
         .iter()
@@ -269,9 +316,8 @@ fn live_copies(
             );
         }
         if session.is_acknowledged && !session.is_ended {
-            let exception = outage(CopyKind::Siprec).or(conversation
-                .verdict
-                .if_disturbed(conversation.began, Exception::DelayedByFault));
+            let exception =
+                outage(CopyKind::Siprec).or(conversation.exception(cx, conversation.began));
             conversation.verdict.fail_unless(
                 exception,
                 ENDS,
@@ -313,10 +359,7 @@ fn copy_of(kind: CopyKind, tracks: &[Receiver; 2]) -> Recording {
 fn read_file(frames: &[[i16; 2]]) -> Recording {
     let [left, right] = [0, 1].map(|channel| {
         let mut detector = Detector::default();
-        detector.push(
-            machine::Instant::ZERO,
-            frames.iter().map(|frame| frame[channel]),
-        );
+        detector.push(Instant::ZERO, frames.iter().map(|frame| frame[channel]));
         detector
     });
     Recording {
@@ -325,3 +368,5 @@ fn read_file(frames: &[[i16; 2]]) -> Recording {
         tracks: [left.frames, right.frames],
     }
 }
+
+const PASSED_ON_WITHIN: Duration = Duration::from_secs(1);

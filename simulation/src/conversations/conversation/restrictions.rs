@@ -160,7 +160,7 @@ impl Context<'_> {
     }
 }
 
-/// Counts a failure that one of `restrictions` explains, or else `fault`. Any other is a violation.
+/// Accepts a failure that one of `restrictions` explains, or else counts `fault`. Any other is a violation.
 pub(super) fn judge_failure(
     conversation: &mut Conversation,
     (route, failure): (usize, &Failure),
@@ -185,12 +185,9 @@ pub(super) fn judge_failure(
             });
         }
     };
-    let exception = if is_explained {
-        Some(Exception::RefusedByRule)
-    } else {
-        fault
-    };
-    conversation.verdict.fail_unless(exception, clause, found);
+    if !is_explained {
+        conversation.verdict.fail_unless(fault, clause, found);
+    }
 }
 
 /// Each silent failure needs a record of its route that its rule has refused, or an event of its own.
@@ -216,11 +213,9 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
             || records
                 .iter()
                 .any(|record| is_refusal(record, route, &restrictions));
-        let exception = if is_reported {
-            Some(Exception::RefusedByRule)
-        } else {
-            fault
-        };
+        if is_reported {
+            continue;
+        }
         let reasons: Vec<&str> = records
             .iter()
             .filter_map(|record| record["reason"].as_str())
@@ -228,7 +223,7 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
         let found = format!(
             "{found}; no status or event reports {restrictions:?}, and the records end with {reasons:?}"
         );
-        conversation.verdict.fail_unless(exception, clause, found);
+        conversation.verdict.fail_unless(fault, clause, found);
     }
 }
 

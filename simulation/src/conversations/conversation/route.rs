@@ -243,16 +243,13 @@ pub(super) fn follow_route(
                 && cx.conditions.has_cluster_changed(since, since)
             {
                 route.stages.retain(|(stage, _)| *stage < Stage::Menu);
-                conversation
-                    .verdict
-                    .exceptions
-                    .insert(Exception::DigitInFault);
+                conversation.verdict.exceptions.insert(Exception::AudioGap);
             }
             let repeated = route.follow_menu(now, part);
             if repeated > REPEATED_MAX && !route.follows_flow && !is_leaving {
                 let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
                 conversation.verdict.fail_unless(
-                    is_delayed.then_some(Exception::HarmedMessage),
+                    is_delayed.then_some(Exception::Storm),
                     MENU,
                     format!("the menu goes back to its part {part}"),
                 );
@@ -373,10 +370,6 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
         {
             conversation.events.extend(["flow-without-target"]);
         }
-        conversation
-            .verdict
-            .exceptions
-            .insert(Exception::RefusedByRule);
         return;
     }
     conversation.events.extend(route.events());
@@ -391,12 +384,7 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
         && !has_passed(Stage::Menu)
         && !conversation.verdict.features.has(Feature::Hold)
     {
-        (
-            "menu",
-            conversation
-                .verdict
-                .if_disturbed(route.began, Exception::AudioGap),
-        )
+        ("menu", conversation.exception(cx, route.began))
     } else {
         return;
     };

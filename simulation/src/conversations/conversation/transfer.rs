@@ -323,7 +323,6 @@ pub(super) fn fail_transfer(
             TRANSFER,
             format!("{found}, although its target is called"),
         );
-        conversation.verdict.exceptions.insert(Exception::CutShort);
         return conversation.abandon(cx);
     }
     let is_busy = route.features.has(Feature::Busy) && route.offered.is_some();
@@ -346,10 +345,7 @@ pub(super) fn fail_transfer(
             .as_ref()
             .is_none_or(|route| route.offered.is_some())
     {
-        conversation
-            .verdict
-            .exceptions
-            .insert(Exception::FlowDialling);
+        // The API takes no caller from a flow that has begun to call its targets.
     } else {
         // The node that has received an order may die before it responds.
         let exception = if transfer.is_unreported() && !transfer.is_accepted {
@@ -357,7 +353,7 @@ pub(super) fn fail_transfer(
                 .verdict
                 .if_disturbed(transfer.began, Exception::Unavailable)
         } else {
-            conversation.unavailable(cx, transfer.began)
+            conversation.exception(cx, transfer.began)
         };
         let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
         judge_failure(
@@ -546,8 +542,10 @@ fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
             "it is done, and no result was reported{}",
             conversation.circumstances(cx)
         );
-        conversation
-            .verdict
-            .fail_unless(conversation.lost_message(cx), TRANSFER, found);
+        conversation.verdict.fail_unless(
+            conversation.exception(cx, transfer.began),
+            TRANSFER,
+            found,
+        );
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{PAUSED, RECORDED, SECRET_KEY, Verdict};
+use super::{FOREIGN, PAUSED, RECORDED, SECRET_KEY, Verdict};
 use crate::conversations::tone::{Speaker, Tone};
 use crate::invariants::Exception;
 use crate::services::Service;
@@ -106,7 +106,7 @@ impl Copies {
             for tone in tracks.iter().flat_map(BTreeMap::keys) {
                 match *tone {
                     Tone::Voice(other, _) if other != conversation => verdict.fail(
-                        RECORDED,
+                        FOREIGN,
                         format!("{kind:?} has {tone} of another call{context}"),
                     ),
                     Tone::Voice(_, Speaker::Secret) => {

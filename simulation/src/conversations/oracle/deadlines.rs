@@ -20,6 +20,8 @@ pub(crate) struct Deadlines {
     open: Vec<(Expectation, Instant)>,
     /// The last update during a fault.
     fault_at: Instant,
+    /// The last update at which no earlier expectation was still unmet.
+    met_at: Instant,
     is_recovering: bool,
 }
 
@@ -31,6 +33,9 @@ impl Deadlines {
         is_calm: bool,
         unmet: Vec<Expectation>,
     ) -> Option<&Expectation> {
+        if self.open.iter().all(|(open, _)| !unmet.contains(open)) {
+            self.met_at = now;
+        }
         let start = |new: &Expectation| match self.open.iter().find(|(known, _)| known == new) {
             Some((_, since)) if is_calm => *since,
             _ => now,
@@ -60,13 +65,16 @@ impl Deadlines {
         self.is_recovering = true;
     }
 
-    /// Whether anything would be overdue without the extension.
-    pub fn needs_extension(&self, now: Instant) -> bool {
-        self.is_recovering
-            && self
-                .open
-                .iter()
-                .any(|(open, since)| now.since(*since) > open.within)
+    /// What has taken longer than a retransmission explains. Only a lost message or a storm lets it use the extension.
+    pub fn late(&self, now: Instant) -> Option<&Expectation> {
+        let mut open = self.open.iter();
+        let late = open.find(|(open, since)| now.since(*since) > open.within + RETRANSMISSION);
+        late.map(|(open, _)| open)
+    }
+
+    /// Since when some expectation has been unmet.
+    pub const fn unmet_since(&self) -> Instant {
+        self.met_at
     }
 
     pub const fn is_recovering(&self) -> bool {
@@ -78,6 +86,8 @@ impl Deadlines {
     }
 }
 
+/// T2, which is also the longest wait after glare (RFC 3261 §14.1).
+const RETRANSMISSION: Duration = Duration::from_secs(4);
 /// 64·T1, and a retry after it.
 const TRANSACTION: Duration = Duration::from_secs(36);
 

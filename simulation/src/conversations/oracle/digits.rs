@@ -81,7 +81,7 @@ impl Digits {
             }
         };
         verdict.fail_unless(
-            verdict.if_disturbed(since, Exception::DigitInFault),
+            verdict.if_disturbed(since, Exception::AudioGap),
             DIGITS,
             found,
         );
@@ -90,12 +90,10 @@ impl Digits {
     /// Checks the presses whose time is over. A digit is owed only while its two parties stay connected.
     ///
     /// `lost_message` gives the exception if the call has lost one: an INFO waits for the response to the previous INFO.
-    /// `info_lost_at` is when a party has last sent an INFO that could reach no node.
     pub fn check(
         &mut self,
         connected_since: Option<Instant>,
         lost_message: impl Fn() -> Option<Exception>,
-        info_lost_at: Option<Instant>,
         verdict: &mut Verdict,
     ) {
         let now = verdict.now;
@@ -121,18 +119,14 @@ impl Digits {
                 format!("does not arrive as {:?}", receiver.1)
             };
             let found = format!("{} {problem}: {:?}", press.description, press.arrivals);
-            let is_own_info_lost =
-                info_lost_at.is_some_and(|at| (press.at..=press.at + SENT_WITHIN).contains(&at));
-            let blocked = if (is_own_info_lost || receiver.1 == DigitMode::Info)
-                && press.arrivals.is_empty()
-            {
+            let blocked = if press.arrivals.is_empty() {
                 lost_message()
             } else {
                 None
             };
             verdict.fail_unless(
                 verdict
-                    .if_disturbed(press.at, Exception::DigitInFault)
+                    .if_disturbed(press.at, Exception::AudioGap)
                     .or(blocked),
                 DIGITS,
                 found,
@@ -151,5 +145,3 @@ pub(crate) const MENU_KEY: char = '1';
 pub(crate) const SECRET_KEY: char = '9';
 const KEYS: &str = "2#5*0347A68";
 const TRANSIT_MAX: Duration = Duration::from_millis(1_200);
-/// A party writes the INFO of a digit at its next poll.
-const SENT_WITHIN: Duration = Duration::from_millis(10);

@@ -27,6 +27,8 @@ pub(crate) struct Verdict {
     pub features: Features,
     /// The last moment at which a fault, or the recovery from one, affected the conversation.
     pub disturbed_at: Option<Instant>,
+    /// The same for a storm.
+    pub storm_at: Option<Instant>,
     /// The time of the present step.
     pub now: Instant,
 }
@@ -53,9 +55,15 @@ impl Verdict {
         }
     }
 
-    /// The exception, if the conversation was disturbed at or after a time.
-    pub fn if_disturbed(&self, since: Instant, exception: Exception) -> Option<Exception> {
-        (self.disturbed_at >= Some(since)).then_some(exception)
+    /// [`Exception::Storm`], if one has affected the conversation at or after a time.
+    pub fn storm(&self, since: Instant) -> Option<Exception> {
+        (self.storm_at >= Some(since)).then_some(Exception::Storm)
+    }
+
+    /// The same; or else the excuse, if a single fault has affected it since then.
+    pub fn if_disturbed(&self, since: Instant, excuse: Exception) -> Option<Exception> {
+        self.storm(since)
+            .or((self.disturbed_at >= Some(since)).then_some(excuse))
     }
 }
 
@@ -68,6 +76,7 @@ pub(super) const TRANSFER: &str = "I-61 a transfer is done or undone, once";
 pub(super) const CHANNELS: &str = "I-62 a transfer leaves exact channels and records";
 pub(super) const RECORDER: &str = "I-64 a call has one recording dialog";
 pub(super) const AUDIO: &str = "I-66 each party receives its partner's audio and no other";
+pub(super) const FOREIGN: &str = "I-66 I-68 no party and no copy has audio of another call";
 pub(super) const DIGITS: &str = "I-67 a digit arrives once";
 pub(super) const RECORDED: &str = "I-68 a recording has the conversation";
 pub(super) const PAUSED: &str = "I-69 no copy has anything of a pause";
@@ -76,3 +85,6 @@ pub(super) const PRICED: &str = "I-71 each carrier leg has one price";
 pub(super) const EVENTS: &str = "I-72 a record has the events of its call";
 pub(super) const REQUESTS: &str = "I-73 a valid request is carried out";
 pub(super) const FLOW: &str = "I-82 a leg uses the flow of its registration";
+
+/// The invariants that hold even for a call that the network has corrupted, or that no majority knew.
+pub(super) const UNCONDITIONAL: [&str; 3] = [FOREIGN, PAUSED, BALANCE];

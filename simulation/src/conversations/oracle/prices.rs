@@ -23,8 +23,6 @@ pub(crate) struct CarrierLeg {
     pub is_certain: bool,
     /// The bounds of its duration.
     pub duration: (Duration, Duration),
-    /// Whether no fault affected its answer or its end.
-    pub is_exact: bool,
     /// Whether the changed tariff applies; `None` if it changed while the leg was set up.
     pub is_repriced: Option<bool>,
 }
@@ -33,7 +31,6 @@ pub(crate) struct CarrierLeg {
 #[derive(Clone, Copy)]
 enum Durations {
     All,
-    Undisturbed,
     None,
 }
 
@@ -71,7 +68,7 @@ impl CarrierLeg {
         let is_in_bounds = min <= duration + TOLERANCE && duration <= max + TOLERANCE;
         let is_checked = match durations {
             Durations::All => true,
-            Durations::Undisturbed => self.is_exact,
+
             Durations::None => false,
         };
         tariffs.iter().any(|is_repriced| {
@@ -103,16 +100,9 @@ pub(crate) fn judge_prices(
         return;
     }
     if is_mistimed && pair_up(legs, &charges, Durations::None) {
-        verdict.exceptions.insert(Exception::TimedByOlderRelease);
         return;
     }
-    let run = verdict.now.since(machine::Instant::ZERO);
-    let is_too_long = charges.iter().any(|(_, duration)| *duration > run);
-    if !is_too_long && pair_up(legs, &charges, Durations::Undisturbed) {
-        verdict.exceptions.insert(Exception::DelayedByFault);
-        return;
-    }
-    let problem = if is_too_long || pair_up(legs, &charges, Durations::None) {
+    let problem = if pair_up(legs, &charges, Durations::None) {
         "a wrong duration is billed".to_owned()
     } else {
         [Rate::Incoming, Rate::Outgoing, Rate::Ported]
@@ -127,7 +117,7 @@ pub(crate) fn judge_prices(
     });
     let expected: Vec<String> = legs.iter().map(CarrierLeg::describe).collect();
     verdict.fail_unless(
-        is_lost.then_some(Exception::ShardLost),
+        is_lost.then_some(Exception::Storm),
         PRICED,
         format!(
             "{problem}{context}: charged {charges:?}, expected {}",
@@ -190,7 +180,7 @@ mod tests {
             rate: Rate::Outgoing,
             is_certain: true,
             duration: (time, time),
-            is_exact: true,
+
             is_repriced: Some(false),
         };
         let records: Vec<Value> = records

@@ -1,0 +1,130 @@
+//! Finds the messages that were lost with a node's own address, or refused by a node that could not commit. Only their calls
+//! have an excuse.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use node::NodeHandle;
+
+use super::{Exception, Invariant, Sent, View};
+use crate::fault::Effects;
+use crate::plan::node_at;
+use crate::sip_text::{SipText, Start};
+
+/// Records those messages in the effects. It reports no violation itself.
+#[derive(Debug)]
+pub(super) struct LostMessages {
+    effects: Arc<Effects>,
+    /// The open transactions at nodes' own addresses, each with its machine. That of an INVITE includes its ACK.
+    open: BTreeMap<Transaction, u64>,
+    /// The transactions that were completed since the last inspection, by a message that may still be in transit.
+    completed: BTreeSet<Transaction>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Transaction {
+    number: u32,
+    call_id: String,
+    from_tag: String,
+    cseq: u32,
+    method: String,
+}
+
+impl LostMessages {
+    pub(super) const fn new(effects: Arc<Effects>) -> LostMessages {
+        LostMessages {
+            effects,
+            open: BTreeMap::new(),
+            completed: BTreeSet::new(),
+        }
+    }
+}
+
+impl Invariant for LostMessages {
+    fn clause(&self) -> &'static str {
+        "the messages that a node's failure has taken"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent.message?;
+        let number = message.number?;
+        let (cseq, method) = message.cseq;
+        if matches!(message.start, Start::Response(500 | 503))
+            && sent
+                .node(sent.process.node())
+                .is_some_and(is_unable_to_commit)
+        {
+            self.effects
+                .lose(sent.at, number, method, Exception::Unavailable);
+        }
+        let machine = node_at(sent.from.ip()).or(node_at(sent.to.ip()))?;
+        let transaction = Transaction {
+            number,
+            call_id: message.call_id.to_owned(),
+            from_tag: message.from_tag.to_owned(),
+            cseq,
+            method: if method == "ACK" { "INVITE" } else { method }.to_owned(),
+        };
+        if completes(&message) {
+            self.completed.insert(transaction.clone());
+        }
+        self.open.insert(transaction, machine);
+        None
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        let mut lost: BTreeSet<u64> = self.open.values().copied().collect();
+        lost.retain(|machine| !serves(view, *machine));
+        for (transaction, _) in self
+            .open
+            .extract_if(.., |_, machine| lost.contains(machine))
+        {
+            self.effects.lose(
+                view.at,
+                transaction.number,
+                &transaction.method,
+                Exception::FixedHomeLost,
+            );
+        }
+        for transaction in std::mem::take(&mut self.completed) {
+            self.open.remove(&transaction);
+        }
+        None
+    }
+}
+
+fn completes(message: &SipText<'_>) -> bool {
+    match message.start {
+        Start::Request(method) => method == "ACK",
+        Start::Response(status) => status >= 200 && message.cseq.1 != "INVITE",
+    }
+}
+
+/// Whether a node is not ready for another reason than a drain, during which its floating homes must go on serving.
+fn is_unable_to_commit(node: &NodeHandle) -> bool {
+    let cluster = node.cluster();
+    let is_drained = cluster.read(|state| {
+        state
+            .nodes()
+            .any(|(id, entry)| id == cluster.node() && entry.drained.is_some())
+    });
+    !node.is_ready() && !is_drained
+}
+
+/// Whether the node of a machine keeps the calls at its own address. It does so during another node's election too.
+fn serves(view: &View<'_>, machine: u64) -> bool {
+    let mut nodes = view.nodes.iter();
+    let Some(node) = nodes.find(|node| node_at(node.config().media) == Some(machine)) else {
+        return false;
+    };
+    let id = node.cluster().node();
+    let has_evicted = |other: &NodeHandle| {
+        other.cluster().read(|state| {
+            state
+                .nodes()
+                .any(|(known, entry)| known == id && !entry.alive)
+        })
+    };
+    let awaits_lease = !node.cluster().may_send();
+    (node.is_ready() || awaits_lease) && !view.nodes.iter().any(has_evicted)
+}
