@@ -36,6 +36,15 @@ impl Invariant for OneClaimant {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        // A violation needs an evicted node, and most of the time there is none.
+        let has_evicted = |state: &State| state.nodes().any(|(_, node)| !node.alive);
+        if !view
+            .nodes
+            .iter()
+            .any(|node| node.cluster().read(has_evicted))
+        {
+            return None;
+        }
         let may_send =
             |node: &&NodeHandle| view.up.contains(&node.cluster().node().0) && node.is_ready();
         let claims: Vec<_> = view

@@ -8,6 +8,7 @@ use cluster::State;
 use machine::Instant;
 use node::NodeHandle;
 
+use super::minority::are_all_connected;
 use super::{Invariant, Sent, View};
 
 /// Checks this for floating homes, while no other fault is active.
@@ -77,16 +78,10 @@ impl Invariant for DrainedIsEmpty {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        let is_connected = |node: &u64| {
-            view.up
-                .iter()
-                .all(|peer| peer == node || view.links.are_connected(*node, *peer))
-        };
         let newest = view
             .nodes
             .iter()
             .max_by_key(|node| node.cluster().applied())?;
-        let all = newest.cluster().status().members.len();
         let lags = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
         if !view.nodes.iter().any(lags) {
             self.in_sync_at = Some(view.at);
@@ -95,15 +90,14 @@ impl Invariant for DrainedIsEmpty {
         let is_in_sync = self
             .in_sync_at
             .is_some_and(|in_sync_at| view.at.since(in_sync_at) < LAG_MAX);
-        let undisturbed = is_in_sync
-            && view.nodes.len() == all
-            && view.up.len() == all
-            && view.up.iter().all(is_connected);
-        let undrained = if undisturbed {
-            newest.cluster().read(undrained)
-        } else {
-            Vec::new()
+        let is_undisturbed = || {
+            let all = newest.cluster().status().members.len();
+            is_in_sync && view.nodes.len() == all && view.up.len() == all && are_all_connected(view)
         };
+        let mut undrained = newest.cluster().read(undrained);
+        if !undrained.is_empty() && !is_undisturbed() {
+            undrained.clear();
+        }
         self.check_undrained(view.at, &undrained)
     }
 }

@@ -69,6 +69,15 @@ impl SilentMinority {
     }
 }
 
+/// Whether each running node reaches every other.
+pub(super) fn are_all_connected(view: &View<'_>) -> bool {
+    view.up.iter().all(|node| {
+        view.up
+            .iter()
+            .all(|peer| peer == node || view.links.are_connected(*node, *peer))
+    })
+}
+
 impl Invariant for SilentMinority {
     fn clause(&self) -> &'static str {
         "I-33 a minority sends nothing"
@@ -86,7 +95,12 @@ impl Invariant for SilentMinority {
                 .values()
                 .flatten()
                 .all(|voter| view.up.contains(voter));
-        if view.at > CALM && self.since.is_empty() && are_all_voters_up && !view.up.is_empty() {
+        let is_unchanged = || view.changed.is_empty() && are_all_connected(view);
+        if self.since.is_empty()
+            && are_all_voters_up
+            && !view.up.is_empty()
+            && (view.at > CALM || is_unchanged())
+        {
             return None;
         }
         // A membership change takes effect once it is in a log, even before a replica applies it.
