@@ -1,6 +1,7 @@
 //! Virtual time: tokio's paused clock, drifting clocks of nodes, and tasks on its one thread.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,13 +29,15 @@ impl VirtualClock {
         let clock = VirtualClock {
             start: tokio::time::Instant::now(),
         };
-        RUNNING.set(Some((clock, 0)));
+        RUNNING.set(Some((clock, None)));
         clock
     }
 
     /// The clock of this thread's world, and the node whose task runs: 0 for the peers and the world itself.
     pub(crate) fn running() -> Option<(VirtualClock, u64)> {
-        RUNNING.get()
+        let (clock, node) = RUNNING.get()?;
+        let owner = OWNERS.with_borrow(|owners| owners.get(&tokio::task::try_id()?).copied());
+        Some((clock, node.or(owner).unwrap_or(0)))
     }
 
     /// Waits until a point on this clock.
@@ -54,7 +57,16 @@ impl Clock for VirtualClock {
 }
 
 thread_local! {
-    static RUNNING: Cell<Option<(VirtualClock, u64)>> = const { Cell::new(None) };
+    static RUNNING: Cell<Option<(VirtualClock, Option<u64>)>> = const { Cell::new(None) };
+    /// The nodes of the tasks that were not started through [`Spawn`].
+    static OWNERS: RefCell<BTreeMap<tokio::task::Id, u64>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Assigns a task to a node, or with 0 to the world, unless it has an owner.
+pub(crate) fn assign_task(task: tokio::task::Id, node: u64) {
+    OWNERS.with_borrow_mut(|owners| {
+        owners.entry(task).or_insert(node);
+    });
 }
 
 /// A node's own clocks: they follow the world's, too fast or too slow, and the wall clock may jump.
@@ -65,6 +77,8 @@ pub struct NodeClock {
     drift_ppm: i64,
     /// The offset of wall-clock time from its jumps, in milliseconds.
     wall_ms: Arc<AtomicI64>,
+    /// The node whose code reads it, if any.
+    node: Option<u64>,
 }
 
 impl NodeClock {
@@ -74,6 +88,7 @@ impl NodeClock {
             world,
             drift_ppm: 0,
             wall_ms: Arc::default(),
+            node: None,
         }
     }
 
@@ -82,6 +97,14 @@ impl NodeClock {
     pub fn drifting(mut self, ppm: i64) -> NodeClock {
         self.drift_ppm = ppm;
         self
+    }
+
+    /// The same clock, for the code of a node.
+    pub(crate) fn of_node(&self, node: u64) -> NodeClock {
+        NodeClock {
+            node: Some(node),
+            ..self.clone()
+        }
     }
 
     /// Steps the wall clock.
@@ -108,6 +131,13 @@ impl NodeClock {
 
 impl Clock for NodeClock {
     fn now(&self) -> Instant {
+        // ractor starts its tasks itself, so the log knows an actor's node only by the first clock that it reads.
+        if let Some(node) = self.node
+            && matches!(RUNNING.get(), Some((_, None)))
+            && let Some(task) = tokio::task::try_id()
+        {
+            assign_task(task, node);
+        }
         self.reading(self.world.now())
     }
 
@@ -148,7 +178,7 @@ impl Future for Pausable {
             return Poll::Pending;
         }
         let before = RUNNING.get();
-        RUNNING.set(before.map(|(clock, _)| (clock, self.process.node())));
+        RUNNING.set(before.map(|(clock, _)| (clock, Some(self.process.node()))));
         let polled = self.task.as_mut().poll(cx);
         RUNNING.set(before);
         polled

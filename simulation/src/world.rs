@@ -22,7 +22,7 @@ use crate::relay::MemoryRelay;
 use crate::rtp::RtpNetwork;
 use crate::services::{NodeServices, Services};
 use crate::threads::LateThread;
-use crate::time::{NodeClock, VirtualClock, VirtualSpawn};
+use crate::time::{NodeClock, VirtualClock, VirtualSpawn, assign_task};
 use crate::trace::Trace;
 
 /// A world in virtual time. Made inside a current-thread runtime that started paused.
@@ -108,7 +108,8 @@ impl World {
         let guards = Arc::new(Guards::new(clock.clone(), floats));
         let parts = (LATENCY, effects.clone(), guards.clone());
         let wire = Wire::new(clock.clone(), trace.clone(), parts, world_rng.fork());
-        tokio::spawn(wire.clone().run());
+        // The wire calls the relays of all nodes.
+        assign_task(tokio::spawn(wire.clone().run()).id(), 0);
         let links = Links::new(
             wire.clone(),
             clock.clone(),
@@ -157,6 +158,7 @@ impl World {
         at: Option<SocketAddr>,
         config: &NodeConfig,
     ) -> node::World {
+        let clock = Arc::new(clock.of_node(process.node()));
         let spawn = VirtualSpawn {
             clock: clock.clone(),
             process: process.clone(),
