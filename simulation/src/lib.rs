@@ -18,6 +18,7 @@ mod export;
 pub mod fault;
 mod guards;
 pub mod invariants;
+mod journal;
 pub mod known_failures;
 pub mod limits;
 mod links;

@@ -63,7 +63,7 @@ impl Trace {
         to: SocketAddr,
         bytes: &[u8],
     ) {
-        let digest = fold(BASIS, bytes);
+        let digest = digest(bytes);
         let mut log = self.log();
         log.steps += 1;
         for part in [
@@ -136,6 +136,11 @@ impl Trace {
     fn log(&self) -> MutexGuard<'_, Log> {
         self.log.lock().expect("no holder of this lock panics")
     }
+}
+
+/// The digest by which the lines of a trace name a message.
+pub(crate) fn digest(bytes: &[u8]) -> u64 {
+    fold(BASIS, bytes)
 }
 
 /// An address as a number.

@@ -182,6 +182,18 @@ impl Conversations {
         }
     }
 
+    /// Reports the violations of the conversations so far.
+    pub(crate) fn report(&self, world: &World, oracle: &Oracle) {
+        for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
+            let number = conversation.call_number();
+            for (at, clause, found) in &conversation.verdict.violations {
+                if !world.effects.is_corrupted(number) || oracle::UNCONDITIONAL.contains(clause) {
+                    oracle.found(*at, clause, format!("call #{number}: {found}"));
+                }
+            }
+        }
+    }
+
     /// Judges the records and recordings once the world is quiet, and reports all violations and exceptions.
     pub fn judge(&mut self, world: &World, members: &Members, oracle: &Oracle) -> Vec<Played> {
         if let Some(neighbours) = &self.neighbours {
@@ -227,17 +239,13 @@ impl Conversations {
             (stir, Feature::Stir),
             (sinks, Feature::Sinks),
         ];
+        self.report(world, oracle);
         let mut played = Vec::new();
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
             let number = conversation.call_number();
             let verdict = &conversation.verdict;
             for exception in &verdict.exceptions {
                 world.effects.except(number, *exception);
-            }
-            for (at, clause, found) in &verdict.violations {
-                if !world.effects.is_corrupted(number) || oracle::UNCONDITIONAL.contains(clause) {
-                    oracle.found(*at, clause, format!("call #{number}: {found}"));
-                }
             }
             let mut features = verdict.features.clone();
             features.0.extend(

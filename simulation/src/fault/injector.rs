@@ -36,6 +36,8 @@ pub struct Injector<'a> {
     pub plan: &'a Plan,
     /// The conversations, which advance as time passes.
     pub conversations: Conversations,
+    /// Whether their violations reach the oracle at once, and not only when they are judged.
+    pub(crate) reports_at_once: bool,
     /// The CDR export, if the plan has a sink.
     pub(crate) export: Option<Export>,
     /// The backup, if the plan has one.
@@ -94,6 +96,7 @@ impl<'a> Injector<'a> {
         let rng = world.rng();
         Injector {
             conversations: Conversations::new(plan, world),
+            reports_at_once: false,
             export: Export::of(plan, world),
             backup: None,
             world,
@@ -135,6 +138,9 @@ impl<'a> Injector<'a> {
             inject::fire_armed(self);
             self.restart_failed();
             self.conversations.poll(self.world, self.members);
+            if self.reports_at_once {
+                self.conversations.report(self.world, self.oracle);
+            }
             if let Some(export) = &mut self.export {
                 export.step(clock.now(), self.members, self.oracle);
             }

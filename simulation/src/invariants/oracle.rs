@@ -172,6 +172,11 @@ impl Oracle {
         keep_first(&mut state.violations, violation);
     }
 
+    /// The first violation of each invariant so far.
+    pub(crate) fn violations(&self) -> Vec<Violation> {
+        self.lock().violations.clone()
+    }
+
     /// Runs the final checks. Returns the first violation of each invariant.
     pub fn end(&self, view: &View<'_>) -> Vec<Violation> {
         let mut state = self.lock();

@@ -3,7 +3,9 @@
 
 mod phases;
 
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use env::Clock as _;
@@ -19,6 +21,7 @@ use crate::invariants::{
     JudgedCalls, Oracle, View, Violation, all, judge, media, of_accounts, one_sided_calls,
     two_way_audio,
 };
+use crate::journal::Journal;
 use crate::known_failures::{self, KnownFailure};
 use crate::members::Members;
 use crate::peer_behaviour::PeerBehaviour;
@@ -74,16 +77,35 @@ pub struct Figures {
     pub healed_ms: u64,
 }
 
+/// How a run is observed. No option changes what happens in its world.
+#[derive(Default)]
+pub(crate) struct RunOptions {
+    /// Whether the trace keeps its lines.
+    pub lines: bool,
+    pub journal: Option<Journal>,
+    /// Whether the run ends at its first violation that is no known failure, without the final checks.
+    pub stops_at_violation: bool,
+}
+
 impl Run {
     /// Runs a plan, once per process. Without `lines` the trace keeps only its digest.
     pub fn of(plan: &Plan, lines: bool) -> Run {
+        let options = RunOptions {
+            lines,
+            ..RunOptions::default()
+        };
+        Run::with(plan, &options)
+    }
+
+    /// The same, with further options.
+    pub(crate) fn with(plan: &Plan, options: &RunOptions) -> Run {
         let panics = collect_panics();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
             .build()
             .expect("a runtime without input and output needs nothing of the system");
-        let mut run = runtime.block_on(play(plan, lines));
+        let mut run = runtime.block_on(play(plan, options));
         let first = panics
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -131,11 +153,17 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
     collected
 }
 
-fn oracle(plan: &Plan, world: &World, account_parties: Option<&AccountParties>) -> Arc<Oracle> {
+fn oracle(
+    plan: &Plan,
+    world: &World,
+    account_parties: Option<&AccountParties>,
+    journal: Option<&Journal>,
+) -> Arc<Oracle> {
     let mut invariants = all(plan, DETECT, world);
     if let Some(parties) = account_parties {
         invariants.extend(of_accounts(plan, parties, world));
     }
+    invariants.extend(journal.map(|journal| journal.observer(world)));
     let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
     let watch = oracle.clone();
     let behaviour = Mutex::new(PeerBehaviour::new(world.effects.clone()));
@@ -241,10 +269,8 @@ fn world(plan: &Plan, lines: bool) -> World {
     world
 }
 
-async fn play(plan: &Plan, lines: bool) -> Run {
-    let mut world = world(plan, lines);
-    let account_parties = accounts::start_parties(plan, &world);
-    let oracle = oracle(plan, &world, account_parties.as_ref());
+/// Starts the nodes, and applies the plan's resources.
+async fn found_cluster(plan: &Plan, world: &mut World) -> Members {
     let drift = |id: u64| {
         plan.faults
             .iter()
@@ -259,7 +285,7 @@ async fn play(plan: &Plan, lines: bool) -> Run {
     let configs = (1..=plan.nodes)
         .map(|id| (links(id), ppm(id), config(plan, id, plan::node(id))))
         .collect();
-    let mut members = Members::found(&mut world, configs)
+    let members = Members::found(world, configs)
         .await
         .expect("nodes start on empty disks");
     let first = members.alive().into_iter().next().expect("all are up");
@@ -276,6 +302,19 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         .await
         .expect("it was not fenced off")
         .expect("good resources");
+    members
+}
+
+async fn play(plan: &Plan, options: &RunOptions) -> Run {
+    let mut world = world(plan, options.lines);
+    let account_parties = accounts::start_parties(plan, &world);
+    let oracle = oracle(
+        plan,
+        &world,
+        account_parties.as_ref(),
+        options.journal.as_ref(),
+    );
+    let mut members = found_cluster(plan, &mut world).await;
     let rtp_network = world.rtp_network().for_plan(plan);
     let peer_state = PeerState::new(plan.variety.media.then_some(rtp_network));
     let peers = create_peers(plan, &mut world);
@@ -286,12 +325,18 @@ async fn play(plan: &Plan, lines: bool) -> Run {
             .map(|peer| peers::run(&environment, peer, &peer_state)),
     );
     let clock = world.clock.clone();
-    let trace = world.trace.clone();
     let effects = world.effects.clone();
     let mut figures = Figures::default();
     let mut injector = Injector::new(&mut world, &mut members, &oracle, plan);
+    injector.reports_at_once = options.stops_at_violation;
     let phases = run_phases(&mut injector, &peer_state, &mut figures);
-    tokio::join!(biased; running_peers, phases);
+    tokio::select! {
+        biased;
+        _ = async { tokio::join!(biased; running_peers, phases) } => {}
+        violations = first_violation(&oracle), if options.stops_at_violation => {
+            return conclude(&world, violations, figures);
+        }
+    }
     let nodes = members.alive();
     if let Some(rtp_network) = &peer_state.rtp_network {
         media::judge(&oracle, clock.now(), rtp_network, &effects, plan);
@@ -328,6 +373,32 @@ async fn play(plan: &Plan, lines: bool) -> Run {
         .iter()
         .map(|node| node.cluster().read(cluster::State::cdrs_made));
     figures.cdrs = made.max().unwrap_or_default();
+    conclude(&world, violations, figures)
+}
+
+/// Waits for a violation that is no known failure, and returns all so far.
+async fn first_violation(oracle: &Oracle) -> Vec<Violation> {
+    // The injector wakes this task for each inspection.
+    poll_fn(|_| {
+        let violations = oracle.violations();
+        let is_new = |violation| known_failures::described_by(violation).is_none();
+        if violations.iter().any(is_new) {
+            Poll::Ready(violations)
+        } else {
+            Poll::Pending
+        }
+    })
+    .await
+}
+
+/// The result of a run that ends now.
+fn conclude(world: &World, violations: Vec<Violation>, mut figures: Figures) -> Run {
+    let World {
+        clock,
+        trace,
+        effects,
+        ..
+    } = world;
     figures.effects = effects.counts().into_iter().collect();
     figures.steps = trace.steps();
     figures.lasted_ms = clock.now().as_nanos() / 1_000_000;

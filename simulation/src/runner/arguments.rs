@@ -28,10 +28,12 @@ pub struct Arguments {
     pub log: Option<String>,
     /// The file for the SVG ladder.
     pub svg: Option<String>,
-    /// The call that the SVG ladder shows.
+    /// The call that `show` or the SVG ladder shows.
     pub call: Option<u32>,
     /// Whether the trace's digest is enough.
     pub digest: bool,
+    /// Whether a run ends at its first violation.
+    pub stop: bool,
     /// The reductions and overrides of the plan.
     pub cut: Cut,
     /// Calls a second, for measurements.
@@ -68,6 +70,7 @@ impl Arguments {
             svg: None,
             call: None,
             digest: false,
+            stop: false,
             cut: Cut::default(),
             rate: 20,
             seconds: 30,
@@ -143,6 +146,7 @@ impl Arguments {
     fn flag(&mut self, word: &str) -> Option<&mut bool> {
         match word {
             "--digest" => Some(&mut self.digest),
+            "--stop" => Some(&mut self.stop),
             "--busy" => Some(&mut self.cut.busy),
             "--conversations" => Some(&mut self.cut.conversations),
             "--keep-going" => Some(&mut self.keep_going),

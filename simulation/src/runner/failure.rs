@@ -28,6 +28,11 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
         );
     }
     let _ = writeln!(text, "{}", report::of_plan(plan));
+    let _ = writeln!(
+        text,
+        "commits, takeovers and CDRs: banyan-sim show --seed {seed}{}",
+        cut_arguments(cut)
+    );
     let _ = writeln!(text, "{}", Ladder::of_failure(run).text());
     if failed_call(run).and_then(conversation_of).is_some() {
         text.push_str(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 use crate::Run;
+use crate::invariants::Violation;
 
 /// The ladder of a call, or of none: what happened to the world.
 pub struct Ladder {
@@ -16,6 +17,8 @@ pub struct Ladder {
 pub struct Row {
     /// When, in the world's nanoseconds.
     pub at: u64,
+    /// Its number among the steps of the trace, from 1.
+    pub step: u64,
     /// The event or message.
     pub what: Content,
 }
@@ -46,6 +49,8 @@ pub struct Message {
     pub is_retransmission: bool,
     /// Its first line.
     pub first: String,
+    /// The digest of its bytes.
+    pub digest: u64,
 }
 
 /// The delivery status of a message.
@@ -68,7 +73,7 @@ struct Line<'a> {
     node: u64,
     from: &'a str,
     to: &'a str,
-    digest: &'a str,
+    digest: u64,
     call: &'a str,
     first: String,
 }
@@ -82,7 +87,7 @@ impl Line<'_> {
         let _arrow = words.next()?;
         let to = words.next()?;
         let _length = words.next()?;
-        let digest = words.next()?;
+        let digest = u64::from_str_radix(words.next()?, 16).ok()?;
         let call = words.next()?;
         let first = words.collect::<Vec<_>>().join(" ");
         Some(Line {
@@ -99,7 +104,7 @@ impl Line<'_> {
 }
 
 /// The row indexes of the messages in transit, by source, destination and content.
-type InFlight = BTreeMap<(String, String, String), VecDeque<usize>>;
+type InFlight = BTreeMap<(String, String, u64), VecDeque<usize>>;
 
 impl Ladder {
     /// The ladder of the call that the first violation names; else the world's own events.
@@ -110,13 +115,20 @@ impl Ladder {
 
     /// The ladder of a call, or of none.
     pub fn of_call(trace: &str, call: Option<&str>) -> Ladder {
+        Ladder::of_messages(trace, |named, _| Some(named) == call)
+    }
+
+    /// The ladder of the messages that are wanted for their call and their digest.
+    pub(super) fn of_messages(trace: &str, is_wanted: impl Fn(&str, u64) -> bool) -> Ladder {
         let mut ladder = Ladder { rows: Vec::new() };
         let mut in_flight = InFlight::new();
-        for line in trace.lines() {
+        for (step, line) in (1..).zip(trace.lines()) {
             match Line::read(line) {
-                Some(line) if Some(line.call) == call => ladder.message(&line, &mut in_flight),
+                Some(line) if is_wanted(line.call, line.digest) => {
+                    ladder.message(step, &line, &mut in_flight)
+                }
                 Some(_) => {}
-                None => ladder.event(line),
+                None => ladder.event(step, line),
             }
         }
         ladder
@@ -148,7 +160,7 @@ impl Ladder {
         Ladder::of_call(trace, call.map(|(call, _)| format!("#{call}")).as_deref())
     }
 
-    fn event(&mut self, line: &str) {
+    fn event(&mut self, step: u64, line: &str) {
         let Some((at, text)) = line.trim_start().split_once(' ') else {
             return;
         };
@@ -159,17 +171,14 @@ impl Ladder {
         if let Ok(at) = at.parse() {
             self.rows.push(Row {
                 at,
+                step,
                 what: Content::Event(text.trim().to_owned()),
             });
         }
     }
 
-    fn message(&mut self, line: &Line<'_>, in_flight: &mut InFlight) {
-        let key = (
-            line.from.to_owned(),
-            line.to.to_owned(),
-            line.digest.to_owned(),
-        );
+    fn message(&mut self, step: u64, line: &Line<'_>, in_flight: &mut InFlight) {
+        let key = (line.from.to_owned(), line.to.to_owned(), line.digest);
         let delivery = match line.what {
             "put" | "tcp" => Delivery::Sent,
             "unsent" => Delivery::Unsent,
@@ -193,9 +202,11 @@ impl Ladder {
             delivery,
             is_retransmission,
             first: line.first.clone(),
+            digest: line.digest,
         };
         self.rows.push(Row {
             at: line.at,
+            step,
             what: Content::Message(message),
         });
     }
@@ -240,12 +251,18 @@ impl Ladder {
 
 impl Message {
     fn text(&self) -> String {
-        let end = |at: SocketAddr, machine: u64| match (machine, name(at)) {
-            (0, name) => name,
-            (machine, name) if name.starts_with("home") => format!("{name} ({machine})"),
-            (_, name) => name,
-        };
         let to = self.arrived.map_or(0, |(_, machine)| machine);
+        format!(
+            "{:>10} -> {:10} {}{}",
+            name_at(self.from, self.by),
+            name_at(self.to, to),
+            self.first,
+            self.remarks()
+        )
+    }
+
+    /// Whether it is repeated, and why it did not arrive.
+    pub(super) fn remarks(&self) -> String {
         let delivery = match self.delivery {
             Delivery::Sent => "",
             Delivery::Lost => "   (lost)",
@@ -257,22 +274,30 @@ impl Message {
         } else {
             ""
         };
-        format!(
-            "{:>10} -> {:10} {}{again}{delivery}",
-            end(self.from, self.by),
-            end(self.to, to),
-            self.first
-        )
+        format!("{again}{delivery}")
     }
 }
 
 /// The number of the call that the first violation names.
 pub(super) fn failed_call(run: &Run) -> Option<u32> {
-    let (_, rest) = run.violations.first()?.found.split_once('#')?;
+    named_call(run.violations.first()?)
+}
+
+/// The number of the first call that a violation names.
+pub(super) fn named_call(violation: &Violation) -> Option<u32> {
+    let (_, rest) = violation.found.split_once('#')?;
     rest.split(|c: char| !c.is_ascii_digit())
         .next()?
         .parse()
         .ok()
+}
+
+/// The display name of an address on a node's machine, or with 0 on none.
+pub(super) fn name_at(at: SocketAddr, machine: u64) -> String {
+    match name(at) {
+        name if machine > 0 && name.starts_with("home") => format!("{name} ({machine})"),
+        name => name,
+    }
 }
 
 /// The display name of a peer, home or node.

@@ -12,6 +12,7 @@ mod pairs;
 mod plans;
 mod progress;
 mod report;
+mod show;
 mod shrink;
 mod svg;
 mod sweep;
@@ -22,6 +23,8 @@ use anstream::{print, println};
 
 use crate::conversations::Feature;
 use crate::fault::Kind;
+use crate::journal::Journal;
+use crate::run::RunOptions;
 use crate::stored::Stored;
 use crate::{Plan, Run, interpose};
 
@@ -37,6 +40,9 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim run --plan NAME|FILE [--seed N]
                                        a stored plan, in place of a drawn one; a seed changes only its timing. The other
                                        commands take --plan too
+       banyan-sim show --seed N [--call N] …
+                                       runs one seed, and prints the violated call or call N: its messages and commits, the
+                                       leases, takeovers and effective faults meanwhile, and its CDRs
        banyan-sim plan --seed N [--save FILE]
                                        prints a seed's plan; --save stores it
        banyan-sim sweep --seeds A..B [--minutes M] [--jobs N] [--keep-going [--save FOLDER]]
@@ -64,6 +70,7 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
 --jobs N     the number of worlds that run at once; by default one for each core
 --kind K     service: one fault at a time, and every call is judged in full. storm: any faults. By default, half of each
 --parts 0,2  keeps only these features, steps, conversations and outages, as shrink prints them; or none
+--stop       ends `run` or `show` at the first violation, and its log and trace with it
 
 A run's first line has the digest of its trace; the calls placed, answered (without conversations) and that survived the
 faults; its CDRs; its steps (messages and events); the simulated time that it lasted and in which it healed; and the calls
@@ -89,7 +96,8 @@ pub fn main(words: &[String]) -> ExitCode {
         arguments.seed.or(is_stored.then_some(0)),
         &arguments.seeds,
     ) {
-        ("run" | "replay", Some(seed), None) => run(seed, &arguments),
+        ("run" | "replay", Some(seed), None) => run(seed, &arguments, None),
+        ("show", Some(seed), None) => run(seed, &arguments, Some(Journal::default())),
         ("plan", Some(seed), None) => {
             let plan = Plan::of(seed, &arguments.cut);
             println!("{}", report::of_plan(&plan));
@@ -159,7 +167,8 @@ fn with_planted_bug(plan: Plan) -> Stored {
     }
 }
 
-fn run(seed: u64, arguments: &Arguments) -> ExitCode {
+/// Plays one world. With a journal, it then shows a call.
+fn run(seed: u64, arguments: &Arguments, journal: Option<Journal>) -> ExitCode {
     if let Some(filter) = &arguments.log
         && !log::begin(filter)
     {
@@ -168,7 +177,12 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
     museum::limit_cpu_time();
     let plan = Plan::of(seed, &arguments.cut);
     interpose(plan.seed);
-    let run = Run::of(&plan, arguments.needs_trace());
+    let options = RunOptions {
+        lines: arguments.needs_trace() || journal.is_some(),
+        journal,
+        stops_at_violation: arguments.stop,
+    };
+    let run = Run::with(&plan, &options);
     print!("{}", report::of_run(seed, &run));
     let traced = arguments
         .trace
@@ -184,13 +198,20 @@ fn run(seed: u64, arguments: &Arguments) -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    if run.is_good() {
-        return ExitCode::SUCCESS;
-    }
-    if !arguments.digest {
+    if let Some(journal) = &options.journal {
+        match show::of(&plan, &run, &journal.entries(), arguments.call) {
+            Ok(text) => print!("{text}"),
+            Err(call) => {
+                eprintln!(
+                    "this world has no call #{call}; plain calls count from 0, and conversations from 9990000"
+                );
+                return ExitCode::from(2);
+            }
+        }
+    } else if !run.is_good() && !arguments.digest {
         print!("{}", failure::of(seed, &plan, &run, &arguments.cut));
     }
-    ExitCode::FAILURE
+    ExitCode::from(u8::from(!run.is_good()))
 }
 
 /// The SVG ladder of the requested call, or else of one that was taken over.
