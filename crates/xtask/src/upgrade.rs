@@ -72,8 +72,9 @@ pub fn program_of(release: &'static str) -> Result<PathBuf, Failure> {
 
 /// The directory of the built programs, which survives `cargo clean` and serves all clones.
 fn cache() -> PathBuf {
-    let base = match std::env::var_os("XDG_CACHE_HOME") {
-        Some(directory) if !directory.is_empty() => PathBuf::from(directory),
+    let base = match std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from) {
+        // The programs are started in other directories, where a relative path would not lead to them.
+        Some(directory) if directory.is_absolute() => directory,
         _ => std::env::home_dir()
             .unwrap_or_else(shell::target)
             .join(".cache"),
