@@ -1,11 +1,14 @@
 //! What counts as a difference between two results.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::mem::discriminant;
 
 use serde_json::Value;
 
 use super::journal::Journal;
+use super::output::items;
+use super::settings;
 
 /// One value that the new program gives otherwise, or not at all.
 #[derive(Debug)]
@@ -31,9 +34,10 @@ impl fmt::Display for Difference {
 
 /// The differences in all results that the old program has given.
 pub fn between(old: &Journal, new: &Journal) -> Vec<Difference> {
+    let added = settings::added(old, new);
     let mut differences = Vec::new();
     for (name, result) in old.iter() {
-        for change in changes("", Some(result), new.get(name)) {
+        for change in changes("", Some(result), new.get(name), &added) {
             differences.push(Difference {
                 name: name.clone(),
                 change,
@@ -43,7 +47,13 @@ pub fn between(old: &Journal, new: &Journal) -> Vec<Difference> {
     differences
 }
 
-fn changes(path: &str, old: Option<&Value>, new: Option<&Value>) -> Vec<String> {
+/// `added` has the settings that the release lacks.
+fn changes(
+    path: &str,
+    old: Option<&Value>,
+    new: Option<&Value>,
+    added: &BTreeSet<String>,
+) -> Vec<String> {
     match (old, new) {
         _ if old == new => Vec::new(),
         (Some(old), Some(new)) if is_equivalent(path, old, new) => Vec::new(),
@@ -52,16 +62,28 @@ fn changes(path: &str, old: Option<&Value>, new: Option<&Value>) -> Vec<String> 
             let outcome = OUTCOMES
                 .into_iter()
                 .find(|key| old.contains_key(*key) && old.get(*key) != new.get(*key));
-            // Added fields are not visited.
-            old.iter()
-                .filter(|(key, _)| outcome.is_none_or(|outcome| outcome == *key))
-                .flat_map(|(key, value)| {
-                    changes(&format!("{path}.{key}"), Some(value), new.get(key))
+            let newly_set = new.keys().filter(|key| {
+                !old.contains_key(*key) && is_released_setting(&format!("{path}.{key}"), added)
+            });
+            // Other added fields are not visited.
+            old.keys()
+                .chain(newly_set)
+                .filter(|key| outcome.is_none_or(|outcome| outcome == *key))
+                .flat_map(|key| {
+                    changes(&format!("{path}.{key}"), old.get(key), new.get(key), added)
                 })
                 .collect()
         }
-        (Some(Value::Array(old)), Some(Value::Array(new))) => (0..old.len().max(new.len()))
-            .flat_map(|index| changes(&format!("{path}[{index}]"), old.get(index), new.get(index)))
+        (Some(Value::Array(old)), Some(Value::Array(new))) if !path.ends_with(".warnings") => (0
+            ..old.len().max(new.len()))
+            .flat_map(|index| {
+                changes(
+                    &format!("{path}[{index}]"),
+                    old.get(index),
+                    new.get(index),
+                    added,
+                )
+            })
             .collect(),
         _ => {
             let change = format!("{path} {} -> {}", shown(old), shown(new));
@@ -70,12 +92,21 @@ fn changes(path: &str, old: Option<&Value>, new: Option<&Value>) -> Vec<String> 
     }
 }
 
+/// Whether a path leads into a stored resource, and not to one of the `added` settings.
+fn is_released_setting(path: &str, added: &BTreeSet<String>) -> bool {
+    let Some(path) = path.strip_prefix(".stored.") else {
+        return false;
+    };
+    let without_indices: String = path.split(['[', ']']).step_by(2).collect();
+    !added.contains(&without_indices)
+}
+
 /// Whether two unequal values mean the same to a program.
 fn is_equivalent(path: &str, old: &Value, new: &Value) -> bool {
     let is_in = |keys: &[&str]| keys.iter().any(|key| path.ends_with(&format!(".{key}")));
     if is_in(MESSAGES) {
-        // A single word is a code, which programs may depend on.
-        return is_prose(old) && is_prose(new);
+        // A single word is a code, which programs may depend on. A list may gain messages, but not lose any.
+        return is_prose(old) && is_prose(new) && items(new).len() >= items(old).len();
     }
     is_in(VARYING) && discriminant(old) == discriminant(new)
 }
@@ -147,7 +178,29 @@ mod tests {
     use super::*;
 
     fn check(old: Value, new: Value, expected: &[&str]) {
-        assert_eq!(changes("", Some(&old), Some(&new)), expected);
+        let added = BTreeSet::from(["trunk.media.new".to_owned()]);
+        assert_eq!(changes("", Some(&old), Some(&new), &added), expected);
+    }
+
+    #[test]
+    fn a_stored_resource_may_gain_only_settings_that_the_release_lacks() {
+        check(
+            json!({"stored": {"trunk": [{"media": {}}]}}),
+            json!({"stored": {"trunk": [{"media": {"new": 1, "old": 2}}], "flow": [3]}}),
+            &[
+                "stored.trunk[0].media.old absent -> 2",
+                "stored.flow absent -> [3]",
+            ],
+        );
+    }
+
+    #[test]
+    fn a_lost_warning_is_a_difference() {
+        check(
+            json!({"warnings": ["no rate"]}),
+            json!({"warnings": []}),
+            &[r#"warnings ["no rate"] -> []"#],
+        );
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod journal;
 mod node;
 mod output;
 mod release;
+mod settings;
 mod side;
 
 use std::collections::BTreeMap;

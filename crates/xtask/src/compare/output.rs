@@ -11,7 +11,7 @@ pub struct Output {
     pub outcome: Outcome,
     /// The standard output, or the body.
     pub text: String,
-    /// The standard error, which is not compared.
+    /// The standard error, of which only the warnings are compared.
     pub errors: String,
 }
 
@@ -49,6 +49,12 @@ impl Output {
         serde_json::from_str(&self.text).unwrap_or(Value::Null)
     }
 
+    /// The text as JSON, or else its lines, each as JSON if it is that.
+    pub fn json_or_lines(&self) -> Value {
+        let parse = |line| serde_json::from_str::<Value>(line).unwrap_or_else(|_| json!(line));
+        serde_json::from_str(&self.text).unwrap_or_else(|_| self.text.lines().map(parse).collect())
+    }
+
     /// The text as CSV. A cell's key has its position and its heading, so columns may only be appended.
     pub fn csv(&self) -> Value {
         let rows: Vec<Vec<&str>> = self.text.lines().map(cells).collect();
@@ -68,10 +74,14 @@ impl Output {
         self.result_with("body", self.json())
     }
 
-    /// The outcome with another value.
+    /// The outcome with another value, and the warnings that a command has printed.
     pub fn result_with(&self, key: &str, value: Value) -> Value {
         match self.outcome {
-            Outcome::Exit(code) => json!({"exit": code, key: value}),
+            Outcome::Exit(code) => {
+                let lines = self.text.lines().chain(self.errors.lines());
+                let warnings: Vec<&str> = lines.filter(|line| line.contains("warning: ")).collect();
+                json!({"exit": code, "warnings": warnings, key: value})
+            }
             Outcome::Http(status) => json!({"http": status, key: value}),
         }
     }

@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 use super::IMPORT_TESTS;
 use crate::compare::journal::Journal;
 use crate::compare::node::Node;
-use crate::compare::output::items;
-use crate::compare::release;
 use crate::compare::side::Side;
+use crate::compare::{release, settings};
 use crate::shell::Failure;
 
 /// Imports each deck or sequence into a tariff of its own.
@@ -17,6 +16,7 @@ pub fn observe(side: &Side, journal: &mut Journal) -> Result<(), Failure> {
         journal,
         tariffs: 0,
     };
+    settings::observe(&importer.node, importer.journal)?;
     for file in release::files(&side.release, IMPORT_TESTS, ".rs")? {
         if !file.name.ends_with("/numbers.rs") && !file.name.ends_with("/blocklists.rs") {
             for deck in file.literal_files() {
@@ -26,7 +26,8 @@ pub fn observe(side: &Side, journal: &mut Journal) -> Result<(), Failure> {
     }
     importer.options()?;
     importer.next_decks()?;
-    importer.exports()
+    importer.exports()?;
+    importer.copies()
 }
 
 struct Importer<'a> {
@@ -96,6 +97,20 @@ impl Importer<'_> {
             let deck = format!("Prefix,Rate,{heading}\n31,0.06,{first}\n316,0.11,{second}\n");
             self.import(format!("further column: {heading}"), &deck, "")?;
         }
+        for [first, second] in [
+            ["52", "55"],
+            ["31182", "44871"],
+            ["49900", "44909"],
+            ["247", "690"],
+        ] {
+            self.start_tariff()?;
+            let deck = format!("Prefix,Rate\n{first},2.5\n{second},3\n");
+            self.import(
+                format!("high prices of new prefixes: {first} and {second}"),
+                &deck,
+                "--amend",
+            )?;
+        }
         for heading in ["Rate", "Rate (EUR/min)"] {
             for price in ["0", "0.001", "0.2", "2.4", "10"] {
                 self.start_tariff()?;
@@ -114,25 +129,43 @@ impl Importer<'_> {
     fn exports(&mut self) -> Result<(), Failure> {
         for mode in ["--replace", "--amend", "--unblock"] {
             self.tariffs += 1;
-            self.store_tariff(json!({"prefix": "+53", "per_minute": "0.9"}))?;
-            let export = self
-                .node
-                .command(&format!("get tariff {} -o csv", self.tariff()))?
-                .require("exporting a tariff")?;
+            let export = self.export(json!({"prefix": "+53", "per_minute": "0.9"}))?;
             self.store_tariff(json!({"prefix": "+53", "blocked": true}))?;
-            self.import(
-                format!("export: of the same tariff, {mode}"),
-                &export.text,
-                mode,
-            )?;
+            self.import(format!("export: of the same tariff, {mode}"), &export, mode)?;
             self.start_tariff()?;
-            self.import(
-                format!("export: of another tariff, {mode}"),
-                &export.text,
-                mode,
-            )?;
+            self.import(format!("export: of another tariff, {mode}"), &export, mode)?;
         }
         Ok(())
+    }
+
+    /// A tariff follows the exports of a master tariff, which blocks a prefix for a while.
+    fn copies(&mut self) -> Result<(), Failure> {
+        self.tariffs += 1;
+        let blocked = self.export(json!({"prefix": "+53", "blocked": true}))?;
+        let priced = self.export(json!({"prefix": "+53", "per_minute": "0.9"}))?;
+        let short = self.export(json!({"prefix": "1888", "per_minute": "0.9"}))?;
+        let steps = [
+            ("a block", blocked.as_str()),
+            ("a deck", "Prefix,Rate\n31,0.06\n53,0.8\n"),
+            ("the block is lifted", &priced),
+            ("the block again", &blocked),
+            ("a short number in its place", &short),
+            ("the short number is removed", &priced),
+        ];
+        for mode in ["--replace", "--amend"] {
+            self.tariffs += 1;
+            for (step, file) in steps {
+                self.import(format!("copy of a tariff: {mode}, {step}"), file, mode)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores the tariff, and returns its export.
+    fn export(&self, last_rate: Value) -> Result<String, Failure> {
+        self.store_tariff(last_rate)?;
+        let line = format!("get tariff {} -o csv", self.tariff());
+        Ok(self.node.command(&line)?.require(&line)?.text)
     }
 
     fn start_tariff(&mut self) -> Result<(), Failure> {
@@ -154,8 +187,8 @@ impl Importer<'_> {
         let output = self.node.command(&format!(
             "import rates deck.csv --tariff {tariff} {options}"
         ))?;
-        let mut stored = self.node.get(&format!("/v1/tariffs/{tariff}"))?.json();
-        stored["rates"] = items(&stored["rates"]).iter().map(with_all_keys).collect();
+        let response = self.node.get(&format!("/v1/tariffs/{tariff}"))?;
+        let stored = json!({"tariff": response.is_success().then(|| response.json())});
         self.journal
             .record(name, output.result_with("stored", stored));
         Ok(output.is_success())
@@ -164,19 +197,6 @@ impl Importer<'_> {
     fn tariff(&self) -> String {
         format!("tariff-{}", self.tariffs)
     }
-}
-
-/// A rate omits the keys that it does not use. One that appears, such as `blocked`, must not pass as an added field.
-fn with_all_keys(rate: &Value) -> Value {
-    let keys: Vec<&str> = rate
-        .as_object()
-        .into_iter()
-        .flatten()
-        .map(|(key, _)| key.as_str())
-        .collect();
-    let mut listed = rate.clone();
-    listed["keys"] = json!(keys.join(" "));
-    listed
 }
 
 const DECK: &str = "Prefix,Rate,Effective\n31,0.06,\n316,0.12,\n49,0.05,2090-03-04 05:00\n";
@@ -196,10 +216,11 @@ const OPTIONS: [&str; 11] = [
     "--dry-run",
 ];
 
-/// A heading and two cells. The first five columns change no price.
-const COLUMNS: [[&str; 3]; 9] = [
+/// A heading and two cells. The first six columns change no price.
+const COLUMNS: [[&str; 3]; 10] = [
     ["MOS", "4.1", "3.9"],
     ["T.38", "yes", "no"],
+    ["Max calls", "30", "60"],
     ["Channels", "30", "60"],
     ["Rate incl. VAT", "0.0726", "0.1331"],
     ["Network", "fixed", "mobile"],

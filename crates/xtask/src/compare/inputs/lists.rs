@@ -47,7 +47,7 @@ fn number_list(node: &Node, journal: &mut Journal, name: &str, list: &str) -> Re
             .json();
         journal.record(
             format!("number list: {name}, {options}"),
-            output.result_with("stored", stored.clone()),
+            output.result_with("stored", json!({"number": stored["items"]})),
         );
     }
     let numbers: Vec<&Value> = items(&stored["items"])
@@ -74,7 +74,7 @@ fn block_list(node: &Node, journal: &mut Journal, name: &str, list: &str) -> Res
             .json();
         journal.record(
             format!("block list: {name}, {options}"),
-            output.result_with("stored", stored),
+            output.result_with("list", stored),
         );
     }
     Ok(())

@@ -26,8 +26,14 @@ pub fn observe(side: &Side, journal: &mut Journal) -> Result<(), Failure> {
     node.prepare(&carriers(&countries))?;
     let mut dialler = Dialler { node, journal };
     dialler.dial_without_country(&selected)?;
-    for country in selected {
+    for country in &selected {
         dialler.dial_in(country, &country.short_numbers(&tables))?;
+    }
+    // These come last, because they change what all trunks share.
+    for country in selected {
+        if !side.countries.is_empty() || WITH_SETTINGS.contains(&country.iso) {
+            dialler.dial_with_settings(country, &country.short_numbers(&tables))?;
+        }
     }
     Ok(())
 }
@@ -92,6 +98,22 @@ impl Dialler<'_> {
         }
 
         self.delete(&Numbers::from([own]))
+    }
+
+    /// Dials with one setting at a time that changes how a number is read, sent or priced.
+    fn dial_with_settings(&mut self, country: &Country, short: &Numbers) -> Result<(), Failure> {
+        let mut numbers = short | &country.long_numbers();
+        let with_outside_line: Numbers =
+            numbers.iter().map(|number| format!("9{number}")).collect();
+        numbers.extend(with_outside_line);
+        numbers.insert("urn:service:sos.fire".to_owned());
+        for (subject, resources) in country.settings() {
+            self.node.prepare(&resources)?;
+            for trunk in ["bare", "country"] {
+                self.dial(subject, trunk, country.iso, &numbers)?;
+            }
+        }
+        Ok(())
     }
 
     /// Dials short numbers while they are extensions of the trunk.
@@ -212,6 +234,54 @@ impl Country {
         ])
     }
 
+    /// Sets of resources, each with the name of its one setting.
+    fn settings(&self) -> [(&'static str, Value); 5] {
+        let own = format!("+{}", self.code);
+        let national = self.national_prefix;
+        let international = self.international_prefix;
+        let mut base = carriers(std::slice::from_ref(self));
+        base["trunk"] = json!([trunk("bare"), trunk("country")]);
+        base["trunk"][1]["country"] = json!(self.iso);
+        base["tariff"][0]["rates"] = json!([rate(&own, "0.1"), rate("+442", "0.2")]);
+
+        let mut listed = base.clone();
+        listed["emergency"]["numbers"] = json!(["112", "999", "4711"]);
+        let [direct, outside] = ["", "9"].map(|line| {
+            let mut resources = base.clone();
+            let mut prefixes = json!({format!("{line}{international}"): "+"});
+            let first_digits = format!("{line}{national}");
+            if !first_digits.is_empty() {
+                prefixes[first_digits] = json!(own);
+            }
+            for index in 0..2 {
+                resources["trunk"][index]["identity"]["dial_prefixes"] = prefixes.clone();
+            }
+            resources
+        });
+        let mut sent = base.clone();
+        for index in 0..2 {
+            sent["gateway"][index]["identity"] =
+                json!({"sent_prefixes": {&own: national, "+": international, "": "77"}});
+        }
+        let mut dialled = base;
+        dialled["tariff"][0]["rates"] = json!([
+            rate(&own, "0.1"),
+            rate(&format!("{own}{}", &self.mobile[..3]), "0.2"),
+            rate(&format!("{national}{}", &self.mobile[..2]), "0.3"),
+            rate(&format!("{international}44"), "0.4"),
+            rate("442", "0.5"),
+            rate("118", "0.6"),
+            {"prefix": "119", "blocked": true},
+        ]);
+        [
+            ("listed emergency numbers", listed),
+            ("dial_prefixes", direct),
+            ("dial_prefixes with an outside line", outside),
+            ("sent_prefixes", sent),
+            ("rates in dialled form", dialled),
+        ]
+    }
+
     /// A national number for any first two digits, whether or not that range is open.
     fn ranges(&self) -> Numbers {
         (10..100)
@@ -245,7 +315,7 @@ fn carriers(countries: &[Country]) -> Value {
     let codes: BTreeSet<&str> = countries.iter().map(|country| country.code).collect();
     let rates: Value = codes
         .iter()
-        .map(|code| json!({"prefix": format!("+{code}"), "per_minute": format!("0.{code:0>3}")}))
+        .map(|code| rate(&format!("+{code}"), &format!("0.{code:0>3}")))
         .collect();
     let probe = json!({"interval": "0s"});
     json!({
@@ -257,6 +327,10 @@ fn carriers(countries: &[Country]) -> Value {
         ],
         "emergency": {"numbers": [], "gateways": ["emergency"]},
     })
+}
+
+fn rate(prefix: &str, per_minute: &str) -> Value {
+    json!({"prefix": prefix, "per_minute": per_minute})
 }
 
 fn trunk(name: &str) -> Value {
@@ -295,6 +369,8 @@ fn summary(way: &Value) -> String {
 
 const COUNTRIES: &str = include_str!("../../../../../tests/compare/countries.tsv");
 const TABLES: &str = "crates/trunk/data";
+/// Countries with different kinds of national and international prefixes, and of emergency numbers.
+const WITH_SETTINGS: [&str; 10] = ["AT", "AU", "BR", "FR", "GB", "IT", "JP", "NL", "RU", "US"];
 const FOREIGN: &str = "442079460123";
 
 /// The emergency numbers of 3GPP TS 22.101 §10.1.1, a public short number and two ordinary extensions.

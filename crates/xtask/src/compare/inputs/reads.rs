@@ -1,5 +1,7 @@
 //! Every route that reads, as the provider and as a tenant, and the commands that print JSON and CSV.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
 use crate::compare::journal::Journal;
@@ -47,6 +49,7 @@ pub fn observe(node: &Node, journal: &mut Journal) -> Result<(), Failure> {
         );
     }
 
+    exports(node, journal)?;
     for line in COMMANDS {
         command(node, journal, "command", line)?;
     }
@@ -57,6 +60,41 @@ pub fn observe(node: &Node, journal: &mut Journal) -> Result<(), Failure> {
         command(node, journal, "after a new deck", line)?;
     }
     Ok(())
+}
+
+fn exports(node: &Node, journal: &mut Journal) -> Result<(), Failure> {
+    let path = "/v1/tariffs/retail?format=csv";
+    journal.record(
+        format!("text: {path}"),
+        node.get(path)?.require(path)?.csv(),
+    );
+    let line = "get all -o toml";
+    journal.record(
+        format!("text: {line}"),
+        toml_lines(&node.command(line)?.require(line)?.text),
+    );
+    Ok(())
+}
+
+/// The lines of a TOML file by their table and key, so that a new setting is an added field.
+fn toml_lines(text: &str) -> Value {
+    let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let mut table = "";
+    for line in text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
+        if line.starts_with('[') {
+            table = line;
+        } else {
+            let (key, value) = line.split_once(" = ").unwrap_or(("", line));
+            values
+                .entry(format!("{table} {key}"))
+                .or_default()
+                .push(value);
+        }
+    }
+    json!(values)
 }
 
 fn command(node: &Node, journal: &mut Journal, subject: &str, line: &str) -> Result<(), Failure> {
@@ -89,15 +127,15 @@ fn path_of(node: &Node, route: &str, call: &str) -> Result<String, Failure> {
 /// The part of a response that programs depend on.
 fn body(route: &str, response: &Output) -> Value {
     match route {
-        _ if !response.is_success() => response.json(),
+        _ if !response.is_success() => response.json_or_lines(),
         "/metrics" => metrics(&response.text),
         "/openapi.json" => parameters(&response.json()),
-        // Its content is stored data, which the upgrade tests read.
-        "/v1/backup/usage" => Value::Null,
+        // Their content is stored data, which the upgrade tests read.
+        "/v1/backup" | "/v1/backup/records" | "/v1/backup/usage" => Value::Null,
         "/v1/forms/{kind}" => keyed(response.json(), "fields", &["key"]),
         "/v1/doctor/{trunk}" => keyed(response.json(), "findings", &["check"]),
         "/v1/trace/{id}" => keyed(response.json(), "messages", &["leg", "method", "status"]),
-        _ => response.json(),
+        _ => response.json_or_lines(),
     }
 }
 

@@ -6,12 +6,13 @@ use super::PROVIDER;
 use crate::compare::journal::Journal;
 use crate::compare::node::Node;
 use crate::compare::output::{items, plain};
-use crate::compare::release;
 use crate::compare::side::Side;
+use crate::compare::{release, settings};
 use crate::shell::Failure;
 
 /// Gives each file to a node of its own.
 pub fn observe(side: &Side, journal: &mut Journal) -> Result<(), Failure> {
+    settings::observe(&Node::start(side)?, journal)?;
     life_cycle(&Node::start(side)?, journal, "provider.toml", PROVIDER)?;
     for file in release::files(&side.release, "deploy", ".toml")? {
         life_cycle(&Node::start(side)?, journal, &file.name, &file.text)?;
@@ -66,6 +67,13 @@ fn life_cycle(node: &Node, journal: &mut Journal, name: &str, text: &str) -> Res
     // The first round also meets resources that others still name.
     for round in 1..=2 {
         for kind in KINDS {
+            // What the other deletes have done to numbers and trunks shows only while those exist.
+            if round == 1 && kind == "number" {
+                journal.record(
+                    format!("after deletes: {name}, before the numbers"),
+                    json!({"stored": stored(node)?}),
+                );
+            }
             for resource in names(node, kind)? {
                 let response =
                     node.send("DELETE", &format!("/v1/{kind}s/{resource}"), &Value::Null)?;
@@ -76,6 +84,10 @@ fn life_cycle(node: &Node, journal: &mut Journal, name: &str, text: &str) -> Res
             }
         }
     }
+    journal.record(
+        format!("after deletes: {name}, at the end"),
+        json!({"stored": stored(node)?}),
+    );
     Ok(())
 }
 
@@ -83,9 +95,13 @@ fn life_cycle(node: &Node, journal: &mut Journal, name: &str, text: &str) -> Res
 fn apply(node: &Node, journal: &mut Journal, name: String, text: &str) -> Result<bool, Failure> {
     let output = node.apply(text)?;
     let mut result = output.result();
-    result["stored"] = node.command("get all -o json")?.require("get all")?.json();
+    result["stored"] = stored(node)?;
     journal.record(name, result);
     Ok(output.is_success())
+}
+
+fn stored(node: &Node) -> Result<Value, Failure> {
+    Ok(node.command("get all -o json")?.require("get all")?.json())
 }
 
 fn names(node: &Node, kind: &str) -> Result<Vec<String>, Failure> {
