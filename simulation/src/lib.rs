@@ -9,6 +9,7 @@ pub mod api;
 mod backup;
 mod branches;
 pub mod conversations;
+pub mod cuts;
 mod dead_links;
 pub mod deployment;
 mod disk;

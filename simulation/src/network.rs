@@ -16,6 +16,7 @@ use env::{
 use machine::{Instant, Rng};
 use tokio::sync::Notify;
 
+use crate::cuts::MomentCounter;
 use crate::dead_links::DeadLinks;
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;
@@ -49,6 +50,8 @@ pub struct Wire {
     pub(crate) dead_links: Mutex<DeadLinks>,
     /// Decides the routes. Without it, every address reaches every other.
     deployment: OnceLock<Deployment>,
+    /// Only a call flow has one.
+    pub(crate) moments: OnceLock<Arc<MomentCounter>>,
     pub(crate) effects: Arc<Effects>,
     pub(crate) connections: Mutex<Connections>,
     pub(crate) guards: Arc<Guards>,
@@ -253,6 +256,7 @@ impl Wire {
             nat: Mutex::default(),
             dead_links: Mutex::default(),
             deployment: OnceLock::new(),
+            moments: OnceLock::new(),
             effects,
             connections: Mutex::default(),
             guards,
@@ -297,6 +301,9 @@ impl Wire {
 
     fn deliver(&self) {
         let now = self.clock.now();
+        if let Some(moments) = self.moments.get() {
+            moments.count_commit(now);
+        }
         loop {
             let mut state = lock(&self.state);
             if state.heap.peek().is_none_or(|Reverse(next)| next.at > now) {
@@ -391,7 +398,7 @@ impl Wire {
 
     /// Sends a datagram, unless its sender is dead.
     pub fn send(&self, process: &Process, from: SocketAddr, to: SocketAddr, bytes: Bytes) {
-        if process.is_over() {
+        if process.is_over() || self.is_past_cut(process) {
             return;
         }
         if node::is_probe(&bytes) {
@@ -412,21 +419,12 @@ impl Wire {
         let from = lock(&self.nat)
             .get(&from)
             .map_or(from, |port| SocketAddr::new(from.ip(), *port));
-        self.trace
-            .datagram(now, ("put", process.node()), from, to, &bytes);
-        let tap = lock(&self.tap).clone();
-        if let Some(tap) = tap {
-            tap(
-                now,
-                process,
-                Hop {
-                    from,
-                    to,
-                    connection: None,
-                },
-                &bytes,
-            );
-        }
+        let hop = Hop {
+            from,
+            to,
+            connection: None,
+        };
+        self.note_sent(process, hop, &bytes);
         let Some(to) = self.through_nat(to) else {
             self.trace
                 .datagram(now, ("lost", process.node()), from, to, &bytes);
@@ -472,6 +470,15 @@ impl Wire {
         }
     }
 
+    /// Whether a process that is about to send has died at the cut of its call flow, and awaits the injector.
+    pub(crate) fn is_past_cut(&self, process: &Process) -> bool {
+        let Some(moments) = self.moments.get() else {
+            return false;
+        };
+        moments.count_commit(self.clock.now());
+        moments.has_stopped(process)
+    }
+
     /// Whether the sender of a datagram, or the machine that has its destination, has a dead link.
     fn crosses_dead_link(&self, process: &Process, to: SocketAddr) -> bool {
         if !self.has_any_dead_link() {
@@ -500,14 +507,17 @@ impl Wire {
             })
     }
 
-    /// Traces and taps a message that is sent on a stream.
-    pub(crate) fn note_stream_message(&self, process: &Process, hop: Hop, bytes: &[u8]) {
+    /// Traces and taps a message that is sent.
+    pub(crate) fn note_sent(&self, process: &Process, hop: Hop, bytes: &[u8]) {
         let now = self.clock.now();
         self.trace
             .datagram(now, ("put", process.node()), hop.from, hop.to, bytes);
         let tap = lock(&self.tap).clone();
         if let Some(tap) = tap {
             tap(now, process, hop, bytes);
+        }
+        if let Some(moments) = self.moments.get() {
+            moments.count_message(now, process, hop, bytes);
         }
     }
 

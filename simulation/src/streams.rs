@@ -569,6 +569,9 @@ impl Stream for MemoryStream {
         written.extend_from_slice(bytes);
         let mut written = Bytes::from(written);
         while let Some(length) = tls_record(&written).or_else(|| message_length(&written)) {
+            if self.wire.is_past_cut(&self.process) {
+                return Poll::Pending;
+            }
             let piece = written.split_to(length);
             let serial = connection.serial;
             let hop = Hop {
@@ -576,7 +579,7 @@ impl Stream for MemoryStream {
                 to: self.remote,
                 connection: Some(serial),
             };
-            self.wire.note_stream_message(&self.process, hop, &piece);
+            self.wire.note_sent(&self.process, hop, &piece);
             if connection.state == State::Intact {
                 self.launch(&mut connection, Some(piece));
             } else {

@@ -298,6 +298,11 @@ pub(crate) fn is_party(hop: Hop) -> bool {
         .any(|address| deployment::host_of(address.ip()).is_some())
 }
 
+/// The name of a tenant's device at an address.
+pub(crate) fn device_name(address: std::net::IpAddr) -> Option<String> {
+    parties::Device::at(address).map(|device| format!("{device:?}"))
+}
+
 /// Whether a periodic task is due. If so, it is scheduled again at a fixed rate.
 fn is_due(next: &mut Instant, now: Instant, interval: Duration) -> bool {
     let is_due = now >= *next;

@@ -115,6 +115,9 @@ impl<'a> Delivery<'a> {
             targets.push(self.at_pbx(Party::Moved));
         } else if self.calls_account() {
             targets.push("account:1".to_owned());
+            if self.hosts.has(Feature::SecondAccount) {
+                targets.push("account:2".to_owned());
+            }
         } else {
             targets.push(self.at_pbx(Party::Staff));
         }
@@ -305,7 +308,12 @@ fn trunk(hosts: &Hosts) -> String {
     }
     text += &party_settings(hosts.features(Device::Pbx));
     let recorder = format!("recording.siprec = ['{}']", hosts.uri(Device::Recorder, ""));
-    let account = format!("account = [{{ username = '{name}', password = '{PASSWORD}' }}]");
+    let mut accounts = [Device::SecondBinding, Device::Pbx]
+        .map(|device| hosts.user(device))
+        .map(|user| format!("{{ username = '{user}', password = '{PASSWORD}' }}"))
+        .to_vec();
+    accounts.dedup();
+    let account = format!("account = [{}]", accounts.join(", "));
     let lines: [(&[Feature], &str); 8] = [
         (&[Feature::Direct], "media.mode = 'direct'"),
         (&[Feature::Digest], "access.auth = ['digest']"),
@@ -315,6 +323,7 @@ fn trunk(hosts: &Hosts) -> String {
                 Feature::Digest,
                 Feature::Registered,
                 Feature::Bindings,
+                Feature::SecondAccount,
                 Feature::BehindNat,
             ],
             &account,

@@ -370,7 +370,8 @@ impl Tenant {
             operator,
             ..
         } = &mut self.shared;
-        let count = usize::from(hosts.is_registered()) + usize::from(hosts.has(Feature::Bindings));
+        let has_second = hosts.has(Feature::Bindings) || hosts.has(Feature::SecondAccount);
+        let count = usize::from(hosts.is_registered()) + usize::from(has_second);
         if count == 0 || self.conversations.iter().all(Conversation::is_over) {
             return true;
         }
@@ -389,7 +390,7 @@ impl Tenant {
             }
             devices[device].server =
                 hosts.server(device, self.other_registrar.map_or(first, plan::node));
-            registration.poll(tick.now, &mut devices[device], &hosts.name());
+            registration.poll(tick.now, &mut devices[device], &hosts.user(device));
         }
         self.registrations[0].is_registered()
     }

@@ -1,14 +1,17 @@
 //! Fault injection: each fault begins and ends at its time, and is counted where it took effect.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Command, DrainedUntil};
+use env::Clock as _;
 use machine::Instant;
 use node::NodeHandle;
 
 use super::injector::{Done, Injector};
 use super::{Fault, Kind, Who, shards, sites};
+use crate::cuts::{self, MomentCounter};
 use crate::network::Latency;
 use crate::packet_faults::PacketFault;
 use crate::plan;
@@ -25,6 +28,12 @@ enum Due {
 pub async fn perform(injector: &mut Injector<'_>) {
     let mut due = agenda(&injector.plan.faults);
     due.sort_unstable();
+    if injector.plan.call_flow.is_some() {
+        count_moments(injector);
+    }
+    if cuts::cut_after(injector.plan).is_some() {
+        due.retain(|(_, _, what)| *what != Due::Begin);
+    }
     for (at, index, what) in due {
         injector.run_until(at).await;
         let fault = injector.plan.faults[index];
@@ -36,6 +45,40 @@ pub async fn perform(injector: &mut Injector<'_>) {
         }
     }
     injector.run_until(injector.plan.calm).await;
+}
+
+/// Starts to count the moments of a call flow.
+fn count_moments(injector: &mut Injector<'_>) {
+    let members = &injector.members;
+    let Some(node) = members.alive().first().and_then(holder) else {
+        return;
+    };
+    let (Some(handle), Some(process)) = (members.handle(node), members.process(node)) else {
+        return;
+    };
+    let new = || {
+        Arc::new(MomentCounter::new(
+            injector.plan,
+            handle.clone(),
+            process.clone(),
+        ))
+    };
+    let counter = injector.world.wire.moments.get_or_init(new).clone();
+    injector.pending.push(Box::pin(async move {
+        counter.reached().await;
+        Done::CutReached
+    }));
+}
+
+/// Begins the only fault of a call flow.
+pub(super) fn begin_cut(injector: &mut Injector<'_>) {
+    let fault = injector.plan.faults[0];
+    let now = injector.world.clock.now();
+    injector
+        .world
+        .trace
+        .note(now, &format!("{:?} {fault}", Due::Begin));
+    begin(injector, 0, &fault);
 }
 
 fn agenda(faults: &[Fault]) -> Vec<(Instant, usize, Due)> {
@@ -378,11 +421,7 @@ fn end_pause(injector: &mut Injector<'_>, kind: Kind, nodes: Vec<u64>, number: u
 }
 
 /// Cuts, or heals, all links of a node.
-fn set_links_of(
-    injector: &Injector<'_>,
-    node: u64,
-    change: fn(&std::sync::Arc<crate::Links>, u64, u64),
-) {
+fn set_links_of(injector: &Injector<'_>, node: u64, change: fn(&Arc<crate::Links>, u64, u64)) {
     for other in injector
         .members
         .ids()

@@ -83,6 +83,8 @@ pub(super) enum Done {
     Ordered(Result<(), String>),
     /// A node that was named by mistake is removed.
     RemovedWrongly,
+    /// A call flow has reached the moment of its fault.
+    CutReached,
 }
 
 impl<'a> Injector<'a> {
@@ -209,6 +211,7 @@ impl<'a> Injector<'a> {
             }
             Done::RestartDue(node) => self.start(node),
             Done::Proposed => {}
+            Done::CutReached => inject::begin_cut(self),
             Done::Ordered(result) => self.handle_command_result(result),
             Done::RemovedWrongly => {
                 self.handle_wrong_removal(true);
@@ -327,7 +330,7 @@ impl<'a> Injector<'a> {
         }));
     }
 
-    pub(super) fn propose(&mut self, command: Command) {
+    pub(crate) fn propose(&mut self, command: Command) {
         let Some(handle) = self.members.alive().into_iter().next() else {
             return;
         };

@@ -41,6 +41,7 @@ mod monotonic;
 mod nat_rebinding;
 mod offers;
 pub mod one_sided_calls;
+mod open_dialogs;
 mod oracle;
 mod outages;
 mod paid_legs;
@@ -369,6 +370,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     if let Some(check) = election::LeaderIsElected::new(plan) {
         all.push(Box::new(check));
     }
+    all.extend(open_dialogs::check(plan, world));
     all.extend(keep_floating::checks(plan, world));
     if let Some(check) = dead_links::LeavesDeadLink::new(plan, world.wire.clone()) {
         all.push(Box::new(check));

@@ -16,6 +16,7 @@ use trunk::{Name, Transport};
 
 use crate::accounts;
 use crate::conversations::{self, Outage, TenantScript};
+use crate::cuts::{self, CallFlow};
 use crate::deployment::{self, Deployment};
 use crate::fault::{Fault, Kind};
 use crate::limits::Limits;
@@ -95,6 +96,9 @@ pub struct Plan {
     /// If two further tenants call each other and are replaced: the address of the cluster that they call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbours: Option<IpAddr>,
+    /// If it is a call flow of `banyan-sim cuts`: what it shows, and where it is cut.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub call_flow: Option<CallFlow>,
 }
 
 /// A call to be placed.
@@ -163,6 +167,10 @@ impl Plan {
             timing: self.timing.wrapping_add(seed),
             ..self.clone()
         };
+        if cuts::cut_after(self).is_some() {
+            // Its fault moves with its moment.
+            return plan;
+        }
         let mut rng = Rng::from_u64(seed ^ SALT);
         let reach = SHIFTS[(seed % 3) as usize];
         for fault in plan
@@ -351,6 +359,7 @@ impl Default for Plan {
             tenants: Vec::new(),
             outages: Vec::new(),
             neighbours: None,
+            call_flow: None,
         }
     }
 }

@@ -15,6 +15,7 @@ use peer::Manner;
 use crate::accounts::{self, AccountParties};
 use crate::branches::Branches;
 use crate::conversations::Played;
+use crate::cuts::Passed;
 use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Injector, Kind};
 use crate::invariants::{
@@ -75,6 +76,8 @@ pub struct Figures {
     pub lasted_ms: u64,
     /// The duration of recovery, in simulated milliseconds.
     pub healed_ms: u64,
+    /// The messages and commits of a call flow, up to its cut.
+    pub moments: Vec<Passed>,
 }
 
 /// How a run is observed. No option changes what happens in its world.
@@ -200,7 +203,12 @@ fn oracle(
 }
 
 fn create_peers(plan: &Plan, world: &mut World) -> Vec<Peer> {
-    let mut rng = || world.rng();
+    // The peers of a call flow must decide alike however many nodes have drawn before them.
+    let mut own = machine::Rng::from_u64(plan.seed);
+    let mut rng = || match plan.call_flow {
+        Some(_) => own.fork(),
+        None => world.rng(),
+    };
     let callers = plan.callers.iter().enumerate().map(|(index, mix)| {
         let calls = plan
             .calls

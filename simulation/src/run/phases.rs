@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use cluster::State;
+use cluster::shard::ShardCommand;
+use cluster::{Command, State};
 use env::Clock as _;
+use trunk::Scope;
 
 use super::{Figures, STEP};
 use crate::accounts;
 use crate::backup::{self, Backup};
+use crate::cuts;
 use crate::fault::{Injector, perform};
 use crate::invariants::{live_number, media};
 use crate::liveness::{Progress, find_problem};
@@ -46,7 +49,11 @@ pub(super) async fn run_phases(
             .run_until(accounts::settled(injector.plan, accounts) + REGISTERED)
             .await;
     }
-    if let Some(rtp_network) = &peer_state.rtp_network {
+    // There are thousands of cuts, so none waits for plain calls that are over.
+    let is_idle = injector.plan.call_flow.is_some() && peer_state.histories.borrow().are_over();
+    if let Some(rtp_network) = &peer_state.rtp_network
+        && !is_idle
+    {
         injector.run_until(clock.now() + RTP_TIME).await;
         media::check_all_receive(
             injector.oracle,
@@ -63,7 +70,7 @@ pub(super) async fn run_phases(
         (Instruction::CalleesProbe, PROBE),
         (Instruction::CallersHangUp, PROBE),
     ] {
-        if figures.survived > 0 || instruction == Instruction::CallersHangUp {
+        if !is_idle && (figures.survived > 0 || instruction == Instruction::CallersHangUp) {
             peer_state.instruction.set(instruction);
             injector.run_until(clock.now() + wait).await;
         }
@@ -83,6 +90,14 @@ pub(super) async fn run_phases(
         .map(|tenant| tenant.conversations.len())
         .sum();
     figures.not_played = planned - figures.conversations.len();
+    if let Some(counter) = injector.world.wire.moments.get() {
+        figures.moments = counter.passed();
+    }
+    if let Some(found) =
+        cuts::find_omission(injector.plan, &figures.moments, &figures.conversations)
+    {
+        injector.oracle.found(clock.now(), cuts::CLAUSE, found);
+    }
     crate::export::judge(injector).await;
     backup::judge(injector).await;
     peer_state.instruction.set(Instruction::Leave);
@@ -117,6 +132,9 @@ async fn check_for_leaks(
             format!("{call} is still live although both its ends have left"),
         );
     }
+    if injector.plan.call_flow.is_some() {
+        recall_quota(injector);
+    }
     if let Some(lent) = unreturned_quota(injector).await {
         injector.oracle.found(clock.now(), LIVENESS, lent);
     }
@@ -138,6 +156,36 @@ async fn finish_conversations(injector: &mut Injector<'_>) {
     injector
         .conversations
         .close(injector.world, injector.members);
+}
+
+/// Recalls the shards' quota. Waiting for its expiry would be half the cost of a small world.
+fn recall_quota(injector: &mut Injector<'_>) {
+    let Some(node) = injector.members.alive().into_iter().next() else {
+        return;
+    };
+    let mut loans = Vec::new();
+    node.cluster().read(|state| {
+        let trunks = state
+            .resources()
+            .trunks
+            .values()
+            .map(|trunk| Scope::Trunk(trunk.name.clone()));
+        let gateways = state
+            .resources()
+            .gateways
+            .values()
+            .map(|gateway| Scope::Gateway(gateway.name.clone()));
+        for scope in trunks.chain(gateways) {
+            let borrowers = state
+                .shards()
+                .iter()
+                .filter(|(_, shard)| shard.lent(&scope) > 0);
+            loans.extend(borrowers.map(|(id, _)| (scope.clone(), id)));
+        }
+    });
+    if !loans.is_empty() {
+        injector.propose(Command::Shard(Box::new(ShardCommand::Recall(loans))));
+    }
 }
 
 /// Reports a shard that keeps quota although no call has needed it for longer than its lease.

@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use trunk::{Transport, Word as _};
+
+use super::cuts::Share;
 use crate::Cut;
 use crate::fault::Kind;
 use crate::manners::Choice;
@@ -54,6 +57,10 @@ pub struct Arguments {
     pub keep: Option<String>,
     /// The file into which the plan is written, or the folder for those of a sweep.
     pub save: Option<String>,
+    /// The only transport that `cuts` tries.
+    pub transport: Option<Transport>,
+    /// The share of its points that it runs.
+    pub share: Share,
 }
 
 impl Arguments {
@@ -81,6 +88,8 @@ impl Arguments {
             rows_only: false,
             keep: None,
             save: None,
+            transport: None,
+            share: Share::ALL,
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -127,6 +136,8 @@ impl Arguments {
             "--svg" => self.svg = Some(value.to_owned()),
             "--call" => self.call = Some(value.parse().ok()?),
             "--keep" => self.keep = Some(value.to_owned()),
+            "--transport" => self.transport = Some(Transport::from_word(value)?),
+            "--share" => self.share = Share::read(value)?,
             "--save" => self.save = Some(value.to_owned()),
             "--rate" => self.rate = value.parse().ok().filter(|rate| *rate > 0)?,
             "--plant" => self.plant = Some(value.to_owned()),

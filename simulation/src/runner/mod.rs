@@ -3,6 +3,7 @@
 
 mod arguments;
 mod children;
+mod cuts;
 mod failure;
 mod groups;
 mod ladder;
@@ -55,6 +56,10 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        plays these plans, or all stored ones, and searches them for their known failures
        banyan-sim shrink --seed N [--jobs N] [--keep TEXT] [--save FILE]
                                        fewer faults, calls and features with the same failure, or with one whose report has TEXT
+       banyan-sim cuts [FLOW …] [--transport udp|tcp] [--shard-size 0|3] [--only crash|drain-resume|isolation]
+                      [--share K/N] [--seed N] [--save FOLDER] [--jobs N]
+                                       fails the holder after each message and each commit of each call flow in turn;
+                                       --share runs every Nth point from the Kth on
        banyan-sim faults               lists the kinds of fault
        banyan-sim features             the features of conversations, each with its place in a plan
        banyan-sim manners              lists unusual peer behaviours: --manner NAME enables only that one, --manner rude
@@ -87,7 +92,7 @@ pub fn main(words: &[String]) -> ExitCode {
     if let Err(code) = museum::plant(arguments.plant.as_deref()) {
         return code;
     }
-    if !arguments.names.is_empty() && !matches!(command.as_str(), "museum" | "plans") {
+    if !arguments.names.is_empty() && !matches!(command.as_str(), "museum" | "plans" | "cuts") {
         return usage();
     }
     let is_stored = arguments.cut.stored.is_some() && arguments.seeds.is_none();
@@ -109,6 +114,7 @@ pub fn main(words: &[String]) -> ExitCode {
             shrink::shrink(seed, &arguments).unwrap_or_else(|code| code)
         }
         ("plans", None, None) => plans::run(&arguments).unwrap_or_else(|code| code),
+        ("cuts", _, None) => cuts::run(&arguments).unwrap_or_else(|code| code),
         ("faults", None, None) => {
             for kind in Kind::all() {
                 let (name, description) = kind.describe();

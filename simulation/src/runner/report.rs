@@ -58,6 +58,9 @@ pub fn of_run(seed: u64, run: &Run) -> String {
             played.number, played.steps_not_taken, played.features
         );
     }
+    for passed in &figures.moments {
+        let _ = writeln!(text, "{passed}");
+    }
     for (known, violation) in &run.known {
         let _ = writeln!(text, "{KNOWN}{} {violation}", known.name);
     }

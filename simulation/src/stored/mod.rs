@@ -69,6 +69,9 @@ pub enum FaultError {
     /// It is a crash that names no single node.
     #[error("name `node N`, `holder` or `leader`; `power-cut` ends all nodes")]
     NoVictim,
+    /// A call flow is cut by several faults, or at another node.
+    #[error("`call_flow.cut_after` needs exactly one fault, of the `holder`")]
+    NotACut,
 }
 
 impl Stored {
@@ -82,6 +85,10 @@ impl Stored {
         } else {
             folder().join(format!("{name}{SUFFIX}"))
         };
+        Stored::read(&path)
+    }
+
+    fn read(path: &Path) -> Result<Stored, StoredError> {
         let stored = legacy::read(&fs::read_to_string(path)?)?;
         check_nodes(&stored.plan)?;
         conversations::validate(&stored.plan)?;
@@ -93,15 +100,27 @@ impl Stored {
     /// # Errors
     /// When one can't be read.
     pub fn all() -> Result<Vec<(String, Stored)>, StoredError> {
+        Stored::all_in(&folder())
+    }
+
+    /// The same of `simulation/call-flows`.
+    ///
+    /// # Errors
+    /// When one can't be read.
+    pub fn call_flows() -> Result<Vec<(String, Stored)>, StoredError> {
+        Stored::all_in(&folder().with_file_name("call-flows"))
+    }
+
+    fn all_in(folder: &Path) -> Result<Vec<(String, Stored)>, StoredError> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(folder())? {
+        for entry in fs::read_dir(folder)? {
             let file_name = entry?.file_name();
             if let Some(name) = file_name.to_string_lossy().strip_suffix(SUFFIX) {
                 names.push(name.to_owned());
             }
         }
         names.sort_unstable();
-        let open = |name: String| match Stored::open(&name) {
+        let open = |name: String| match Stored::read(&folder.join(format!("{name}{SUFFIX}"))) {
             Ok(stored) => Ok((name, stored)),
             Err(error) => Err(StoredError::Named(name, Box::new(error))),
         };
@@ -137,6 +156,12 @@ fn check_nodes(plan: &Plan) -> Result<(), StoredError> {
                 FaultError::UnknownNode(plan.nodes)
             }
             (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => FaultError::NoVictim,
+            (_, who)
+                if crate::cuts::cut_after(plan).is_some()
+                    && (who != Who::Holder || plan.faults.len() > 1) =>
+            {
+                FaultError::NotACut
+            }
             _ => continue,
         };
         return Err(StoredError::Fault(fault.write(), cause));

@@ -18,7 +18,7 @@ pub(crate) enum Device {
     Pbx,
     Carrier,
     SecondCarrier,
-    /// A further device of the PBX's account, which takes no calls.
+    /// A further device of the PBX's account, or that of the account before it, which takes no calls.
     SecondBinding,
     /// A further target of the first gateway, which takes no calls.
     BrokenCarrier,
@@ -51,6 +51,12 @@ impl Device {
         Device::Portability,
         Device::Recorder,
     ];
+
+    /// The device of any tenant that has an address: the inverse of [`Hosts::address`].
+    pub fn at(address: IpAddr) -> Option<Device> {
+        let host = usize::from(crate::deployment::host_of(address)?);
+        Device::ALL.get(host.checked_sub(1)? % 16).copied()
+    }
 }
 
 impl Hosts {
@@ -59,15 +65,27 @@ impl Hosts {
         format!("{}{}", crate::conversations::NAME, self.index)
     }
 
+    /// The user name of a device's account.
+    pub fn user(&self, device: Device) -> String {
+        if device == Device::SecondBinding && self.has(Feature::SecondAccount) {
+            format!("{}-first", self.name())
+        } else {
+            self.name()
+        }
+    }
+
     /// Whether the tenant or its trunk has a feature.
     pub fn has(&self, feature: Feature) -> bool {
         self.script.trunk.has(feature)
     }
 
     pub fn is_registered(&self) -> bool {
-        self.script
-            .trunk
-            .has_any(&[Feature::Registered, Feature::Bindings, Feature::BehindNat])
+        self.script.trunk.has_any(&[
+            Feature::Registered,
+            Feature::Bindings,
+            Feature::SecondAccount,
+            Feature::BehindNat,
+        ])
     }
 
     pub fn features(&self, device: Device) -> &Features {
@@ -134,8 +152,8 @@ impl Devices {
             let server = hosts.server(device, crate::plan::node(1));
             let mut agent = Agent::new(device as usize, network.clone(), local, (DOMAIN, server));
             agent.automatic = vec!["OPTIONS"];
-            agent.user = hosts.name();
-            agent.account = Some((hosts.name(), PASSWORD.to_owned()));
+            agent.user = hosts.user(device);
+            agent.account = Some((hosts.user(device), PASSWORD.to_owned()));
             agent.profile = Profile {
                 codecs: codecs(features),
                 lacks_events: features.has_any(&[Feature::Info, Feature::Inband]),

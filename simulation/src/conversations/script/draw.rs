@@ -77,6 +77,7 @@ impl Generator<'_> {
                 Feature::Nat => deployment.nat,
                 // It depends on the conversations: see `check_dialogs`.
                 Feature::DialogCheck => return false,
+                Feature::SecondAccount => return false,
                 _ => true,
             };
             self.rng.below(100) >= off_percent && is_available

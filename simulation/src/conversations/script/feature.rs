@@ -80,6 +80,8 @@ features! {
     Registered = ("registered", Trunk, 20),
     /// The same, and a second device of its account is unavailable.
     Bindings = ("bindings", Trunk, 20),
+    /// It registers as the trunk's second account, and the device of the first is unavailable. Only written plans have it.
+    SecondAccount = ("second-account", Trunk, 0),
     /// It registers and calls through a NAT that admits only where it has sent. Its `sip:` targets have a forwarded port.
     BehindNat = ("behind-nat", Trunk, 30),
     /// `recording.file`.
@@ -356,7 +358,11 @@ const ALTERNATIVES: [&[Feature]; 12] = [
     &[Feature::Info, Feature::Inband],
     // Tones need G.711.
     &[Feature::Inband, Feature::G722, Feature::Opus],
-    &[Feature::Registered, Feature::Bindings],
+    &[
+        Feature::Registered,
+        Feature::Bindings,
+        Feature::SecondAccount,
+    ],
     &[Feature::Outgoing, Feature::Emergency, Feature::Placed],
     &[Feature::Placed, Feature::LateOffer],
     &[Feature::Lookup, Feature::LookupFails],

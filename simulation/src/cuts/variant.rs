@@ -1,0 +1,103 @@
+//! The worlds in which each call flow is played: over UDP or TCP, with or without shards.
+
+use std::fmt;
+use std::time::Duration;
+
+use machine::Instant;
+use peer::Mix;
+use trunk::{Transport, Word as _};
+
+use crate::conversations::{Feature, Features, Script, Step};
+use crate::plan::{self, Placed, Plan};
+
+/// The transport of all parties, and the cluster's shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Variant {
+    pub transport: Transport,
+    pub shard_size: u8,
+}
+
+impl Variant {
+    pub fn all() -> impl Iterator<Item = Variant> {
+        [0, 3].into_iter().flat_map(|shard_size| {
+            [Transport::Udp, Transport::Tcp].map(|transport| Variant {
+                transport,
+                shard_size,
+            })
+        })
+    }
+
+    /// The plan of a call flow in this variant. The flow itself is written for UDP without shards.
+    pub fn of(self, flow: &Plan) -> Plan {
+        let mut plan = flow.clone();
+        add_earlier_calls(&mut plan);
+        if self.transport == Transport::Tcp {
+            use_tcp(&mut plan);
+        }
+        if self.shard_size > 0 {
+            plan.shard_size = self.shard_size;
+            // A smaller cluster founds no shards.
+            plan.nodes = 2 * u64::from(self.shard_size);
+        }
+        plan
+    }
+}
+
+impl fmt::Display for Variant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shards = if self.shard_size > 0 { "-shards" } else { "" };
+        write!(f, "{}{shards}", self.transport.word())
+    }
+}
+
+/// Lets each trunk place a call and give it up before the flow begins. A shard has no tokens for a trunk's first call.
+fn add_earlier_calls(plan: &mut Plan) {
+    if !plan.calls.is_empty() {
+        let call = Placed {
+            at: EARLIER,
+            caller: plan.callers.len(),
+            to: plan::home(0),
+            number: 100,
+            extra: false,
+        };
+        plan.calls.insert(0, call);
+        plan.callers.push(Mix {
+            cancel: 1.0,
+            ..Mix::default()
+        });
+    }
+    for tenant in &mut plan.tenants {
+        let hang_up = Step {
+            after: Duration::from_millis(200),
+            action: Feature::HangUp,
+            variant: 0,
+            route: Features::default(),
+        };
+        let earlier = Script {
+            id: 7,
+            at: EARLIER,
+            steps: vec![hang_up],
+            ..tenant.conversations[0].clone()
+        };
+        tenant.conversations.push(earlier);
+    }
+}
+
+fn use_tcp(plan: &mut Plan) {
+    plan.deployment.tcp = true;
+    plan.variety.tcp = u8::MAX;
+    for contact in plan.callees.iter_mut().flat_map(|mix| &mut mix.contacts) {
+        *contact = contact.replace('>', ";transport=tcp>");
+    }
+    for tenant in &mut plan.tenants {
+        for party in [
+            &mut tenant.trunk,
+            &mut tenant.carrier,
+            &mut tenant.second_carrier,
+        ] {
+            party.0.insert(Feature::Tcp);
+        }
+    }
+}
+
+const EARLIER: Instant = Instant::from_nanos(3_000_000_000);

@@ -1,0 +1,276 @@
+//! I-83: when all calls are over, no peer has a dialog or a transaction left. It is read from the messages alone, so it
+//! is the same for plain callers, telephones and recorders.
+//!
+//! What is sent to a lost address never arrives, so this follows the legs at floating homes, in worlds in which one node
+//! fails at a time and the network loses nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::CallId;
+use machine::Instant;
+
+use super::{Invariant, Sent, View, records};
+use crate::cuts;
+use crate::fault::{Effects, storm_start};
+use crate::plan::{Plan, node_at};
+use crate::sip_text::{SipText, Start, number_in};
+use crate::world::World;
+
+struct NothingLeftOpen {
+    /// The legs of all peers, by address and Call-ID.
+    legs: BTreeMap<(IpAddr, String), Leg>,
+    /// The number and the last holder of each live call.
+    holders: BTreeMap<CallId, (u32, u64)>,
+    /// For each number, the last holders of its calls that have ended, with the times.
+    ends: BTreeMap<u32, Vec<(u64, Instant)>>,
+    effects: Arc<Effects>,
+}
+
+#[derive(Default)]
+struct Leg {
+    number: Option<u32>,
+    uses_fixed_home: bool,
+    uses_connection: bool,
+    /// All that was ever opened, and whether it still is. A retransmission opens nothing again.
+    items: BTreeMap<Item, bool>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Item {
+    /// A confirmed dialog, by the peer's tag.
+    Dialog(String),
+    /// A request of the peer without a final response, by its CSeq.
+    Request(u32, String),
+    /// An INVITE for which the peer rings.
+    Ringing(u32),
+    /// The peer's final response to an INVITE, without an ACK.
+    Response(u32),
+}
+
+/// The check, if it applies to a plan.
+pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
+    let applies = plan
+        .faults
+        .iter()
+        .all(|fault| cuts::FAULTS.contains(&fault.kind))
+        && storm_start(&plan.faults).is_none()
+        && plan.outages.is_empty();
+    if !applies {
+        return None;
+    }
+    Some(Box::new(NothingLeftOpen {
+        legs: BTreeMap::new(),
+        holders: BTreeMap::new(),
+        ends: BTreeMap::new(),
+        effects: world.effects.clone(),
+    }))
+}
+
+impl NothingLeftOpen {
+    /// Whether the node that has ended a call was lost at once, so that no successor has had its record.
+    fn has_ended_in_takeover(&self, number: u32) -> bool {
+        let mut ends = self.ends.get(&number).into_iter().flatten();
+        ends.any(|(holder, at)| {
+            [*at, *at + NOTICED_WITHIN]
+                .into_iter()
+                .any(|at| self.effects.was_unavailable_at(*holder, at))
+        })
+    }
+}
+
+impl Invariant for NothingLeftOpen {
+    fn clause(&self) -> &'static str {
+        "I-83 no peer keeps a dialog or a transaction"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent.message.as_ref()?;
+        let is_from_peer = sent.process.node() == 0;
+        let (peer, home) = if is_from_peer {
+            (sent.from, sent.to)
+        } else {
+            (sent.to, sent.from)
+        };
+        let key = (peer.ip(), message.call_id.to_owned());
+        let leg = self.legs.entry(key).or_default();
+        leg.number = leg.number.or(message.number);
+        leg.uses_connection |= sent.connection.is_some();
+        leg.uses_fixed_home |= node_at(home.ip()).is_some();
+        if is_from_peer {
+            leg.send(message, sent.connection.is_none());
+        } else {
+            leg.receive(message);
+        }
+        None
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        if view.changed.is_empty() {
+            return None;
+        }
+        let mut live = BTreeSet::new();
+        for node in view.nodes {
+            let cluster = node.cluster();
+            for record in records(node) {
+                live.insert(record.id);
+                let holder = cluster.read(|state| state.home(record.home)?.holder);
+                let facts = &record.admit.facts;
+                let number = number_in(facts.to.as_bytes()).or(number_in(facts.from.as_bytes()));
+                if let Some(number) = number
+                    && holder == Some(cluster.node())
+                    && cluster.may_send()
+                {
+                    self.holders.insert(record.id, (number, cluster.node().0));
+                }
+            }
+            cluster.read(|state| {
+                live.extend(
+                    self.holders
+                        .keys()
+                        .filter(|id| state.summary(**id).is_some()),
+                )
+            });
+        }
+        for (_, (number, holder)) in self.holders.extract_if(.., |id, _| !live.contains(id)) {
+            self.ends.entry(number).or_default().push((holder, view.at));
+        }
+        None
+    }
+
+    fn end(&mut self, _: &View<'_>) -> Option<String> {
+        let mut legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
+        legs.find_map(|((peer, _), leg)| {
+            let number = leg.number?;
+            let left = leg.left()?;
+            let transport = if leg.uses_connection {
+                "tcp-or-tls"
+            } else {
+                "udp"
+            };
+            let end = if self.has_ended_in_takeover(number) {
+                " ended-in-takeover"
+            } else {
+                ""
+            };
+            Some(format!("call #{number}: {peer} {left} [{transport}{end}]"))
+        })
+    }
+}
+
+impl Leg {
+    /// The peer sends a message.
+    fn send(&mut self, message: &SipText<'_>, is_datagram: bool) {
+        let (cseq, method) = message.cseq;
+        match (message.start, method) {
+            (Start::Request(_), "ACK") => {}
+            (Start::Request(_), _) => {
+                if method == "BYE" {
+                    self.close(Item::Dialog(message.from_tag.to_owned()));
+                }
+                // A request that is lost with its connection is not sent again (RFC 3261 §17.1.2.2), and an unknown
+                // source gets no response. Both end by their timers.
+                if is_datagram && !message.to_tag.is_empty() {
+                    self.open(Item::Request(cseq, method.to_owned()));
+                }
+            }
+            (Start::Response(..200), "INVITE") => self.open(Item::Ringing(cseq)),
+            (Start::Response(status), "INVITE") => {
+                self.close(Item::Ringing(cseq));
+                if status < 300 {
+                    self.open(Item::Dialog(message.to_tag.to_owned()));
+                }
+                // Over a connection, only a 2xx is retransmitted (§13.3.1.4, §17.2.1).
+                if status < 300 || is_datagram {
+                    self.open(Item::Response(cseq));
+                }
+            }
+            (Start::Response(200..), "BYE") => self.close(Item::Dialog(message.to_tag.to_owned())),
+            (Start::Response(_), _) => {}
+        }
+    }
+
+    /// A node sends a message to the peer.
+    fn receive(&mut self, message: &SipText<'_>) {
+        let (cseq, method) = message.cseq;
+        let request = Item::Request(cseq, method.to_owned());
+        match message.start {
+            Start::Request("ACK") => self.close(Item::Response(cseq)),
+            Start::Request(_) => {}
+            // From now on an INVITE has no timer (§17.1.1.2).
+            Start::Response(..200) => self.open(request),
+            Start::Response(status) => {
+                self.close(request);
+                if status < 300 && method == "INVITE" {
+                    self.open(Item::Dialog(message.from_tag.to_owned()));
+                }
+            }
+        }
+    }
+
+    fn open(&mut self, item: Item) {
+        self.items.entry(item).or_insert(true);
+    }
+
+    fn close(&mut self, item: Item) {
+        self.items.insert(item, false);
+    }
+
+    /// Describes the first item that is still open.
+    fn left(&self) -> Option<String> {
+        let (item, _) = self.items.iter().find(|(_, is_open)| **is_open)?;
+        Some(match item {
+            Item::Dialog(_) => "has a dialog without a BYE".to_owned(),
+            Item::Request(_, method) => format!("has no final response to its {method}"),
+            Item::Ringing(_) => "still rings".to_owned(),
+            Item::Response(_) => "has no ACK for its final response".to_owned(),
+        })
+    }
+}
+
+/// By then a node that was cut off has lost its lease.
+const NOTICED_WITHIN: Duration = Duration::from_millis(500);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `>` is a datagram of the peer, `<` one of a node.
+    fn check(messages: &str, expected: Option<&str>) {
+        let mut leg = Leg::default();
+        for word in messages.split(' ') {
+            let (direction, name) = word.split_at(1);
+            let (start, method) = match name.split_once('/') {
+                Some((status, method)) => (Start::Response(status.parse().unwrap()), method),
+                None => (Start::Request(name), name),
+            };
+            let message = SipText {
+                start,
+                call_id: "c",
+                cseq: (1, method),
+                from_tag: "t",
+                to_tag: "t",
+                branch: "b",
+                number: None,
+            };
+            match direction {
+                ">" => leg.send(&message, true),
+                _ => leg.receive(&message),
+            }
+        }
+        assert_eq!(leg.left().as_deref(), expected, "{messages}");
+    }
+
+    #[test]
+    fn each_dialog_and_transaction_needs_its_end() {
+        check(">INVITE <200/INVITE >ACK >BYE <200/BYE <200/INVITE", None);
+        check("<INVITE >180/INVITE >487/INVITE <ACK", None);
+        check(">200/INVITE <ACK <BYE", Some("has a dialog without a BYE"));
+        check("<180/INVITE", Some("has no final response to its INVITE"));
+        check("<200/INVITE >BYE", Some("has no final response to its BYE"));
+        check("<INVITE >180/INVITE", Some("still rings"));
+        check(">486/INVITE", Some("has no ACK for its final response"));
+    }
+}
