@@ -685,4 +685,24 @@ mod tests {
         assert!(dialled.await.expect("no panic").is_ok());
         assert_eq!(world.clock.now().since(Instant::ZERO).as_secs(), 3);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_killed_process_ends_its_backlog_although_its_listener_is_not_dropped() {
+        let mut world = World::new(1);
+        let network = crate::network::MemoryNetwork {
+            wire: world.wire.clone(),
+            process: Process::new(1, 1),
+        };
+        let to = plan::sip_of(plan::node(1));
+        let _listener = env::Network::listen(&network, to).expect("a free address");
+        let dialled = world
+            .wire
+            .clone()
+            .dial_stream(Process::of_peers(), plan::caller(0), to);
+        let mut stream = dialled.await.expect("it listens");
+        world.kill(&network.process, &crate::disk::MemDisk::default());
+        let read = std::future::poll_fn(|cx| stream.poll_read(cx, &mut Vec::new(), 1));
+        let read = tokio::time::timeout(Duration::from_secs(1), read).await;
+        assert!(matches!(read, Ok(Ok(0))));
+    }
 }

@@ -405,4 +405,16 @@ mod tests {
         assert_eq!(is_allowed_by(Promise::Bye), [true, true, true, false]);
         assert_eq!(is_allowed_by(Promise::Cancel), [true, false, true, true]);
     }
+
+    #[test]
+    fn i9_a_bye_explains_an_early_ack_that_the_network_has_corrupted() {
+        let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
+        early.early_acks.insert(1, String::new());
+        early
+            .effects
+            .harm(crate::fault::Kind::Corruption, b"ACK sip:+31300000001@x");
+        assert!(early.effects.is_corrupted(1));
+        crate::invariants::check_request(&mut early, "BYE", 5060, "");
+        assert!(early.early_acks.is_empty());
+    }
 }

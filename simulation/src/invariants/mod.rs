@@ -229,6 +229,25 @@ pub(crate) fn number_of(record: &CallRecord) -> Option<u32> {
         .filter(|number| crate::conversations::conversation_of(*number).is_none())
 }
 
+/// Shows a check a request of call #1 that node 1 sends to this port of the first callee.
+#[cfg(test)]
+fn check_request(check: &mut dyn Invariant, method: &str, port: u16, body: &str) -> Option<String> {
+    let text = format!(
+        "{method} sip:+31300000001@x SIP/2.0\r\nVia: SIP/2.0/UDP x;branch=z9hG4bK1\r\nFrom: <sip:a@x>;tag=1\r\n\
+         To: <sip:+31300000001@x>\r\nCall-ID: a\r\nCSeq: 1 {method}\r\n\r\n{body}"
+    );
+    check.sent(&Sent {
+        at: Instant::ZERO,
+        process: &Process::new(1, 1),
+        from: ([10, 0, 0, 1], 5060).into(),
+        to: ([10, 0, 2, 1], port).into(),
+        connection: None,
+        bytes: text.as_bytes(),
+        message: SipText::read(text.as_bytes()),
+        nodes: &[],
+    })
+}
+
 /// The call number of a live call.
 pub(crate) fn live_number(call: LiveCall<'_>) -> Option<u32> {
     number_in(call.numbers()[1].as_bytes())

@@ -164,4 +164,17 @@ mod tests {
         assert_eq!(description(bytes).map(|(version, _)| version), Some(12));
         assert_eq!(description(b"SIP/2.0 200 OK\r\n\r\n"), None);
     }
+
+    #[test]
+    fn i12_a_leg_keeps_its_versions_on_another_connection() {
+        let mut offers = OneOffer::new(Arc::default());
+        let mut sends = |port, version: u8| {
+            let sdp = format!("v=0\r\no=- 7 {version} IN IP4 10.0.9.1\r\n");
+            crate::invariants::check_request(&mut offers, "INVITE", port, &sdp)
+        };
+        assert_eq!(sends(5060, 1), None);
+        assert_eq!(sends(50_000, 3), None);
+        assert_eq!(sends(50_000, 1), None, "a repetition");
+        assert!(sends(50_001, 2).is_some());
+    }
 }

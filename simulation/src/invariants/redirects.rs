@@ -110,6 +110,19 @@ fn contacts(bytes: &[u8]) -> Vec<String> {
         .collect()
 }
 
+impl Attempt {
+    /// Records a 3xx. A callee that has forgotten the call may return other Contacts the next time.
+    fn note_redirect(&mut self, contacts: Vec<String>, has_rung: bool) {
+        if self.contacts_offered.is_empty() {
+            self.late = has_rung;
+        }
+        self.contacts_offered.extend_from_slice(&contacts);
+        if !self.acknowledged {
+            self.contacts_received = contacts;
+        }
+    }
+}
+
 impl Chain {
     /// Records a new attempt, and returns the violation, if any.
     fn record_attempt(
@@ -315,18 +328,7 @@ impl Redirected {
                 .iter_mut()
                 .find(|attempt| attempt.call_id == message.call_id)
         {
-            // A callee that has forgotten the call may return other Contacts the next time.
-            if attempt.contacts_offered.is_empty() {
-                attempt.late = chain.rings.is_some();
-            }
-            if !attempt.acknowledged {
-                attempt.contacts_received = contacts(bytes);
-            }
-            let fresh = contacts(bytes)
-                .into_iter()
-                .filter(|contact| !attempt.contacts_offered.contains(contact));
-            let fresh: Vec<String> = fresh.collect();
-            attempt.contacts_offered.extend(fresh);
+            attempt.note_redirect(contacts(bytes), chain.rings.is_some());
             self.has_redirects = true;
         }
     }
@@ -673,5 +675,17 @@ mod tests {
         assert_eq!(contacts(bytes), ["sip:1@c", "sip:1@b", "sip:1@a;x=1"]);
         let bytes = b"INVITE sip:1@b SIP/2.0\r\nTo: <sip:1@a>\r\n\r\n";
         assert_eq!(to_and_request_uri(bytes), Some(("sip:1@a", "sip:1@b")));
+    }
+
+    #[test]
+    fn i25_only_the_redirect_that_was_acknowledged_must_be_followed() {
+        let mut chain = Chain::default();
+        record_attempt(&mut chain, "a", A, A);
+        let attempt = &mut chain.attempts[0];
+        attempt.note_redirect(vec![B.to_owned()], false);
+        attempt.note_redirect(vec![C.to_owned()], false);
+        attempt.acknowledged = true;
+        attempt.note_redirect(vec![B.to_owned()], false);
+        assert_eq!(chain.wanted(1), Some(C));
     }
 }
