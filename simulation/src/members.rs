@@ -1,6 +1,7 @@
 //! The nodes of a cluster in one world: started together, killed, halted and started again one by one.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
@@ -11,7 +12,7 @@ use crate::api::Api;
 use crate::disk::MemDisk;
 use crate::process::Process;
 use crate::services::{MemorySpool, Services};
-use crate::time::{NodeClock, VirtualSpawn};
+use crate::time::{NodeClock, VirtualSpawn, as_node};
 use crate::world::World;
 
 /// The nodes of a cluster.
@@ -70,7 +71,11 @@ impl Machine {
             Some(self.links),
             &self.config,
         );
-        Box::pin(Node::start(environment, self.config.clone()))
+        let node = self.process.node();
+        let mut starting = Node::start(environment, self.config.clone());
+        Box::pin(poll_fn(move |cx| {
+            as_node(node, || starting.as_mut().poll(cx))
+        }))
     }
 
     fn started(&mut self, handle: NodeHandle) {

@@ -177,12 +177,17 @@ impl Future for Pausable {
         if self.process.must_wait(cx.waker()) {
             return Poll::Pending;
         }
-        let before = RUNNING.get();
-        RUNNING.set(before.map(|(clock, _)| (clock, Some(self.process.node()))));
-        let polled = self.task.as_mut().poll(cx);
-        RUNNING.set(before);
-        polled
+        as_node(self.process.node(), || self.task.as_mut().poll(cx))
     }
+}
+
+/// Runs code whose log lines belong to a node.
+pub(crate) fn as_node<T>(node: u64, work: impl FnOnce() -> T) -> T {
+    let before = RUNNING.get();
+    RUNNING.set(before.map(|(clock, _)| (clock, Some(node))));
+    let result = work();
+    RUNNING.set(before);
+    result
 }
 
 impl Spawn for VirtualSpawn {
