@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use call::{CallId, CallRecord};
 use serde_json::Value;
 
-use super::changes::changes;
+use super::changes::{changes, outline};
 use super::{Entries, Moment};
 use crate::sip_text::{SipText, number_in};
 
@@ -13,14 +13,14 @@ use crate::sip_text::{SipText, number_in};
 pub(crate) struct CallLog {
     /// The Call-IDs of its legs.
     pub legs: BTreeSet<String>,
-    /// Its commits. Each has a heading, and then a line for each changed field.
+    /// The description of each commit.
     pub commits: Vec<(Moment, String)>,
     pub cdrs: Vec<Value>,
 }
 
 impl CallLog {
-    /// The call with this number.
-    pub fn of(entries: &Entries, number: u32) -> CallLog {
+    /// The call with this number. `lists_fields` gives a commit a line for each changed field.
+    pub fn of(entries: &Entries, number: u32, lists_fields: bool) -> CallLog {
         let numbers = numbers(entries);
         let is_own = |call: CallId| numbers.get(&call) == Some(&number);
         let mut legs: BTreeSet<String> = entries
@@ -37,18 +37,22 @@ impl CallLog {
             let group = commit
                 .shard
                 .map_or_else(String::new, |shard| format!(" of shard {shard}"));
-            let mut lines = vec![format!(
-                "commit {}{group}: call {}",
-                commit.index, commit.call
-            )];
-            match &commit.record {
-                None => lines.push("deleted".to_owned()),
+            let change = match &commit.record {
+                None => "deleted".to_owned(),
                 Some(record) => match last.insert(commit.call, record) {
-                    None => lines.push(admission(record)),
-                    Some(before) => lines.extend(changes(before, &**record)),
+                    None => admission(record),
+                    Some(before) if before == &**record => "moved to this group".to_owned(),
+                    Some(before) if lists_fields => {
+                        format!("\n{}", changes(before, record).join("\n"))
+                    }
+                    Some(before) => outline(&changes(before, record)),
                 },
-            }
-            commits.push((commit.seen, lines.join("\n")));
+            };
+            let text = format!(
+                "commit {}{group}, call {}: {change}",
+                commit.index, commit.call
+            );
+            commits.push((commit.seen, text));
         }
 
         let mut cdrs = cdrs(entries);

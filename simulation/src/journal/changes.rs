@@ -14,6 +14,20 @@ pub(super) fn changes<T: Debug>(before: &T, after: &T) -> Vec<String> {
     lines
 }
 
+/// The changes in one line. A long one is reduced to its outermost field, with the variant if all of that is new.
+pub(super) fn outline(changes: &[String]) -> String {
+    let mut parts = Vec::new();
+    for change in changes {
+        let end = match change.find(['.', '[', '{', '(']) {
+            Some(end) if change.len() > SHORT_BYTES_MAX => end,
+            _ => change.len(),
+        };
+        parts.push(change[..end].trim_end_matches([' ', '=']));
+    }
+    parts.dedup();
+    parts.join(", ")
+}
+
 /// A field of a struct, or an element of a tuple or list.
 #[derive(PartialEq)]
 struct Field<'a> {
@@ -96,6 +110,7 @@ fn compare(path: &str, before: Option<&Field<'_>>, after: &Field<'_>, lines: &mu
     }
 }
 
+const SHORT_BYTES_MAX: usize = 26;
 const VALUE_CHARS_MAX: usize = 110;
 
 #[cfg(test)]

@@ -37,6 +37,8 @@ pub struct Arguments {
     pub digest: bool,
     /// Whether a run ends at its first violation.
     pub stop: bool,
+    /// Whether `show` lists each field that a commit changes.
+    pub fields: bool,
     /// The reductions and overrides of the plan.
     pub cut: Cut,
     /// Calls a second, for measurements.
@@ -78,6 +80,7 @@ impl Arguments {
             call: None,
             digest: false,
             stop: false,
+            fields: false,
             cut: Cut::default(),
             rate: 20,
             seconds: 30,
@@ -157,6 +160,7 @@ impl Arguments {
     fn flag(&mut self, word: &str) -> Option<&mut bool> {
         match word {
             "--digest" => Some(&mut self.digest),
+            "--fields" => Some(&mut self.fields),
             "--stop" => Some(&mut self.stop),
             "--busy" => Some(&mut self.cut.busy),
             "--conversations" => Some(&mut self.cut.conversations),

@@ -41,9 +41,10 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim run --plan NAME|FILE [--seed N]
                                        a stored plan, in place of a drawn one; a seed changes only its timing. The other
                                        commands take --plan too
-       banyan-sim show --seed N [--call N] …
+       banyan-sim show --seed N [--call N] [--fields] …
                                        runs one seed, and prints the violated call or call N: its messages and commits, the
-                                       leases, takeovers and effective faults meanwhile, and its CDRs
+                                       leases, takeovers and effective faults meanwhile, and its CDRs. --fields adds the values
+                                       that each commit has changed
        banyan-sim plan --seed N [--save FILE]
                                        prints a seed's plan; --save stores it
        banyan-sim sweep --seeds A..B [--minutes M] [--jobs N] [--keep-going [--save FOLDER]]
@@ -205,7 +206,7 @@ fn run(seed: u64, arguments: &Arguments, journal: Option<Journal>) -> ExitCode {
         }
     }
     if let Some(journal) = &options.journal {
-        match show::of(&plan, &run, &journal.entries(), arguments.call) {
+        match show::of(&plan, &run, &journal.entries(), arguments) {
             Ok(text) => print!("{text}"),
             Err(call) => {
                 eprintln!(

@@ -6,8 +6,11 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
+use super::arguments::Arguments;
 use super::ladder::{self, Content, Ladder, Message};
+use crate::conversations::device_name;
 use crate::deployment;
+use crate::fault::{Fault, Kind};
 use crate::invariants::Violation;
 use crate::journal::{CallLog, Entries, Moment};
 use crate::sip_text::{SipText, header};
@@ -38,17 +41,17 @@ pub(super) fn of(
     plan: &Plan,
     run: &Run,
     entries: &Entries,
-    requested: Option<u32>,
+    arguments: &Arguments,
 ) -> Result<String, u32> {
     let known = run.known.iter().map(|(_, violation)| violation);
     let violations: Vec<&Violation> = run.violations.iter().chain(known).collect();
     let named = |violation: &Violation| {
         ladder::named_call(violation).or_else(|| CallLog::number_by_id(entries, &violation.found))
     };
-    let number = requested.or_else(|| named(violations.first()?));
-    let call = number.map(|number| CallLog::of(entries, number));
+    let number = arguments.call.or_else(|| named(violations.first()?));
+    let call = number.map(|number| CallLog::of(entries, number, arguments.fields));
     let legs = call.as_ref().map(|call| &call.legs);
-    if let Some(number) = requested
+    if let Some(number) = arguments.call
         && legs.is_some_and(|legs| legs.is_empty())
     {
         return Err(number);
@@ -128,7 +131,7 @@ fn messages<'a>(ladder: &Ladder, entries: &'a Entries, call_ids: &mut Vec<&'a st
             call_ids.push(sip.call_id);
         }
         let text = format!(
-            "leg {} {:>16} -> {:16} {}{}{}",
+            "leg {} {:>18} -> {:18} {}{}{}",
             earlier + 1,
             party(message.from, message.by),
             party(message.to, message.arrived.map_or(0, |(_, node)| node)),
@@ -162,7 +165,11 @@ fn events(
             .iter()
             .find(|fault| text.ends_with(&format!(" {fault}")));
         let is_shown = match fault {
-            Some(fault) if !entries.took_effect(fault, &plan.faults) => false,
+            Some(fault)
+                if !entries.took_effect(fault, &plan.faults) && is_counted(fault, ladder) =>
+            {
+                false
+            }
             // A fault that began before the call may still affect it.
             Some(fault) if row.at == fault.from.as_nanos() => {
                 row.at <= *window.end() && fault.until.as_nanos() >= *window.start()
@@ -185,12 +192,30 @@ fn events(
     lines
 }
 
+/// Whether the effects of a fault are known. Many are counted at its end, which a stopped run may not reach, and by
+/// which a failed disk may have been replaced.
+fn is_counted(fault: &Fault, ladder: &Ladder) -> bool {
+    let during = fault.from.as_nanos()..=fault.until.as_nanos();
+    let has_event = |part: &str| {
+        let mut rows = ladder.rows.iter().filter(|row| during.contains(&row.at));
+        rows.any(|row| matches!(&row.what, Content::Event(text) if text.contains(part)))
+    };
+    let breaks_disk = matches!(
+        fault.kind,
+        Kind::FsyncError | Kind::ReadError | Kind::DiskFull
+    );
+    has_event(&format!("End {fault}")) && !(breaks_disk && has_event(" has failed: "))
+}
+
 /// The name of an address, with the node that serves it if it is a floating home.
 fn party(mut address: SocketAddr, node: u64) -> String {
     if deployment::is_server(address.ip()) {
         address.set_ip(deployment::primary(address.ip()));
     }
-    ladder::name_at(address, node)
+    match device_name(address.ip()) {
+        Some(device) => format!("{device}:{}", address.port()),
+        None => ladder::name_at(address, node),
+    }
 }
 
 /// The start line, CSeq, transport, Reason and SDP of a message.
