@@ -5,3 +5,4 @@ mod deployment;
 mod fault_effects;
 mod one_node;
 mod three_nodes;
+mod triage;
