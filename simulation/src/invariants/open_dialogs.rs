@@ -46,8 +46,10 @@ enum Item {
     Request(u32, String),
     /// An INVITE for which the peer rings.
     Ringing(u32),
-    /// The peer's final response to an INVITE, without an ACK.
-    Response(u32),
+    /// The peer's 2xx to an INVITE, without an ACK.
+    Answer(u32),
+    /// The same for another final response.
+    Refusal(u32),
 }
 
 /// The check, if it applies to a plan.
@@ -181,10 +183,10 @@ impl Leg {
                 self.close(Item::Ringing(cseq));
                 if status < 300 {
                     self.open(Item::Dialog(message.to_tag.to_owned()));
-                }
-                // Over a connection, only a 2xx is retransmitted (§13.3.1.4, §17.2.1).
-                if status < 300 || is_datagram {
-                    self.open(Item::Response(cseq));
+                    self.open(Item::Answer(cseq));
+                } else if is_datagram {
+                    // Over a connection it is not retransmitted (§17.2.1), so no successor can acknowledge it.
+                    self.open(Item::Refusal(cseq));
                 }
             }
             (Start::Response(200..), "BYE") => self.close(Item::Dialog(message.to_tag.to_owned())),
@@ -197,7 +199,20 @@ impl Leg {
         let (cseq, method) = message.cseq;
         let request = Item::Request(cseq, method.to_owned());
         match message.start {
-            Start::Request("ACK") => self.close(Item::Response(cseq)),
+            Start::Request("ACK") => {
+                self.close(Item::Answer(cseq));
+                self.close(Item::Refusal(cseq));
+            }
+            // The telephones stop retransmitting a response when a later INVITE arrives.
+            Start::Request("INVITE") => {
+                for (item, is_open) in &mut self.items {
+                    if let Item::Answer(earlier) | Item::Refusal(earlier) = item
+                        && *earlier < cseq
+                    {
+                        *is_open = false;
+                    }
+                }
+            }
             Start::Request(_) => {}
             // From now on an INVITE has no timer (§17.1.1.2).
             Start::Response(..200) => self.open(request),
@@ -225,7 +240,8 @@ impl Leg {
             Item::Dialog(_) => "has a dialog without a BYE".to_owned(),
             Item::Request(_, method) => format!("has no final response to its {method}"),
             Item::Ringing(_) => "still rings".to_owned(),
-            Item::Response(_) => "has no ACK for its final response".to_owned(),
+            Item::Answer(_) => "has no ACK for its 2xx".to_owned(),
+            Item::Refusal(_) => "has no ACK for its refusal".to_owned(),
         })
     }
 }
@@ -271,6 +287,10 @@ mod tests {
         check("<180/INVITE", Some("has no final response to its INVITE"));
         check("<200/INVITE >BYE", Some("has no final response to its BYE"));
         check("<INVITE >180/INVITE", Some("still rings"));
-        check(">486/INVITE", Some("has no ACK for its final response"));
+        check(">486/INVITE", Some("has no ACK for its refusal"));
+        check(
+            ">200/INVITE <INVITE >BYE <200/BYE",
+            Some("has no ACK for its 2xx"),
+        );
     }
 }

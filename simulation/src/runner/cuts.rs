@@ -19,8 +19,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, ExitCode> {
     let flows = select_flows(arguments)?;
     let mut search = Search::new(arguments)?;
     println!(
-        "{:24}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}",
-        "call flow", "messages", "commits", "points", "run", "good", "known", "bad"
+        "{:24}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}{:>9}",
+        "call flow", "messages", "commits", "points", "run", "good", "excused", "known", "bad"
     );
     let mut total = Row::default();
     for (name, flow) in &flows {
@@ -63,6 +63,7 @@ struct Row {
     commits: usize,
     points: usize,
     good: usize,
+    excused: usize,
     known: usize,
     bad: usize,
 }
@@ -117,7 +118,8 @@ impl<'a> Search<'a> {
             match report::known_failures(&outcome.stdout).next() {
                 _ if !outcome.passed => row.bad += 1,
                 Some(_) => row.known += 1,
-                None => row.good += 1,
+                None if report::exceptions(&outcome.stdout).is_empty() => row.good += 1,
+                None => row.excused += 1,
             }
             self.progress
                 .show(&format!("{name}: {} of {} points", done + 1, files.len()));
@@ -219,6 +221,7 @@ impl Row {
         self.commits += other.commits;
         self.points += other.points;
         self.good += other.good;
+        self.excused += other.excused;
         self.known += other.known;
         self.bad += other.bad;
     }
@@ -229,11 +232,14 @@ impl Row {
             commits,
             points,
             good,
+            excused,
             known,
             bad,
         } = self;
-        let run = good + known + bad;
-        println!("{name:24}{messages:9}{commits:9}{points:9}{run:9}{good:9}{known:9}{bad:9}");
+        let run = good + excused + known + bad;
+        println!(
+            "{name:24}{messages:9}{commits:9}{points:9}{run:9}{good:9}{excused:9}{known:9}{bad:9}"
+        );
     }
 }
 
