@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use call::NodeId;
-use cluster::State;
+use cluster::{CdrFilter, State};
 use node::NodeHandle;
+
+use crate::sip_text::number_in;
 
 /// The progress of the newest replica at some moment. While calls run, replicas are seldom level.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +77,23 @@ pub fn find_problem(
         find_node_problem(node, nodes, lingering, before)
             .map(|what| format!("node {}: {what}", node.cluster().node()))
     })
+}
+
+/// Names an ended call of which a node keeps an actor, a timer or a media session.
+pub fn leaked_call(node: &NodeHandle) -> Option<String> {
+    let cluster = node.cluster();
+    let id = node
+        .kept_calls()
+        .into_iter()
+        .find(|id| cluster.read(|state| state.live_call(*id).is_none()))?
+        .to_string();
+    let cdrs = cluster.cdrs(&CdrFilter::default()).unwrap_or_default();
+    let cdr = cdrs.iter().find(|cdr| cdr["id"] == id);
+    let call = match cdr.and_then(|cdr| number_in(cdr.to_string().as_bytes())) {
+        Some(number) => format!("#{number} ({id})"),
+        None => id,
+    };
+    Some(format!("node {} keeps call {call}", cluster.node()))
 }
 
 /// A node without a vote whose zone has two votes fewer than another.

@@ -13,7 +13,7 @@ use crate::backup::{self, Backup};
 use crate::cuts;
 use crate::fault::{Injector, perform};
 use crate::invariants::{live_number, media};
-use crate::liveness::{Progress, find_problem};
+use crate::liveness::{Progress, find_problem, leaked_call};
 use crate::peers::{Instruction, PeerState};
 use crate::plan;
 use crate::variety::Homes;
@@ -117,11 +117,9 @@ async fn check_for_leaks(
         injector.run_until(clock.now() + STEP).await;
     }
     if let Err(problem) = await_recovery(injector, LINGER_MAX, false).await {
-        injector.oracle.found(
-            clock.now(),
-            LIVENESS,
-            format!("when all calls had ended: {problem}"),
-        );
+        injector
+            .oracle
+            .found(clock.now(), LIVENESS, after_all_calls(injector, &problem));
     }
     if !is_empty(injector) {
         let call = remaining_call(injector)
@@ -139,11 +137,18 @@ async fn check_for_leaks(
         injector.oracle.found(clock.now(), LIVENESS, lent);
     }
     if let Some(leak) = find_leftovers(injector, tasks_before).await {
-        injector.oracle.found(
-            clock.now(),
-            LIVENESS,
-            format!("when all calls had ended: {leak}"),
-        );
+        injector
+            .oracle
+            .found(clock.now(), LIVENESS, after_all_calls(injector, &leak));
+    }
+}
+
+/// Describes a problem after the last call, with a call that a node still keeps.
+fn after_all_calls(injector: &Injector<'_>, problem: &str) -> String {
+    let text = format!("when all calls had ended: {problem}");
+    match injector.members.alive().iter().find_map(leaked_call) {
+        Some(leak) => format!("{text}; {leak}"),
+        None => text,
     }
 }
 

@@ -131,3 +131,12 @@ fn a_sweep_that_keeps_going_saves_one_plan_for_equal_failures() {
             .contains("I-9")
     );
 }
+
+#[test]
+fn a_leak_names_its_call() {
+    let line = "show --plan timer-outlives-its-call --plant timer-outlives-its-call";
+    assert_in_order(
+        &Folder::new("leak").sim(line, 1),
+        &["keeps call #", "\ncall #", "deleted", "!!! liveness"],
+    );
+}
