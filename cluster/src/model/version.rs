@@ -172,6 +172,8 @@ gates! {
         checks_dialogs,
         /// Whether a tariff can keep separate options for amendments, and the sources of copied rates.
         keeps_amendment_options_and_copies,
+        /// Whether the calendar notes the terms that ended before their report.
+        notes_unreported_terms,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

@@ -40,7 +40,8 @@ pub struct Calendar {
     setback: Option<Setback>,
 }
 
-/// A time that elapsed time has not counted.
+/// A time that elapsed time has not counted. One without a length follows a term that had no report: the next one has the
+/// sum of the outages before and after that term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Outage {
     after: ClusterTime,
@@ -124,6 +125,44 @@ impl Calendar {
         Some(now.since(since) + billed.map(|(_, length)| length).sum::<Duration>())
     }
 
+    /// The longest outage after `since` that [`Calendar::billed_between`] may lack, because its term had no report.
+    pub fn unplaced_after(&self, since: ClusterTime, unreported: Duration) -> Duration {
+        let mut later = self
+            .outages
+            .iter()
+            .skip_while(|outage| outage.length_ms > 0 || outage.after < since);
+        if later.next().is_none() {
+            return Duration::ZERO;
+        }
+        let (after, sum) = match later.find(|outage| outage.length_ms > 0) {
+            Some(outage) => (outage.after, Duration::from_millis(outage.length_ms)),
+            None => (self.settled_until, unreported),
+        };
+        if after < since && sum < BILLED_OUTAGE_MAX {
+            sum
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// Follows the end of a term, whose last batch had this time.
+    pub(super) fn end_term(&mut self, last: ClusterTime) {
+        let unknown = Outage {
+            after: last,
+            length_ms: 0,
+        };
+        if self.is_kept() && last > self.settled_until && self.outages.back() != Some(&unknown) {
+            self.add_outage(unknown);
+        }
+    }
+
+    fn add_outage(&mut self, outage: Outage) {
+        if self.outages.len() == OUTAGES_MAX {
+            self.outages.pop_front();
+        }
+        self.outages.push_back(outage);
+    }
+
     /// Follows a batch of this term.
     pub(super) fn advance(&mut self, term: u64, now: ClusterTime) {
         if self.is_settled(term) {
@@ -173,10 +212,7 @@ impl Calendar {
         }
         if lost_ms >= OUTAGE_MS_MIN {
             if report.is_billed && !self.is_settled(report.term) {
-                if self.outages.len() == OUTAGES_MAX {
-                    self.outages.pop_front();
-                }
-                self.outages.push_back(Outage {
+                self.add_outage(Outage {
                     after: self.settled_until,
                     length_ms: lost_ms,
                 });
@@ -305,6 +341,21 @@ mod tests {
             is_billed: true,
         };
         calendar.apply(&report, ClusterTime(at_ms))
+    }
+
+    #[test]
+    fn only_a_call_of_a_term_without_a_report_may_lack_an_outage() {
+        let mut calendar = Calendar::default();
+        report(&mut calendar, 1, 0, 0, 1_000);
+        calendar.end_term(ClusterTime(1_000));
+        calendar.end_term(ClusterTime(2_000));
+        report(&mut calendar, 3, 9_000, 9_000, 3_000);
+        let unplaced_s = |since| {
+            calendar
+                .unplaced_after(ClusterTime(since), Duration::ZERO)
+                .as_secs()
+        };
+        assert_eq!([1_000, 1_500, 2_000, 2_500].map(unplaced_s), [0, 9, 9, 0]);
     }
 
     #[test]

@@ -189,6 +189,10 @@ impl State {
 
     /// The log's term of the entry that is applied next.
     pub fn enter_term(&mut self, term: u64) {
+        // A state that was read from a snapshot has no term yet.
+        if (1..term).contains(&self.term) && self.version().notes_unreported_terms() {
+            self.calendar.end_term(self.time);
+        }
         self.term = term;
     }
 

@@ -281,12 +281,18 @@ impl Timekeeper {
             self.unreported_outage(readings)
         };
         let continued = |(wall, committed_at): (WallTime, ClusterTime)| {
-            Some(later(
+            let calendar = readings.calendar;
+            let time = later(
                 wall,
-                readings
-                    .calendar
-                    .billed_between(committed_at, readings.elapsed, unreported)?,
-            ))
+                calendar.billed_between(committed_at, readings.elapsed, unreported)?,
+            );
+            // Only the date shows how much of two outages came after a commit between them.
+            let latest = later(time, calendar.unplaced_after(committed_at, unreported));
+            Some(if (time..latest).contains(&date) {
+                date
+            } else {
+                time
+            })
         };
         // Each result is too early by the time that its commit took.
         match attempt
