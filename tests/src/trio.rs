@@ -110,10 +110,20 @@ impl Trio {
             trio.node(1).apply(&resources);
         }
         trio.spread();
+        trio.await_reports();
         if setup.shard_size > 0 {
             trio.await_shards();
         }
         trio
+    }
+
+    /// Waits until each node has a report that the others are ready. The first one may come before its receiver listens.
+    fn await_reports(&self) {
+        let lacks_report = |row: &Value| row["state"] == "silent" || row["state"] == "not ready";
+        wait::until("the nodes have each other's reports", || {
+            self.running()
+                .all(|node| !items(node, "nodes").iter().any(lacks_report))
+        });
     }
 
     /// Waits until every running node has a shard, and every shard all its nodes. Returns them, as `/v1/status` does.

@@ -175,7 +175,8 @@ fn t21_a_running_node_that_is_needed_is_not_removed() {
             assert!(words.contains("`banyan node remove 2 --force`"), "{words}");
         }
     }
-    assert_eq!(cluster.row(1, 3)["state"], "ready");
+    // Its last report may be from the election after the kill.
+    wait::until("node 3 is ready", || cluster.row(1, 3)["state"] == "ready");
     let figures = Load::start(cluster.node(3).sip(), cluster.pbx(), (5, 10), 0.2).figures();
     assert_eq!(figures["completed"], 5, "{figures}");
     // Following that advice lets the other nodes continue without it.
