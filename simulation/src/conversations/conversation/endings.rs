@@ -72,7 +72,9 @@ impl Conversation {
         let description = format!("{} ends with {ending:?}", leg.role);
         let failure = match &ending {
             // A flow that is left without a target names no rule, so its record must.
-            Ending::Refused(480, warning) if warning.contains("\"flow ") => {
+            Ending::Refused(480, warning)
+                if warning.contains("\"flow ") || warning.contains("ended by the cluster") =>
+            {
                 Failure::silent(&description)
             }
             Ending::Refused(status, warning) => Failure::refused(*status, warning, description),
