@@ -1,6 +1,7 @@
 //! One run of a plan: builds its world, nodes and peers, plays its phases, and collects violations and statistics.
 //! The seed determines everything.
 
+pub(crate) mod logged_errors;
 mod phases;
 
 use std::future::poll_fn;
@@ -353,6 +354,7 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
     figures.branches = replay_log(&members, &oracle, clock.now());
     let histories = peer_state.histories.into_inner();
     judge(&oracle, clock.now(), &histories, &effects, plan);
+    logged_errors::judge(&oracle, plan);
     one_sided_calls::judge(&oracle, clock.now(), &histories, &effects, plan);
     let at = clock.now();
     let up = members.up();

@@ -1,10 +1,12 @@
 //! The log of a world's nodes, each line with its simulated time and its node.
 
 use env::Clock as _;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::prelude::*;
 
+use crate::run::logged_errors::LoggedErrors;
 use crate::time::VirtualClock;
 
 struct SimulatedTime;
@@ -23,16 +25,20 @@ impl FormatTime for SimulatedTime {
     }
 }
 
-/// Logs everything that passes the filter to stderr. Returns false if the filter is invalid.
-pub(super) fn begin(filter: &str) -> bool {
+/// Collects errors, and logs everything that passes the filter to stderr. Returns false if the filter is invalid.
+pub(super) fn begin(filter: Option<&str>) -> bool {
     let begun = || {
-        let filter = EnvFilter::try_new(filter).ok()?;
-        let lines = tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_timer(SimulatedTime);
-        lines
-            .with_writer(std::io::stderr)
-            .with_ansi(false)
+        let filter = filter.map(EnvFilter::try_new).transpose().ok()?;
+        let lines = filter.map(|filter| {
+            tracing_subscriber::fmt::layer()
+                .with_timer(SimulatedTime)
+                .with_writer(std::io::stderr)
+                .with_ansi(false)
+                .with_filter(filter)
+        });
+        tracing_subscriber::registry()
+            .with(lines)
+            .with(LoggedErrors.with_filter(LevelFilter::ERROR))
             .try_init()
             .ok()
     };

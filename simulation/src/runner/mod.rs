@@ -176,9 +176,7 @@ fn with_planted_bug(plan: Plan) -> Stored {
 
 /// Plays one world. With a journal, it then shows a call.
 fn run(seed: u64, arguments: &Arguments, journal: Option<Journal>) -> ExitCode {
-    if let Some(filter) = &arguments.log
-        && !log::begin(filter)
-    {
+    if !log::begin(arguments.log.as_deref()) {
         return usage();
     }
     museum::limit_cpu_time();

@@ -94,7 +94,7 @@ pub struct Outage {
 
 impl Script {
     /// The features of each route by its index: the first one's, then those of the transfers.
-    pub(super) fn routes(&self) -> impl Iterator<Item = &Features> {
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Features> {
         let transfers = self.steps.iter().filter(|step| step.action.is_transfer());
         [&self.features]
             .into_iter()
