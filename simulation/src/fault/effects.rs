@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -353,6 +354,26 @@ impl Effects {
         let state = self.lock();
         let mut losses = state.unavailable.values().flatten();
         losses.any(|(lost, _)| *lost >= FIRST && lost.since(at).max(at.since(*lost)) <= GAP)
+    }
+
+    /// The time around this one in which some node took no calls, up to the retransmissions after it. It may be empty.
+    pub fn unavailability_at(&self, at: Instant) -> Range<Instant> {
+        let mut span = at..at;
+        for (lost, found) in self.lock().unavailable.values().flatten() {
+            if (*lost..*found + GAP * 2).contains(&at) {
+                span = span.start.min(*lost)..span.end.max(*found + GAP * 2);
+            }
+        }
+        span
+    }
+
+    /// The time in which no node could reach a majority, with the elections after it.
+    pub fn time_without_quorum(&self) -> Duration {
+        self.lock()
+            .no_quorum
+            .iter()
+            .map(|(lost, found)| found.since(*lost) + GAP)
+            .sum()
     }
 
     /// Whether any call was adopted.

@@ -265,7 +265,7 @@ fn departure(end: &End) -> Option<Instant> {
 }
 
 /// When the caller or a callee that had answered first left.
-fn first_departure(history: &CallHistory) -> Option<Instant> {
+pub(super) fn first_departure(history: &CallHistory) -> Option<Instant> {
     let answered = history.callees.iter().filter(|end| end.answered.is_some());
     history
         .caller
@@ -392,4 +392,4 @@ fn simultaneous_callees(history: &CallHistory, transit: Duration) -> Option<(&En
 const CROSSING: Duration = Duration::from_millis(200);
 const JITTER: Duration = Duration::from_millis(5);
 /// 64·T1.
-const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);
+pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);

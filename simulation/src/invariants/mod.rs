@@ -19,6 +19,7 @@ mod digests;
 mod down_targets;
 mod drained_nodes;
 mod durability;
+pub mod durations;
 mod election;
 mod emergencies;
 mod equal_states;

@@ -20,8 +20,8 @@ use crate::cuts::Passed;
 use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Injector, Kind};
 use crate::invariants::{
-    JudgedCalls, Oracle, View, Violation, all, judge, media, of_accounts, one_sided_calls,
-    two_way_audio,
+    JudgedCalls, Oracle, View, Violation, all, durations, judge, media, of_accounts,
+    one_sided_calls, two_way_audio,
 };
 use crate::journal::Journal;
 use crate::known_failures::{self, KnownFailure};
@@ -354,6 +354,9 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
     figures.branches = replay_log(&members, &oracle, clock.now());
     let histories = peer_state.histories.into_inner();
     judge(&oracle, clock.now(), &histories, &effects, plan);
+    if let Some(node) = nodes.first() {
+        durations::judge(&oracle, clock.now(), node, &histories, &effects, plan);
+    }
     logged_errors::judge(&oracle, plan);
     one_sided_calls::judge(&oracle, clock.now(), &histories, &effects, plan);
     let at = clock.now();

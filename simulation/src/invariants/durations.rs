@@ -1,0 +1,103 @@
+//! I-71 for plain calls: a record lasts as long as the parties talked, give or take the time without service at its end.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use cluster::CdrFilter;
+use machine::Instant;
+use node::NodeHandle;
+
+use super::Oracle;
+use super::call_outcomes::{TRANSACTION_TIMEOUT, first_departure};
+use super::one_sided_calls::may_be_uncommitted;
+use crate::fault::{Effects, Kind};
+use crate::peers::{CallHistories, CallHistory};
+use crate::plan::Plan;
+use crate::sip_text::number_in;
+
+/// Judges the records on a node's disk, when all calls are over.
+pub fn judge(
+    oracle: &Oracle,
+    at: Instant,
+    node: &NodeHandle,
+    histories: &CallHistories,
+    effects: &Effects,
+    plan: &Plan,
+) {
+    let has_wrong_clock = plan
+        .faults
+        .iter()
+        .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong));
+    // Below format version 16, wall clocks time a call.
+    if plan.old && has_wrong_clock {
+        return;
+    }
+    // Only wall clocks that agree can measure an outage (I-77).
+    let disputed = if has_wrong_clock {
+        effects.time_without_quorum()
+    } else {
+        Duration::ZERO
+    };
+    for record in node
+        .cluster()
+        .cdrs(&CdrFilter::default())
+        .unwrap_or_default()
+    {
+        let number = record["to"]
+            .as_str()
+            .and_then(|to| number_in(to.as_bytes()));
+        let Some((&number, history)) =
+            number.and_then(|number| histories.calls.get_key_value(&number))
+        else {
+            continue;
+        };
+        let follows_calendar = plan.variety.is_emergency(number) && has_wrong_clock;
+        if record["answered_at"].is_null()
+            || effects.is_corrupted(number)
+            || follows_calendar
+            || may_be_uncommitted(number, history, effects, plan)
+        {
+            continue;
+        }
+        let Some(bounds) = bounds(number, history, effects) else {
+            continue;
+        };
+        let billed = Duration::from_millis(
+            record["duration_ms"]
+                .as_u64()
+                .expect("an answered call has one"),
+        );
+        if billed + disputed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
+            let found = format!("call #{number}: {billed:?} are recorded, expected {bounds:?}");
+            oracle.found(at, "I-71 a record has the duration of its call", found);
+        }
+    }
+}
+
+/// The answer is committed between the callee's 200 and the caller's, and the end between the first party's and the last's.
+fn bounds(
+    number: u32,
+    history: &CallHistory,
+    effects: &Effects,
+) -> Option<RangeInclusive<Duration>> {
+    let connected = history.caller.as_ref()?.answered?;
+    let picked_up = history
+        .callees
+        .iter()
+        .filter_map(|end| end.answered)
+        .min()?;
+    let left = first_departure(history)? - effects.delay(number);
+    let over = history
+        .ends()
+        .filter_map(|end| Some(end.ended.as_ref()?.0))
+        .max()?;
+    let earliest = effects.unavailability_at(left).start;
+    let mut latest = effects.unavailability_at(over).end;
+    if effects.lost_message(number, left, over).is_some() {
+        latest += TRANSACTION_TIMEOUT;
+    }
+    Some(earliest.since(connected)..=latest.since(picked_up))
+}
+
+/// Transit times and commits, and a clock that runs 1 % wrong.
+const TOLERANCE: Duration = Duration::from_millis(1_500);
