@@ -32,10 +32,24 @@ fn thirty_seeds_break_no_invariant() {
     assert!(good, "{stdout}");
 }
 
+/// An excuse expires with its transaction, and a fault widens a bill's bounds only by the time that it takes.
+#[test]
+fn an_unrelated_fault_hides_no_planted_bug() {
+    for (plan, bug) in [
+        ("bye-long-after-adoption", "bridge-lost"),
+        ("outage-before-a-pause", "outage-not-counted"),
+    ] {
+        let (report, good) = sim(&["run", "--digest", "--plan", plan, "--plant", bug]);
+        assert!(!good && report.contains("VIOLATION"), "{report}");
+    }
+}
+
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
 fn a_hundred_seeds_with_all_faults_break_no_invariant() {
-    let (stdout, good) = sim(&["coverage", "--seeds", "1..101", "--jobs", "4"]);
+    let (stdout, good) = sim(&[
+        "coverage", "--kind", "storm", "--seeds", "1..101", "--jobs", "4",
+    ]);
     assert!(good, "{stdout}");
     for (line, min) in [("pairs of features:", 85.0), ("judged in full:", 75.0)] {
         let line = stdout
