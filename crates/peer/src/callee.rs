@@ -512,6 +512,13 @@ impl Callee {
                     .note_violation(Violation::Missing { header: "PRACK" });
                 self.refuse(now, 504);
             }
+            // RFC 3311 §5.3: the timeout ends the early dialog. Its INVITE still needs a final response.
+            (State::Ringing, SessionEvent::Unanswered(Method::Update)) => {
+                self.session.note_violation(Violation::Missing {
+                    header: "response to UPDATE",
+                });
+                self.refuse(now, 504);
+            }
             (_, SessionEvent::Unanswered(Method::Prack)) => {}
             (_, SessionEvent::Unanswered(_)) => self.end(now, Outcome::TimedOut("answer to BYE")),
             (State::Refused, SessionEvent::Unacknowledged) => {

@@ -1,7 +1,7 @@
 //! I-19: once a peer has sent an in-dialog request on another connection, the node sends its requests there
 //! (OpenSIPS/opensips#3903).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,8 @@ pub struct NewFlow {
     /// The connection of a peer's last in-dialog request, and since when, by Call-ID and our address: a
     /// connection to a lost home belongs to another node.
     newest: BTreeMap<(String, IpAddr), (u64, Instant)>,
+    /// The Call-IDs of our INVITEs that no callee has answered yet.
+    unanswered: BTreeSet<String>,
 }
 
 impl NewFlow {
@@ -28,6 +30,22 @@ impl NewFlow {
         NewFlow {
             effects,
             newest: BTreeMap::new(),
+            unanswered: BTreeSet::new(),
+        }
+    }
+
+    /// A callee's 2xx confirms its dialog on the connection that it takes, whichever one the early dialog has used.
+    fn follow_answer(&mut self, sent: &Sent<'_>, message: &SipText<'_>) {
+        let is_from_peer = sent.process.node() == 0;
+        if !is_from_peer && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
+            self.unanswered.insert(message.call_id.to_owned());
+        }
+        if is_from_peer
+            && message.is_final_to_invite() == Some(200)
+            && self.unanswered.remove(message.call_id)
+        {
+            self.newest
+                .remove(&(message.call_id.to_owned(), sent.to.ip()));
         }
     }
 
@@ -90,6 +108,7 @@ impl Invariant for NewFlow {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let connection = sent.connection?;
         let message = sent.message?;
+        self.follow_answer(sent, &message);
         let Start::Request(method) = message.start else {
             return None;
         };

@@ -229,6 +229,10 @@ fn time_without_service(
     }
     let left = conversation.ending_at.map_or(ended, |at| at.min(ended));
     if is_hang_up_passed_on(conversation, left) && last.since(left) < PASSED_ON_WITHIN {
+        // A BYE is passed on before the end is committed. If its node is lost then, a successor ends the call.
+        if cx.effects.was_node_lost_near(left) {
+            long_by += cx.conditions.disturbance_at(last).end.since(last);
+        }
         return (short_by, long_by);
     }
     // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
