@@ -26,6 +26,8 @@ struct NothingLeftOpen {
     holders: BTreeMap<CallId, (u32, u64)>,
     /// For each number, the last holders of its calls that have ended, with the times.
     ends: BTreeMap<u32, Vec<(u64, Instant)>>,
+    /// The calls that have waited in a queue.
+    queued: BTreeSet<u32>,
     effects: Arc<Effects>,
 }
 
@@ -67,6 +69,7 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
         legs: BTreeMap::new(),
         holders: BTreeMap::new(),
         ends: BTreeMap::new(),
+        queued: BTreeSet::new(),
         effects: world.effects.clone(),
     }))
 }
@@ -96,6 +99,9 @@ impl Invariant for NothingLeftOpen {
         } else {
             (sent.to, sent.from)
         };
+        if peer == call::Flow::INTERNAL {
+            return None;
+        }
         let key = (peer.ip(), message.call_id.to_owned());
         let leg = self.legs.entry(key).or_default();
         leg.number = leg.number.or(message.number);
@@ -126,6 +132,9 @@ impl Invariant for NothingLeftOpen {
                     && cluster.may_send()
                 {
                     self.holders.insert(record.id, (number, cluster.node().0));
+                    if record.queue().is_some() {
+                        self.queued.insert(number);
+                    }
                 }
             }
             cluster.read(|state| {
@@ -147,17 +156,20 @@ impl Invariant for NothingLeftOpen {
         legs.find_map(|((peer, _), leg)| {
             let number = leg.number?;
             let left = leg.left()?;
-            let transport = if leg.uses_connection {
+            let mut tags = vec![if leg.uses_connection {
                 "tcp-or-tls"
             } else {
                 "udp"
-            };
-            let end = if self.has_ended_in_takeover(number) {
-                " ended-in-takeover"
-            } else {
-                ""
-            };
-            Some(format!("call #{number}: {peer} {left} [{transport}{end}]"))
+            }];
+            tags.extend(self.queued.contains(&number).then_some("queued"));
+            tags.extend(
+                self.has_ended_in_takeover(number)
+                    .then_some("ended-in-takeover"),
+            );
+            Some(format!(
+                "call #{number}: {peer} {left} [{}]",
+                tags.join(" ")
+            ))
         })
     }
 }
@@ -237,6 +249,9 @@ impl Leg {
     fn left(&self) -> Option<String> {
         let (item, _) = self.items.iter().find(|(_, is_open)| **is_open)?;
         Some(match item {
+            Item::Dialog(_) if self.items.keys().next() != Some(item) => {
+                "has a second fork without a BYE".to_owned()
+            }
             Item::Dialog(_) => "has a dialog without a BYE".to_owned(),
             Item::Request(_, method) => format!("has no final response to its {method}"),
             Item::Ringing(_) => "still rings".to_owned(),
