@@ -1,4 +1,4 @@
-//! The stage `seeds` of `cargo xtask prove`: simulated worlds that no earlier run has tried.
+//! The stages `seeds` and `cuts` of `cargo xtask prove`: simulated worlds that no earlier run has tried, and all cuts.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -24,6 +24,13 @@ pub fn sweep() -> Result<(), Failure> {
             "--jobs",
             &shell::cores().to_string(),
         ])
+        .run()
+}
+
+/// Runs every point of every call flow.
+pub fn cuts() -> Result<(), Failure> {
+    Run::new(shell::target().join(PROFILE).join("banyan-sim"))
+        .args(["cuts"])
         .run()
 }
 

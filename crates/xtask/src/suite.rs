@@ -111,6 +111,8 @@ fn append_prove_stages(stages: Stages) -> Stages {
         .needs(BUILD)
         .stage("deny", lint::deny)
         .stage("ebpf", ebpf::check)
+        .stage("cuts", after_build(seeds::cuts))
+        .needs(BUILD)
         .stage("seeds", after_build(seeds::sweep))
         .needs(BUILD)
         .stage("kernel", || {
@@ -230,7 +232,8 @@ mod tests {
 
     #[test]
     fn slow_stages_run_only_in_prove() {
-        for only in ["museum", "fuzz", "upgrade", "compare", "seeds"].map(|name| [name.to_owned()])
+        for only in
+            ["museum", "fuzz", "upgrade", "compare", "cuts", "seeds"].map(|name| [name.to_owned()])
         {
             assert!(stages(Length::Test, None).select(&only, &[]).is_err());
             assert!(stages(Length::Prove, None).select(&only, &[]).is_ok());

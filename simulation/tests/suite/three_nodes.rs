@@ -6,7 +6,7 @@ use simulation::known_failures;
 use simulation::stored::Stored;
 
 /// Runs `banyan-sim`. Returns its output and whether it succeeded.
-fn sim(arguments: &[&str]) -> (String, bool) {
+pub(crate) fn sim(arguments: &[&str]) -> (String, bool) {
     let run = Command::new(env!("CARGO_BIN_EXE_banyan-sim"))
         .args(arguments)
         .output();
