@@ -18,9 +18,6 @@ pub(super) struct Conditions {
     outages: Vec<Outage>,
     /// The times in which a fault lasted, or the cluster changed or lacked a holder for a floating home, each with its recovery.
     disturbances: Vec<Range<Instant>>,
-    /// The time for which no node was ready, since the first fault.
-    outage: Duration,
-    observed_at: Instant,
     /// The id and process number of each ready node, its leader, and the sum of the epochs of all homes.
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
@@ -35,8 +32,6 @@ impl Conditions {
             faults: plan.faults.clone(),
             outages: plan.outages.clone(),
             disturbances: Vec::new(),
-            outage: Duration::ZERO,
-            observed_at: Instant::ZERO,
             cluster: Vec::new(),
             changes: Vec::new(),
             calendar_since: None,
@@ -78,10 +73,6 @@ impl Conditions {
                 _ => self.disturbances.push(now..now + RECOVERY),
             }
         }
-        if has_begun && cluster.is_empty() {
-            self.outage += now.since(self.observed_at);
-        }
-        self.observed_at = now;
         if cluster != self.cluster {
             self.changes.push(now);
         }
@@ -123,16 +114,8 @@ impl Conditions {
         }
     }
 
-    /// The time that may be missing from a bill: only wall clocks that agree can measure an outage of all nodes (I-77).
-    pub fn disputed_outage(&self) -> Duration {
-        if self.has_wrong_clock() {
-            self.outage
-        } else {
-            Duration::ZERO
-        }
-    }
-
-    fn has_wrong_clock(&self) -> bool {
+    /// Whether a wall clock is set at some time.
+    pub fn has_wrong_clock(&self) -> bool {
         self.faults
             .iter()
             .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))

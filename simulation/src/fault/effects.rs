@@ -367,13 +367,19 @@ impl Effects {
         span
     }
 
-    /// The time in which no node could reach a majority, with the elections after it.
-    pub fn time_without_quorum(&self) -> Duration {
-        self.lock()
-            .no_quorum
-            .iter()
-            .map(|(lost, found)| found.since(*lost) + GAP)
-            .sum()
+    /// The time without a majority that a call's record may lack (I-77). Only wall clocks that agree measure an outage of all
+    /// nodes, and only once the nodes have compared them.
+    pub fn unmeasured_outage(&self, call: Range<Instant>, has_wrong_clock: bool) -> Duration {
+        let mut unmeasured = Duration::ZERO;
+        let mut next = call.end;
+        for (lost, found) in self.lock().no_quorum.iter().rev() {
+            let is_within = *lost <= call.end && call.start <= *found + GAP;
+            if is_within && (has_wrong_clock || next < *found + CLOCKS_COMPARED) {
+                unmeasured += found.since(*lost) + GAP;
+                next = *lost;
+            }
+        }
+        unmeasured
     }
 
     /// Whether any call was adopted.
@@ -433,6 +439,8 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
 
 /// 64·T1, and the retransmission of what follows that timeout (T2).
 const TRANSACTION: Duration = Duration::from_secs(36);
+/// An election, and the reports that the new leader waits for.
+const CLOCKS_COMPARED: Duration = Duration::from_secs(4);
 /// An election, and the first lease after it.
 const GAP: Duration = Duration::from_secs(3);
 

@@ -32,12 +32,6 @@ pub fn judge(
     if plan.old && has_wrong_clock {
         return;
     }
-    // Only wall clocks that agree can measure an outage (I-77).
-    let disputed = if has_wrong_clock {
-        effects.time_without_quorum()
-    } else {
-        Duration::ZERO
-    };
     for record in node
         .cluster()
         .cdrs(&CdrFilter::default())
@@ -59,7 +53,7 @@ pub fn judge(
         {
             continue;
         }
-        let Some(bounds) = bounds(number, history, effects) else {
+        let Some(bounds) = bounds(number, history, effects, has_wrong_clock) else {
             continue;
         };
         let billed = Duration::from_millis(
@@ -67,7 +61,7 @@ pub fn judge(
                 .as_u64()
                 .expect("an answered call has one"),
         );
-        if billed + disputed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
+        if billed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
             let found = format!("call #{number}: {billed:?} are recorded, expected {bounds:?}");
             oracle.found(at, "I-71 a record has the duration of its call", found);
         }
@@ -79,6 +73,7 @@ fn bounds(
     number: u32,
     history: &CallHistory,
     effects: &Effects,
+    has_wrong_clock: bool,
 ) -> Option<RangeInclusive<Duration>> {
     let connected = history.caller.as_ref()?.answered?;
     let picked_up = history
@@ -91,7 +86,8 @@ fn bounds(
         .ends()
         .filter_map(|end| Some(end.ended.as_ref()?.0))
         .max()?;
-    let earliest = effects.unavailability_at(left).start;
+    let earliest = effects.unavailability_at(left).start
+        - effects.unmeasured_outage(picked_up..left, has_wrong_clock);
     let mut latest = effects.unavailability_at(over).end;
     if effects.lost_message(number, left, over).is_some() {
         latest += TRANSACTION_TIMEOUT;

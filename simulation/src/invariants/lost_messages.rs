@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use machine::Instant;
 use node::NodeHandle;
 
 use super::{Exception, Invariant, Sent, View};
@@ -19,6 +20,7 @@ pub(super) struct LostMessages {
     open: BTreeMap<Transaction, u64>,
     /// The transactions that were completed since the last inspection, by a message that may still be in transit.
     completed: BTreeSet<Transaction>,
+    inspected_at: Instant,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +38,7 @@ impl LostMessages {
             effects,
             open: BTreeMap::new(),
             completed: BTreeSet::new(),
+            inspected_at: Instant::ZERO,
         }
     }
 }
@@ -73,6 +76,7 @@ impl Invariant for LostMessages {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        let since = std::mem::replace(&mut self.inspected_at, view.at);
         let mut lost: BTreeSet<u64> = self.open.values().copied().collect();
         lost.retain(|machine| !serves(view, *machine));
         for (transaction, _) in self
@@ -80,7 +84,7 @@ impl Invariant for LostMessages {
             .extract_if(.., |_, machine| lost.contains(machine))
         {
             self.effects.lose(
-                view.at,
+                since,
                 transaction.number,
                 &transaction.method,
                 Exception::FixedHomeLost,

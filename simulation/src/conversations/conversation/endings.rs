@@ -35,7 +35,7 @@ impl Conversation {
             return;
         }
         self.phase = Phase::Ending(cx.now);
-        self.ending_at = Some(cx.now);
+        self.ending_at.get_or_insert(cx.now);
         if let Some(consultation) = self
             .transfer
             .take()

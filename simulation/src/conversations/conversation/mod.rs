@@ -332,6 +332,8 @@ impl Conversation {
         };
         let found = format!("{}{}", overdue.text, self.circumstances(cx));
         self.verdict.fail_unless(exception, overdue.clause, found);
+        // The cluster may have ended the call back then, and its bill would only report the same failure again.
+        self.ending_at.get_or_insert(since);
         self.abandon(cx);
     }
 

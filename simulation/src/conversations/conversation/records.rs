@@ -217,7 +217,9 @@ fn time_without_service(
     (ended, last): (Instant, Instant),
 ) -> (Duration, Duration) {
     let phone = &leg.phone;
-    let mut short_by = cx.conditions.disputed_outage();
+    let mut short_by = cx
+        .effects
+        .unmeasured_outage(phone.began..last, cx.conditions.has_wrong_clock());
     let mut long_by = Duration::ZERO;
     match phone.answered {
         // The commit precedes the 200 to a caller, and lies between a callee's 200 and its ACK (I-9).
