@@ -65,30 +65,12 @@ impl Directory {
 
     /// Whether the path leads to the directory in which this node has last seen `.banyan`.
     fn is_same_directory(&self) -> bool {
-        if self.identity_file().exists() {
-            return self.has_saved_identity();
-        }
-        // Release 0.5 has saved none.
-        self.has_changed_since_first_use().unwrap_or(false)
-    }
-
-    /// Whether the directory existed at this node's first use, and entries have come or gone since. A mount point was
-    /// either covered during that time, or created later.
-    fn has_changed_since_first_use(&self) -> io::Result<bool> {
-        let first_use = fs::metadata(&self.last_used)?.modified()?;
-        let directory = fs::metadata(&self.root)?;
-        Ok(self.was_used()?
-            && directory.created()? <= first_use
-            && first_use < directory.modified()?)
-    }
-
-    fn has_saved_identity(&self) -> bool {
         fs::read_to_string(self.identity_file()).is_ok_and(|last| Some(last) == self.identity())
     }
 
     fn save_identity(&self) -> io::Result<()> {
         // It is read twice, so that a mount or unmount in between can't save that of the mount point.
-        if !self.has_saved_identity()
+        if !self.is_same_directory()
             && let Some(identity) = self.identity()
             && self.has_marker()?
             && self.identity().as_ref() == Some(&identity)
@@ -266,38 +248,5 @@ fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn without_a_saved_identity_an_emptied_directory_is_told_from_a_mount_point() {
-        // In minutes. Each directory is created at minute 10.
-        for (what, first_use, changed, expected) in [
-            ("emptied", 20, 30, true),
-            ("a covered mount point", 20, 10, false),
-            ("a new mount point", 0, 30, false),
-        ] {
-            let disk = tempfile::tempdir().unwrap();
-            let root = disk.path().join("store");
-            let last_used = disk.path().join("used");
-            fs::create_dir(&root).unwrap();
-            fs::write(&last_used, root.as_os_str().as_encoded_bytes()).unwrap();
-            let metadata = fs::metadata(&root).unwrap();
-            let start = metadata.modified().unwrap() - Duration::from_secs(600);
-            for (path, minute) in [(&last_used, first_use), (&root, changed)] {
-                let time = start + Duration::from_secs(minute * 60);
-                File::open(path).unwrap().set_modified(time).unwrap();
-            }
-            let directory = Directory::new(root, last_used, false);
-            let expected = expected && metadata.created().is_ok();
-            assert_eq!(directory.prepare().is_ok(), expected, "{what}");
-            assert_eq!(directory.has_saved_identity(), expected, "{what}");
-        }
     }
 }
