@@ -444,6 +444,7 @@ pub(super) async fn respond(raft: &Raft, from: NodeId, inquiry: Inquiry) -> Opti
 fn replay_log(log: &Log, state: &mut State, label: &mut Label) -> Result<(), RepairError> {
     let Some(end) = log.last() else { return Ok(()) };
     let mut next = label.last.map_or(0, |at| at.index + 1);
+    state.enter_term(label.last.map_or(0, |at| at.leader_id.term));
     while next <= end.index {
         let upto = end.index.min(next + READ_AT_ONCE);
         for (at, payload) in log.read(next, upto)? {
