@@ -25,8 +25,8 @@ struct State {
     affected: BTreeMap<u32, Delivery>,
     /// Calls of which the network has changed bytes.
     corrupted: BTreeSet<u32>,
-    /// For each call, the times at which a fault took one of its messages.
-    losses: BTreeMap<u32, Vec<(Instant, Exception)>>,
+    /// The messages of each call that faults have taken.
+    losses: BTreeMap<u32, Vec<Loss>>,
     /// When the faults exceed the promise.
     storm_start: Option<Instant>,
     /// When the cluster had recovered from all faults.
@@ -53,6 +53,14 @@ struct State {
     adopted: BTreeMap<u32, Adoption>,
     /// The exceptions that checks have made, by call.
     exceptions: BTreeMap<u32, BTreeSet<Exception>>,
+}
+
+/// A request, or the response to it, that a fault has taken.
+#[derive(Debug)]
+struct Loss {
+    at: Instant,
+    method: String,
+    cause: Exception,
 }
 
 /// The adoption of a call by another home.
@@ -113,19 +121,33 @@ impl Effects {
 
     /// The excuse of a lost message whose transaction may have lasted into an interval.
     pub fn lost_message(&self, number: u32, from: Instant, until: Instant) -> Option<Exception> {
-        let state = self.lock();
-        let mut losses = state.losses.get(&number)?.iter();
-        let loss = losses.rfind(|(at, _)| *at <= until && from <= *at + TRANSACTION);
-        loss.map(|(_, exception)| *exception)
+        self.find_loss(number, from, until, |_| true)
     }
 
-    /// The same at one time, only for a message that was lost with a node's own address.
+    /// The same at one time, only for a transaction with this method.
+    pub fn lost_transaction(&self, number: u32, method: &str, now: Instant) -> Option<Exception> {
+        self.find_loss(number, now, now, |loss| loss.method == method)
+    }
+
+    /// The same, only for a message that was lost with a node's own address.
     pub fn lost_with_fixed_home(&self, number: u32, now: Instant) -> Option<Exception> {
+        self.find_loss(number, now, now, |loss| {
+            loss.cause == Exception::FixedHomeLost
+        })
+    }
+
+    fn find_loss(
+        &self,
+        number: u32,
+        from: Instant,
+        until: Instant,
+        is_wanted: impl Fn(&Loss) -> bool,
+    ) -> Option<Exception> {
         let state = self.lock();
         let mut losses = state.losses.get(&number)?.iter();
-        losses
-            .any(|(at, cause)| *cause == Exception::FixedHomeLost && now <= *at + TRANSACTION)
-            .then_some(Exception::FixedHomeLost)
+        let loss = losses
+            .rfind(|loss| loss.at <= until && from <= loss.at + TRANSACTION && is_wanted(loss))?;
+        Some(loss.cause)
     }
 
     /// The exception for a call whose service has failed in an interval, if any.
@@ -189,7 +211,7 @@ impl Effects {
             // In a storm, its sender may die before the retransmission.
             None => {
                 state.affected.entry(number).or_default().lose(now, bytes)
-                    || state.storm_start.is_some()
+                    || state.storm_start.is_some_and(|start| start <= now + GAP)
             }
             Some(delay) => state
                 .affected
@@ -209,11 +231,11 @@ impl Effects {
             return;
         }
         tracing::debug!("#{number} has the excuse {} for its {method}", cause.name());
-        self.lock()
-            .losses
-            .entry(number)
-            .or_default()
-            .push((at, cause));
+        self.lock().losses.entry(number).or_default().push(Loss {
+            at,
+            method: method.to_owned(),
+            cause,
+        });
     }
 
     /// Records that a peer's BYE was lost with its connection.
@@ -225,7 +247,7 @@ impl Effects {
     pub fn must_find_hang_up(&self, number: u32) -> bool {
         let state = self.lock();
         let mut losses = state.losses.get(&number).into_iter().flatten();
-        let is_harmed = losses.any(|(_, cause)| *cause != Exception::ConnectionLost)
+        let is_harmed = losses.any(|loss| loss.cause != Exception::ConnectionLost)
             || state.corrupted.contains(&number);
         state.lost_byes.contains(&number)
             && !is_harmed
@@ -359,9 +381,13 @@ impl Effects {
     /// The time around this one in which some node took no calls, up to the retransmissions after it. It may be empty.
     pub fn unavailability_at(&self, at: Instant) -> Range<Instant> {
         let mut span = at..at;
-        for (lost, found) in self.lock().unavailable.values().flatten() {
-            if (*lost..*found + GAP * 2).contains(&at) {
-                span = span.start.min(*lost)..span.end.max(*found + GAP * 2);
+        let state = self.lock();
+        for (lost, found) in state.unavailable.values().flatten() {
+            // Outside a storm, a node that stays down matters only until its takeover.
+            let is_storm = state.storm_start.is_some_and(|start| start <= *found);
+            let over = if is_storm { *found } else { *lost } + GAP * 2;
+            if (*lost..over).contains(&at) {
+                span = span.start.min(*lost)..span.end.max(over);
             }
         }
         span

@@ -251,7 +251,30 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
     {
         return cx.effects.lost_message(cx.number, since, *at);
     }
-    cx.effects.exception(cx.number, since, *at)
+    match result {
+        _ if cx.effects.is_corrupted(cx.number) => Some(Exception::Storm),
+        Outcome::Broken(violation) if !follows_from_loss(violation) => {
+            cx.effects.lost_message(cx.number, since, *at)
+        }
+        Outcome::TimedOut("answer to BYE") => cx
+            .effects
+            .storm(since, *at)
+            .or(cx.effects.lost_transaction(cx.number, "BYE", *at)),
+        _ => cx.effects.exception(cx.number, since, *at),
+    }
+}
+
+/// Whether the loss of nodes can explain a peer's complaint. A storm does not explain a message that is wrong in itself.
+fn follows_from_loss(violation: &Violation) -> bool {
+    match violation {
+        Violation::UnexpectedResponse { status, method } => {
+            *status == 481 || *method != "PRACK" && matches!(status, 408 | 487 | 500 | 503)
+        }
+        Violation::Missing { header } => matches!(*header, "PRACK" | "ACK of a second answer"),
+        // The challenge of a finished attempt is not recorded, so the ACK of its late 2xx has no credentials.
+        Violation::ForkLeft | Violation::Credentials("the ACK has none") => true,
+        _ => false,
+    }
 }
 
 /// When an end left its call. One that timed out did so when it sent the message that got no reply.

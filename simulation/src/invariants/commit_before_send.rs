@@ -37,8 +37,8 @@ pub struct CommitBeforeSend {
     invite_cseq: BTreeMap<u32, u32>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
-    /// The violations of early ACKs, by call. A callee that was given up rightly gets one, and then a BYE follows at once.
-    early_acks: BTreeMap<u32, String>,
+    /// The violations of early ACKs, by Call-ID and To tag. A callee that was given up rightly gets one, and then a BYE follows at once.
+    early_acks: BTreeMap<(String, String), String>,
 }
 
 /// The state of a call in a node's replica.
@@ -283,9 +283,10 @@ impl Invariant for CommitBeforeSend {
             return None;
         }
         let number = message.number?;
+        let dialog = || (message.call_id.to_owned(), message.to_tag.to_owned());
         // The BYE counts also if the network has corrupted the ACK before it.
         if message.start == Start::Request("BYE") {
-            self.early_acks.remove(&number);
+            self.early_acks.remove(&dialog());
         }
         // The emergency call of a conversation tries every gateway, also those of plain calls.
         if self.effects.is_corrupted(number)
@@ -320,7 +321,7 @@ impl Invariant for CommitBeforeSend {
             promise.description()
         );
         if matches!(promise, Promise::Ack) {
-            self.early_acks.insert(number, found);
+            self.early_acks.insert(dialog(), found);
             return None;
         }
         Some(found)
@@ -409,7 +410,9 @@ mod tests {
     #[test]
     fn i9_a_bye_explains_an_early_ack_that_the_network_has_corrupted() {
         let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
-        early.early_acks.insert(1, String::new());
+        early
+            .early_acks
+            .insert(("a".to_owned(), String::new()), String::new());
         early
             .effects
             .harm(crate::fault::Kind::Corruption, b"ACK sip:+31300000001@x");

@@ -43,7 +43,8 @@ pub fn judge(
         {
             Some(Exception::FixedHomeLost)
         } else {
-            effects.exception(*number, from, until)
+            // After a storm or a loss, one timeout must be enough.
+            effects.exception(*number, from.max(until - BYE_TIMEOUT), until)
         };
         if effects.excuses(*number, exception) {
             continue;

@@ -74,7 +74,7 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
 
 --digest     faster: keeps only the digest of the trace, unless a file needs its lines, and prints no ladder
 --jobs N     the number of worlds that run at once; by default one for each core
---kind K     service: one fault at a time, and every call is judged in full. storm: any faults. By default, half of each
+--kind K     service: one fault at a time, and calls must go as planned. storm: any faults. By default, half of each
 --parts 0,2  keeps only these features, steps, conversations and outages, as shrink prints them; or none
 --stop       ends `run` or `show` at the first violation, and its log and trace with it
 

@@ -87,7 +87,7 @@ pub(in crate::conversations) fn exchange_audio(
     let number = conversation.call_number();
     conversation.digits.check(
         conversation.steady.map(|(_, since)| since),
-        || cx.effects.lost_message(number, cx.now, cx.now),
+        || cx.effects.lost_transaction(number, "INFO", cx.now),
         &mut conversation.verdict,
     );
 }

@@ -320,7 +320,12 @@ impl Conversation {
         let since = self.deadlines.unmet_since();
         let exception = match overdue.clause {
             // A party has given up while all nodes were off, and will never say so again.
-            _ if self.outage_end.is_some() => Some(Exception::Storm),
+            _ if self
+                .outage_end
+                .is_some_and(|end| since < end + endings::TRANSACTION_TIMEOUT) =>
+            {
+                Some(Exception::Storm)
+            }
             ENDS if cx.effects.must_find_hang_up(self.call_number())
                 && !self.uses_fixed_home(cx) =>
             {

@@ -180,7 +180,7 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     } else {
         ended
     };
-    let (short_by, long_by) = time_without_service(conversation, cx, leg, (ended, last));
+    let (short_by, long_by) = time_without_service(conversation, cx, leg, ended, last);
     let change = cx
         .operator
         .changes
@@ -214,7 +214,8 @@ fn time_without_service(
     conversation: &Conversation,
     cx: &Context<'_>,
     leg: &Leg,
-    (ended, last): (Instant, Instant),
+    ended: Instant,
+    last: Instant,
 ) -> (Duration, Duration) {
     let phone = &leg.phone;
     let mut short_by = cx

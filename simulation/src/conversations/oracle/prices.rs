@@ -68,7 +68,6 @@ impl CarrierLeg {
         let is_in_bounds = min <= duration + TOLERANCE && duration <= max + TOLERANCE;
         let is_checked = match durations {
             Durations::All => true,
-
             Durations::None => false,
         };
         tariffs.iter().any(|is_repriced| {
@@ -180,7 +179,6 @@ mod tests {
             rate: Rate::Outgoing,
             is_certain: true,
             duration: (time, time),
-
             is_repriced: Some(false),
         };
         let records: Vec<Value> = records
