@@ -99,7 +99,7 @@ impl Invariant for NothingLeftOpen {
         } else {
             (sent.to, sent.from)
         };
-        if peer == call::Flow::INTERNAL {
+        if peer.ip() == call::Flow::INTERNAL.ip() {
             return None;
         }
         let key = (peer.ip(), message.call_id.to_owned());
