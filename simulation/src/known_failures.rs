@@ -186,6 +186,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "ack-lost-with-record",
+        plans: &["final-response-lost-with-record"],
+        invariant: "I-15",
+        texts: &["no ACK of a refusal|no ACK ["],
+        circumstances: &["ended-in-takeover"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "bye-lost-with-record",
         plans: &["bye-lost-with-record"],
         invariant: "I-83",
