@@ -238,30 +238,42 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         return Some(Exception::EmergencyWithoutMajority);
     }
     // Even in a storm, the cluster does not hang up on two parties that have lost no message.
-    let mut answered = history.ends().filter(|end| end.answered.is_some());
-    let is_dropped = answered.all(|end| outcome(end) == Some(&Outcome::HungUp))
-        && history.caller.as_ref().and_then(outcome) == Some(&Outcome::HungUp);
-    if is_dropped
-        && !cx.effects.is_corrupted(cx.number)
-        && !cx
-            .plan
-            .faults
-            .iter()
-            .any(|fault| fault.kind == Kind::LongOutage)
+    let has_complained = |end: &End| {
+        matches!(
+            outcome(end),
+            Some(Outcome::TimedOut(_) | Outcome::Broken(_))
+        )
+    };
+    let is_dropped = *result == Outcome::HungUp
+        && is_calling_end(end, history)
+        && !history.ends().any(has_complained);
+    // Every timer of a party runs out in a long outage.
+    let mut outages = cx
+        .plan
+        .faults
+        .iter()
+        .filter(|fault| fault.kind == Kind::LongOutage);
+    if cx.effects.is_corrupted(cx.number)
+        || outages.any(|fault| fault.from <= *at && since <= fault.until)
     {
-        return cx.effects.lost_message(cx.number, since, *at);
+        return Some(Exception::Storm);
     }
+    let lost = cx.effects.lost_message(cx.number, since, *at);
     match result {
-        _ if cx.effects.is_corrupted(cx.number) => Some(Exception::Storm),
-        Outcome::Broken(violation) if !follows_from_loss(violation) => {
-            cx.effects.lost_message(cx.number, since, *at)
-        }
-        Outcome::TimedOut("answer to BYE") => cx
-            .effects
-            .storm(since, *at)
-            .or(cx.effects.lost_transaction(cx.number, "BYE", *at)),
+        _ if is_dropped => lost.filter(|cause| *cause != Exception::FixedHomeLost),
+        Outcome::Broken(violation) if !follows_from_loss(violation) => lost,
+        // A request outlasts a storm, so recovery must bring its response.
+        Outcome::TimedOut("answer to BYE") => cx.effects.lost_transaction(cx.number, "BYE", *at),
+        Outcome::TimedOut("answer to re-INVITE") => lost,
+        Outcome::TimedOut("final after CANCEL") if has_missed_answer(end, history) => lost,
         _ => cx.effects.exception(cx.number, since, *at),
     }
+}
+
+/// Whether a caller gave up long after its callee's answer was acknowledged.
+fn has_missed_answer(caller: &End, history: &CallHistory) -> bool {
+    let answered = history.callees.last().and_then(|callee| callee.answered);
+    answered.is_some_and(|at| Some(at + Duration::from_secs(3)) < departure(caller))
 }
 
 /// Whether the loss of nodes can explain a peer's complaint. A storm does not explain a message that is wrong in itself.

@@ -320,7 +320,12 @@ impl Invariant for CommitBeforeSend {
             "node {node} sends {} of call #{number}: {known:?}",
             promise.description()
         );
-        if matches!(promise, Promise::Ack) {
+        let may_be_given_up = self
+            .effects
+            .lost_message(number, sent.at, sent.at)
+            .is_some()
+            || self.effects.counts().keys().any(|kind| kind.needs_names());
+        if matches!(promise, Promise::Ack) && may_be_given_up {
             self.early_acks.insert(dialog(), found);
             return None;
         }

@@ -76,11 +76,10 @@ fn bounds(
     has_wrong_clock: bool,
 ) -> Option<RangeInclusive<Duration>> {
     let connected = history.caller.as_ref()?.answered?;
-    let picked_up = history
-        .callees
-        .iter()
-        .filter_map(|end| end.answered)
-        .min()?;
+    let callee = history.callees.iter().find(|end| end.answered.is_some())?;
+    // A callee counts as answered at its ACK, which may have waited for a majority or a retransmission.
+    let picked_up = effects.unavailability_at(callee.answered?).start - effects.delay(number);
+    let picked_up = picked_up.max(callee.began);
     let left = first_departure(history)? - effects.delay(number);
     let over = history
         .ends()

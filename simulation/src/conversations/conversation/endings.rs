@@ -111,7 +111,13 @@ impl Conversation {
             role => is_pending(role) && leg.phone.is_caller,
         };
         if let Ending::TimedOut(_) = ending {
-            let exception = self.exception(cx, cx.now - TRANSACTION_TIMEOUT);
+            let sent = cx.now - TRANSACTION_TIMEOUT;
+            // A request outlasts a storm, so recovery must bring its response.
+            let exception = if leg.phone.is_confirmed && self.outage_end.is_none() {
+                self.lost_message(cx, sent)
+            } else {
+                self.exception(cx, sent)
+            };
             self.verdict.fail_unless(
                 exception,
                 SURVIVES,
