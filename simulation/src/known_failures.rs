@@ -101,14 +101,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
-        name: "prompt-lost-after-join",
-        plans: &["prompt-lost-after-join"],
-        invariant: "I-73",
-        texts: &["the staff does not hear the prompt"],
-        circumstances: &["joined", "played", "one-codec"],
-        faults: &[],
-    },
-    KnownFailure {
         name: "older-copy-joins",
         plans: &["older-copy-joins"],
         invariant: "panics",

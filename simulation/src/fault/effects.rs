@@ -47,6 +47,8 @@ struct State {
     /// Intervals in which no node could reach a majority: from, until.
     no_quorum: Vec<(Instant, Instant)>,
 
+    /// Intervals in which no node had a lease: from, until.
+    outages: Vec<(Instant, Instant)>,
     /// When a node took no calls: from, until.
     unavailable: BTreeMap<u64, Vec<(Instant, Instant)>>,
     /// Calls whose home was lost and that another home adopted.
@@ -134,6 +136,13 @@ impl Effects {
         self.find_loss(number, now, now, |loss| {
             loss.cause == Exception::FixedHomeLost
         })
+    }
+
+    /// When a fault first took a BYE of a call.
+    pub fn first_lost_bye(&self, number: u32) -> Option<Instant> {
+        let state = self.lock();
+        let mut losses = state.losses.get(&number)?.iter();
+        losses.find(|loss| loss.method == "BYE").map(|loss| loss.at)
     }
 
     fn find_loss(
@@ -339,6 +348,11 @@ impl Effects {
         extend(&mut self.lock().no_quorum, at);
     }
 
+    /// Records that no node has a lease now.
+    pub fn record_outage(&self, at: Instant) {
+        extend(&mut self.lock().outages, at);
+    }
+
     /// Records that a node takes no calls now: it is down, paused or drained, or has no lease.
     pub fn record_unavailable(&self, node: u64, at: Instant) {
         extend(self.lock().unavailable.entry(node).or_default(), at);
@@ -398,10 +412,10 @@ impl Effects {
     pub fn unmeasured_outage(&self, call: Range<Instant>, has_wrong_clock: bool) -> Duration {
         let mut unmeasured = Duration::ZERO;
         let mut next = call.end;
-        for (lost, found) in self.lock().no_quorum.iter().rev() {
-            let is_within = *lost <= call.end && call.start <= *found + GAP;
+        for (lost, found) in self.lock().outages.iter().rev() {
+            let is_within = *lost <= call.end && call.start <= *found;
             if is_within && (has_wrong_clock || next < *found + CLOCKS_COMPARED) {
-                unmeasured += found.since(*lost) + GAP;
+                unmeasured += found.since(*lost);
                 next = *lost;
             }
         }
@@ -465,8 +479,8 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
 
 /// 64·T1, and the retransmission of what follows that timeout (T2).
 const TRANSACTION: Duration = Duration::from_secs(36);
-/// An election, and the reports that the new leader waits for.
-const CLOCKS_COMPARED: Duration = Duration::from_secs(4);
+/// The time for which a new leader may wait for the reports of the others.
+const CLOCKS_COMPARED: Duration = Duration::from_secs(3);
 /// An election, and the first lease after it.
 const GAP: Duration = Duration::from_secs(3);
 

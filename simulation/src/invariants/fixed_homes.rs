@@ -260,6 +260,9 @@ impl Invariant for Rehomed {
                 self.effects.record_unavailable(id, view.at);
             }
         }
+        if !view.nodes.iter().any(|node| node.cluster().may_send()) {
+            self.effects.record_outage(view.at);
+        }
         if !self.has_fixed_homes {
             return None;
         }

@@ -122,7 +122,7 @@ fn stored_plans_break_no_invariant_and_show_their_known_failures() {
 fn calls_are_judged_in_full_unless_the_network_harms_them() {
     let (report, _) = sim(&["sweep", "--seeds", "1..2", "--only", "reapplication"]);
     assert!(report.contains("calls (100.0 %)"), "{report}");
-    let (report, _) = sim(&["run", "--digest", "--seed", "1", "--only", "loss"]);
+    let (report, _) = sim(&["run", "--digest", "--plan", "callee-cut-off"]);
     assert!(report.contains("\nexceptions harmed-message:"), "{report}");
 }
 

@@ -238,6 +238,9 @@ fn time_without_service(
         }
         return (short_by, long_by);
     }
+    // The cluster may have hung up before, by a BYE that never arrived.
+    let lost_bye = cx.effects.first_lost_bye(conversation.call_number());
+    let left = lost_bye.map_or(left, |at| at.min(left));
     // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
     short_by += ended.since(cx.conditions.disturbance_at(left).start);
     let mut known = cx.conditions.disturbance_at(last).end;
