@@ -48,6 +48,17 @@ impl OrderError {
         let kind = problem.r#type.as_deref().unwrap_or_default();
         kind.ends_with("accountDoesNotExist") || kind.ends_with("unauthorized")
     }
+
+    /// Whether the CA has only refused the nonce of a request, which a client should then repeat (RFC 8555 §6.5).
+    pub(crate) fn is_bad_nonce(&self) -> bool {
+        match self {
+            OrderError::Unfinished(cause) => cause.is_bad_nonce(),
+            OrderError::Acme(AcmeError::Api(problem)) => {
+                problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:badNonce")
+            }
+            _ => false,
+        }
+    }
 }
 
 /// The CA's own message, if there is one.
@@ -64,5 +75,25 @@ fn explain(error: &AcmeError) -> String {
         }
         AcmeError::Timeout(_) => "the CA did not complete the order within a minute".to_owned(),
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_bad_nonce_is_recognised_at_any_step_of_an_order() {
+        for (kind, expected) in [("badNonce", true), ("rateLimited", false)] {
+            let problem = json!({"type": format!("urn:ietf:params:acme:error:{kind}")});
+            let error = OrderError::Acme(AcmeError::Api(serde_json::from_value(problem).unwrap()));
+            assert_eq!(error.is_bad_nonce(), expected);
+            assert_eq!(
+                OrderError::Unfinished(error.into()).is_bad_nonce(),
+                expected
+            );
+        }
     }
 }

@@ -58,7 +58,11 @@ pub(crate) async fn order(
         Err(error) => error,
     };
     // The order reports only that it failed, so fetch the reason.
-    let cause = challenge_error(&mut order).await.unwrap_or(error);
+    let cause = match challenge_error(&mut order).await {
+        Ok(Some(cause)) => cause,
+        Err(refusal) if refusal.is_bad_nonce() => refusal,
+        Ok(None) | Err(_) => error,
+    };
     Err(OrderError::Unfinished(Box::new(cause)))
 }
 
@@ -114,23 +118,24 @@ async fn complete_challenge<'a>(
 }
 
 /// The CA's reason for a failed challenge.
-async fn challenge_error(order: &mut Order) -> Option<OrderError> {
+async fn challenge_error(order: &mut Order) -> Result<Option<OrderError>, OrderError> {
     let mut authorizations = order.authorizations();
-    while let Some(Ok(mut authorization)) = authorizations.next().await {
-        let state = authorization.refresh().await.ok()?;
+    while let Some(authorization) = authorizations.next().await {
+        let mut authorization = authorization?;
+        let state = authorization.refresh().await?;
         if let Some(problem) = state
             .challenges
             .iter()
             .find_map(|challenge| challenge.error.as_ref())
         {
             let detail = problem.detail.as_deref().unwrap_or("the CA gave no reason");
-            return Some(OrderError::Challenge {
+            return Ok(Some(OrderError::Challenge {
                 name: state.identifier().to_string(),
                 detail: detail.to_owned(),
-            });
+            }));
         }
     }
-    None
+    Ok(None)
 }
 
 async fn run_hook(

@@ -283,19 +283,14 @@ impl Renewer {
             directory = shared.asked.directory,
             "ordering a certificate"
         );
-        let issued = match self.account(&mut revision, &mut shared).await {
-            Ok(account) => {
-                let is_successor =
-                    shared.suggested.is_some() && shared.of.directory == shared.asked.directory;
-                let replaces = if is_successor {
-                    renewal::identifier(&shared.chain)
-                } else {
-                    None
-                };
-                order::order(&account, &shared.asked, replaces, &self.options.validation).await
+        let mut issued = self.try_order(&mut revision, &mut shared).await;
+        for _ in 0..BAD_NONCE_RETRIES {
+            if !issued.as_ref().is_err_and(OrderError::is_bad_nonce) {
+                break;
             }
-            Err(error) => Err(error),
-        };
+            tracing::info!(names, "the CA refuses its own nonces; repeating the order");
+            issued = self.try_order(&mut revision, &mut shared).await;
+        }
         if issued.as_ref().is_err_and(OrderError::is_account_unknown) {
             // The next order makes another one.
             shared.account.clear();
@@ -314,6 +309,22 @@ impl Renewer {
             );
         }
         self.replicate(revision, &shared).await;
+    }
+
+    async fn try_order(
+        &self,
+        revision: &mut u64,
+        shared: &mut SharedCertificate,
+    ) -> Result<Issued, OrderError> {
+        let account = self.account(revision, shared).await?;
+        let is_successor =
+            shared.suggested.is_some() && shared.of.directory == shared.asked.directory;
+        let replaces = if is_successor {
+            renewal::identifier(&shared.chain)
+        } else {
+            None
+        };
+        order::order(&account, &shared.asked, replaces, &self.options.validation).await
     }
 
     /// Puts an issued certificate into the shared state, with its key encrypted.
@@ -386,6 +397,9 @@ impl Renewer {
 }
 
 const UNREADABLE_KEY: &str = "its key was encrypted under another cluster's secret";
+/// `instant_acme` gives a request up after three bad nonces. The order is then repeated at once, but only this often, since
+/// CAs limit orders.
+const BAD_NONCE_RETRIES: usize = 2;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after its own start a leader delays an order for nodes that have not reported yet.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(60);
