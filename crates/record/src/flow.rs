@@ -40,6 +40,8 @@ impl Flow {
 
     /// A value of `connection`: any connection that the peer has opened to us from its address.
     pub const INBOUND: u64 = u64::MAX;
+    /// A value of `connection`: the one that this call has used at another node, where only that node knows its number.
+    pub const REUSED: u64 = u64::MAX - 1;
 
     /// The remote address of a leg between two calls of the cluster. No packet can come from it.
     pub const INTERNAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::BROADCAST), 9);

@@ -1,11 +1,12 @@
 //! Routes what other nodes forward: messages for the calls of this node, and those to be sent from its addresses.
 
 use bytes::Bytes;
-use call::{Flow, Input, NodeId, route};
+use call::{CallId, Flow, Input, NodeId, route};
 use sip::{Framing, Message, Method};
 use transport::SourceStatus;
 
 use crate::calls::actor::call::Msg;
+use crate::lock;
 use crate::routing::switch::{Switch, sender_of};
 use crate::sip::forwarding::Forwarded;
 use crate::sip::incoming::Incoming;
@@ -34,7 +35,7 @@ impl Switch {
         }
     }
 
-    fn send_for_node(&self, node: NodeId, flow: Flow, bytes: &Bytes) {
+    fn send_for_node(&self, node: NodeId, mut flow: Flow, bytes: &Bytes) {
         // If the home has moved, the sender's next copy goes to its new holder.
         if self.homes.at(flow.local).is_none() {
             return;
@@ -43,9 +44,20 @@ impl Switch {
             return;
         };
         if let Some(call) = sender_of(&message) {
+            if flow.connection == Flow::REUSED {
+                flow.connection = self.connection_used_by(call, flow).unwrap_or(0);
+            }
             self.forwarding.note_sender(call, node, flow, &message);
         }
         self.transport.send_forwarded(flow, &message, bytes.clone());
+    }
+
+    /// The open connection of a flow over which a call has sent before. Under TLS, the addresses alone prove nothing.
+    fn connection_used_by(&self, call: CallId, flow: Flow) -> Option<u64> {
+        let open = self.transport.streams.between(flow.local, flow.remote);
+        let users = lock(&self.connection_calls);
+        open.into_iter()
+            .find(|connection| users.contains(*connection, call))
     }
 
     /// Handles a message for a local call that another node received.

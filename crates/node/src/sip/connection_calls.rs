@@ -38,6 +38,13 @@ impl ConnectionCalls {
         }
     }
 
+    /// Whether a call has sent a message over a connection.
+    pub(crate) fn contains(&self, connection: u64, call: CallId) -> bool {
+        self.by_connection
+            .get(&connection)
+            .is_some_and(|users| users.calls.contains(&call))
+    }
+
     /// Forgets a connection, and returns its calls.
     pub(crate) fn remove(&mut self, connection: u64) -> BTreeSet<CallId> {
         self.by_connection

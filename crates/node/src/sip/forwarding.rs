@@ -33,6 +33,8 @@ const ENDED: u8 = 2;
 const UNSENT: u8 = 3;
 /// A connection that a call of the receiving node has used is closed. The call's id takes the place of the message.
 const CLOSED: u8 = 4;
+/// As `SEND`, over the connection that the message's call has used, even if the peer has opened that under TLS.
+const SEND_REUSING: u8 = 5;
 const HEAD: usize = 2 + 2 * ADDRESS;
 
 /// Forwards messages between nodes.
@@ -189,7 +191,11 @@ impl Forwarding {
 
     /// Has another node send a message. Returns whether there is a link to it.
     pub(crate) fn send_via(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
-        self.site.cluster.forward(node, frame(SEND, flow, bytes))
+        let cluster = &self.site.cluster;
+        let reuses = flow.connection == Flow::REUSED
+            && cluster.read(|state| state.version().shares_sockets());
+        let kind = if reuses { SEND_REUSING } else { SEND };
+        cluster.forward(node, frame(kind, flow, bytes))
     }
 
     /// Returns a message that could not be sent to the node that holds its call, if that is another.
@@ -225,6 +231,10 @@ impl Forwarding {
         // A frame names no connection.
         let flow = match self.registered_connection(&flow) {
             Some((_, registered)) if registered.local == flow.local => registered,
+            _ if kind == SEND_REUSING => Flow {
+                connection: Flow::REUSED,
+                ..flow
+            },
             _ if kind == SEND || flow.is_internal() => flow,
             _ => Flow {
                 local: self.sockets.shared(from, flow),
@@ -232,7 +242,7 @@ impl Forwarding {
             },
         };
         Some(match kind {
-            SEND => Forwarded::Send(flow, message),
+            SEND | SEND_REUSING => Forwarded::Send(flow, message),
             UNSENT => Forwarded::Unsent(flow, message),
             CLOSED => Forwarded::Closed(flow, CallId(u64::from_be_bytes(*message.first_chunk()?))),
             _ => {
@@ -299,7 +309,7 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
         remote: read_address(remote)?,
         connection: 0,
     };
-    [RECEIVED, SEND, UNSENT, CLOSED]
+    [RECEIVED, SEND, UNSENT, CLOSED, SEND_REUSING]
         .contains(kind)
         .then_some((*kind, flow, message))
 }

@@ -84,14 +84,19 @@ impl CallProfile {
             || self
                 .settings(side)
                 .is_none_or(|settings| settings.tls.reuse_inbound);
-        // Without a number, the transport takes a connection that we have opened.
-        let known = if reuses {
-            known
+        let is_forwarded_tls = (known.transport, known.connection) == (Transport::Tls, 0)
+            && !self.context.has_socket(known.transport, known.local);
+        let connection = if !reuses {
+            // Without a number, the transport takes a connection that we have opened.
+            0
+        } else if is_forwarded_tls {
+            Flow::REUSED
         } else {
-            Flow {
-                connection: 0,
-                ..known
-            }
+            known.connection
+        };
+        let known = Flow {
+            connection,
+            ..known
         };
         let next = self.source(side, known).request(&self.context, &uri, found);
         // A tenant's Contact or Record-Route must not lead our requests to another customer.
