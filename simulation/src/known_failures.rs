@@ -180,8 +180,8 @@ pub const ALL: &[KnownFailure] = &[
     KnownFailure {
         name: "ack-lost-with-record",
         plans: &["final-response-lost-with-record"],
-        invariant: "I-15",
-        texts: &["no ACK of a refusal|no ACK ["],
+        invariant: "I-15 I-83",
+        texts: &["no ACK of a refusal|no ACK [|has no ACK for its"],
         circumstances: &["ended-in-takeover"],
         faults: &[],
     },

@@ -12,9 +12,10 @@ use std::time::Duration;
 use call::CallId;
 use machine::Instant;
 
-use super::{Invariant, Sent, View, records};
+use super::{Invariant, Sent, View, Violation, records};
 use crate::cuts;
 use crate::fault::{Effects, storm_start};
+use crate::known_failures;
 use crate::plan::{Plan, node_at};
 use crate::sip_text::{SipText, Start, number_in};
 use crate::world::World;
@@ -75,6 +76,26 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
 }
 
 impl NothingLeftOpen {
+    /// Describes each item that a peer's leg has left open, with its circumstances.
+    fn describe(&self, peer: IpAddr, leg: &Leg) -> Vec<String> {
+        let Some(number) = leg.number else {
+            return Vec::new();
+        };
+        let mut tags = vec![if leg.uses_connection {
+            "tcp-or-tls"
+        } else {
+            "udp"
+        }];
+        tags.extend(self.queued.contains(&number).then_some("queued"));
+        tags.extend(
+            self.has_ended_in_takeover(number)
+                .then_some("ended-in-takeover"),
+        );
+        leg.left()
+            .map(|left| format!("call #{number}: {peer} {left} [{}]", tags.join(" ")))
+            .collect()
+    }
+
     /// Whether the node that has ended a call was lost at once, so that no successor has had its record.
     fn has_ended_in_takeover(&self, number: u32) -> bool {
         let mut ends = self.ends.get(&number).into_iter().flatten();
@@ -151,26 +172,20 @@ impl Invariant for NothingLeftOpen {
         None
     }
 
-    fn end(&mut self, _: &View<'_>) -> Option<String> {
-        let mut legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
-        legs.find_map(|((peer, _), leg)| {
-            let number = leg.number?;
-            let left = leg.left()?;
-            let mut tags = vec![if leg.uses_connection {
-                "tcp-or-tls"
-            } else {
-                "udp"
-            }];
-            tags.extend(self.queued.contains(&number).then_some("queued"));
-            tags.extend(
-                self.has_ended_in_takeover(number)
-                    .then_some("ended-in-takeover"),
-            );
-            Some(format!(
-                "call #{number}: {peer} {left} [{}]",
-                tags.join(" ")
-            ))
-        })
+    fn end(&mut self, view: &View<'_>) -> Option<String> {
+        let legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
+        let violations = legs
+            .flat_map(|((peer, _), leg)| self.describe(*peer, leg))
+            .map(|found| Violation {
+                at: view.at,
+                step: 0,
+                clause: self.clause(),
+                found,
+            });
+        // Only one is reported, so a known failure must not hide another.
+        violations
+            .min_by_key(|violation| known_failures::described_by(violation).is_some())
+            .map(|violation| violation.found)
     }
 }
 
@@ -245,10 +260,10 @@ impl Leg {
         self.items.insert(item, false);
     }
 
-    /// Describes the first item that is still open.
-    fn left(&self) -> Option<String> {
-        let (item, _) = self.items.iter().find(|(_, is_open)| **is_open)?;
-        Some(match item {
+    /// Describes the items that are still open.
+    fn left(&self) -> impl Iterator<Item = String> {
+        let open = self.items.iter().filter(|(_, is_open)| **is_open);
+        open.map(|(item, _)| match item {
             Item::Dialog(_) if self.items.keys().next() != Some(item) => {
                 "has a second fork without a BYE".to_owned()
             }
@@ -291,7 +306,7 @@ mod tests {
                 _ => leg.receive(&message),
             }
         }
-        assert_eq!(leg.left().as_deref(), expected, "{messages}");
+        assert_eq!(leg.left().next().as_deref(), expected, "{messages}");
     }
 
     #[test]
