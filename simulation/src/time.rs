@@ -20,6 +20,11 @@ pub struct VirtualClock {
     start: tokio::time::Instant,
 }
 
+/// 64·T1 (RFC 3261 §17).
+pub(crate) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);
+/// That timeout, and the retransmission of what follows it (T2).
+pub(crate) const TRANSACTION: Duration = Duration::from_secs(36);
+
 /// When every world begins: 2026-01-01T00:00:00Z.
 const EPOCH: WallTime = WallTime(1_767_225_600_000);
 

@@ -13,6 +13,7 @@ use super::delivery::Delivery;
 use crate::invariants::Exception;
 use crate::plan::{FIRST, is_caller};
 use crate::sip_text::{SipText, header, number_in};
+use crate::time::TRANSACTION;
 
 /// The number of effects of each kind of fault, and the calls that the network has harmed.
 #[derive(Debug, Default)]
@@ -477,8 +478,6 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
         .any(|(lost, found)| *lost <= until && from <= *found + GAP)
 }
 
-/// 64·T1, and the retransmission of what follows that timeout (T2).
-const TRANSACTION: Duration = Duration::from_secs(36);
 /// The time for which a new leader may wait for the reports of the others.
 const CLOCKS_COMPARED: Duration = Duration::from_secs(3);
 /// An election, and the first lease after it.

@@ -14,6 +14,7 @@ use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
 use crate::peers::{CallHistories, CallHistory, End};
 use crate::plan::{Plan, node_at};
+use crate::time::TRANSACTION_TIMEOUT;
 
 /// How strictly the calls of a run were judged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -426,5 +427,3 @@ fn simultaneous_callees(history: &CallHistory, transit: Duration) -> Option<(&En
 /// Two messages within this time may have crossed.
 const CROSSING: Duration = Duration::from_millis(200);
 const JITTER: Duration = Duration::from_millis(5);
-/// 64·T1.
-pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);

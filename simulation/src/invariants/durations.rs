@@ -8,12 +8,13 @@ use machine::Instant;
 use node::NodeHandle;
 
 use super::Oracle;
-use super::call_outcomes::{TRANSACTION_TIMEOUT, first_departure};
+use super::call_outcomes::first_departure;
 use super::one_sided_calls::may_be_uncommitted;
 use crate::fault::{Effects, Kind};
 use crate::peers::{CallHistories, CallHistory};
 use crate::plan::Plan;
 use crate::sip_text::number_in;
+use crate::time::TRANSACTION_TIMEOUT;
 
 /// Judges the records on a node's disk, when all calls are over.
 pub fn judge(

@@ -12,6 +12,7 @@ use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
 use crate::conversations::parties::{Device, Ending};
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
+use crate::time::TRANSACTION_TIMEOUT;
 
 impl Context<'_> {
     /// Whether the operator or the spending cap may have forbidden a new leg since a time.
@@ -370,5 +371,3 @@ impl Conversation {
 
 /// A transferor that stays gets its BYE after 2 s.
 const RELEASED_WITHIN: Duration = Duration::from_secs(4);
-/// 64·T1.
-pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);

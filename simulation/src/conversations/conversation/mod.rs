@@ -34,6 +34,7 @@ use crate::invariants::Exception;
 use crate::members::Members;
 use crate::plan::node_at;
 use crate::services::Service;
+use crate::time::TRANSACTION_TIMEOUT;
 use actions::Agenda;
 use legs::{Leg, Role};
 use orders::Orders;
@@ -322,7 +323,7 @@ impl Conversation {
             // A party has given up while all nodes were off, and will never say so again.
             _ if self
                 .outage_end
-                .is_some_and(|end| since < end + endings::TRANSACTION_TIMEOUT) =>
+                .is_some_and(|end| since < end + TRANSACTION_TIMEOUT) =>
             {
                 Some(Exception::Storm)
             }

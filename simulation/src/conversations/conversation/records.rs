@@ -6,7 +6,6 @@ use std::time::Duration;
 use machine::Instant;
 use serde_json::Value;
 
-use super::endings::TRANSACTION_TIMEOUT;
 use super::legs::Leg;
 use super::{Context, Conversation, restrictions};
 use crate::conversations::numbers::Number;
@@ -19,6 +18,7 @@ use crate::conversations::script::Feature;
 use crate::conversations::tone::Detector;
 use crate::fault::Kind;
 use crate::invariants::Exception;
+use crate::time::TRANSACTION_TIMEOUT;
 
 /// `records` and `files` are those of the whole world.
 pub(in crate::conversations) fn judge_records(

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use crate::time::TRANSACTION;
+
 /// Something that does not hold now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expectation {
@@ -88,8 +90,6 @@ impl Deadlines {
 
 /// T2, which is also the longest wait after glare (RFC 3261 §14.1).
 const RETRANSMISSION: Duration = Duration::from_secs(4);
-/// 64·T1, and a retry after it.
-const TRANSACTION: Duration = Duration::from_secs(36);
 
 #[cfg(test)]
 mod tests {
