@@ -174,6 +174,8 @@ gates! {
         keeps_amendment_options_and_copies,
         /// Whether the calendar notes the terms that ended before their report.
         notes_unreported_terms,
+        /// Whether a refusal prefers a limit that calls have reached to one whose rest is lent to shards.
+        names_reached_limits,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

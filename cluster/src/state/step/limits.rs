@@ -19,6 +19,22 @@ pub(super) enum Grants {
 }
 
 impl CallStep<'_> {
+    /// Makes a choice for which lent quota counts as used.
+    pub(super) fn choose(
+        &self,
+        choice: impl Fn(Grants) -> Result<u16, Limited>,
+    ) -> Result<u16, Limited> {
+        let chosen = choice(Grants::Count);
+        // No quota is recalled for a call that another limit refuses anyway, so that limit is the reason.
+        if chosen.is_err()
+            && !self.state.shards.is_empty()
+            && self.state.version().names_reached_limits()
+        {
+            choice(Grants::Ignore)?;
+        }
+        chosen
+    }
+
     /// The first target with room under all limits, or the limit that refuses the call.
     pub(super) fn decide(&self, admit: &Admit, grants: Grants) -> Result<u16, Limited> {
         if is_exempt(admit) {

@@ -15,7 +15,6 @@ use trunk::{Direction, Forwarded, Name, Rated, Slot};
 use super::placed_channel::PlacedChannel;
 use super::shards::{Ledger, borrower};
 use super::{Delta, State};
-use limits::Grants;
 
 pub(super) use limits::slot_limited;
 
@@ -94,7 +93,8 @@ impl CallStep<'_> {
         self.state
             .former_owners
             .note_admission(self.call, admit, &self.state.resources);
-        let decided = self.decide(admit, Grants::Count).and_then(|target| {
+        let free = self.choose(|grants| self.decide(admit, grants));
+        let decided = free.and_then(|target| {
             self.reserve_first_minute(admit)?;
             self.first_funded(admit, target, None)
         });
@@ -290,12 +290,9 @@ impl CallStep<'_> {
             .former_owners
             .note_attempt(self.call, &attempt.owners, &self.state.resources);
         let admit = attempt.admit(&record.admit);
-        let free = self.first_free(
-            &admit,
-            attempt.from_target,
-            Some((record, attempt)),
-            Grants::Count,
-        );
+        let free = self.choose(|grants| {
+            self.first_free(&admit, attempt.from_target, Some((record, attempt)), grants)
+        });
         let paid =
             free.and_then(|target| self.first_funded(&admit, target, Some((record, attempt))));
         let target = match paid {
