@@ -19,7 +19,7 @@ use crate::accounts::is_for_desk;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
 use crate::redirects::{self, ContactClass, classify};
-use crate::sip_text::{SipText, Start, head, header};
+use crate::sip_text::{SipText, Start, head, header, headers};
 
 /// I-25 on the wire, and in the records.
 #[derive(Debug)]
@@ -359,9 +359,10 @@ impl Redirected {
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
+            // A cluster with a key adds its own Identity.
             if self.signs
                 && uri != to_uri
-                && header(sent.bytes, "Identity") != Some(redirects::IDENTITY)
+                && !headers(sent.bytes, "Identity").any(|value| value == redirects::IDENTITY)
             {
                 return Some(format!("it is sent on to {uri} without its Identity"));
             }
