@@ -384,7 +384,7 @@ impl Phone {
             ("INVITE" | "UPDATE", _)
                 if (method == "UPDATE") == (self.wanted() == Some(Change::Refresh)) =>
             {
-                self.complete_change(now, agent, status);
+                self.complete_change(now, agent, response.cseq().0, status);
             }
             ("REFER", _) => self.events.push(Event::ReferResponse(status, warning)),
             _ => {}
@@ -423,10 +423,12 @@ impl Phone {
         self.send_session_message(agent, request, if self.is_caller { "uac" } else { "uas" });
     }
 
-    fn complete_change(&mut self, now: Instant, agent: &mut Agent, status: u16) {
+    fn complete_change(&mut self, now: Instant, agent: &mut Agent, cseq: u32, status: u16) {
         let (Some(_), Some(change)) = (self.requested.take(), self.wanted()) else {
             return;
         };
+        // RFC 3261 §12.2.2: a request that a later one has overtaken must get 500.
+        let is_overtaken = status == 500 && cseq < agent.dialogs[self.dialog].cseq();
         let profile = &mut agent.dialogs[self.dialog].audio.profile;
         if status == 200 {
             self.is_holding = profile.is_holding;
@@ -434,7 +436,9 @@ impl Phone {
             self.schedule_refresh(now);
         } else {
             profile.is_holding = self.is_holding;
-            self.events.push(Event::Refused(change, status));
+            if !is_overtaken {
+                self.events.push(Event::Refused(change, status));
+            }
         }
         if matches!(status, 491 | 500..) {
             // RFC 3261 §14.1: the owner of the Call-ID waits longer. The clock stands in for a random number.
