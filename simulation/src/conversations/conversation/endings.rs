@@ -237,7 +237,7 @@ impl Conversation {
             route.follows_flow
                 && (self.lost_message(cx, route.began).is_some()
                     || !cx.restrictions(route.began).is_empty()
-                    || self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel))
+                    || self.is_joined() && cx.hosts.has(Feature::OneChannel))
         })
     }
 
