@@ -10,7 +10,7 @@ use node::NodeHandle;
 use super::{Exception, Invariant, Sent, View};
 use crate::fault::Effects;
 use crate::plan::node_at;
-use crate::sip_text::{SipText, Start};
+use crate::sip_text::{SipText, Start, number_in};
 
 /// Records those messages in the effects. It reports no violation itself.
 #[derive(Debug)]
@@ -94,6 +94,29 @@ impl Invariant for LostMessages {
             self.open.remove(&transaction);
         }
         None
+    }
+}
+
+/// Records that a node without a working disk refuses the INVITE of a transfer, or that of a placed call's second half.
+/// Such an INVITE does not pass the network.
+pub(crate) fn note_shed_transfer(now: Instant, node: &NodeHandle, number: u32, effects: &Effects) {
+    let cluster = node.cluster();
+    // Without a lease, the INVITE waits.
+    if !cluster.may_send() || !is_unable_to_commit(node) {
+        return;
+    }
+    let is_dialling = cluster.read(|state| {
+        state.calls().any(|record| {
+            number_in(record.admit.facts.to.as_bytes()) == Some(number)
+                && state.home(record.home).and_then(|home| home.holder) == Some(cluster.node())
+                && record
+                    .transfers
+                    .as_ref()
+                    .is_some_and(|transfers| transfers.is_dialling())
+        })
+    });
+    if is_dialling && effects.lost_transaction(number, "INVITE", now).is_none() {
+        effects.lose(now, number, "INVITE", Exception::Unavailable);
     }
 }
 

@@ -109,6 +109,7 @@ pub use keep_floating::ExceptKept;
 pub use leaders::OneLeader;
 pub use leases::NoLongLease;
 pub use limits::Limits;
+pub(crate) use lost_messages::note_shed_transfer;
 pub use minority::SilentMinority;
 pub use monotonic::Monotonic;
 pub use offers::OneOffer;

@@ -30,7 +30,7 @@ use super::oracle::{
 use super::parties::{Device, Devices, Hosts, Stream};
 use super::script::{Feature, Script};
 use crate::fault::Effects;
-use crate::invariants::Exception;
+use crate::invariants::{Exception, note_shed_transfer};
 use crate::members::Members;
 use crate::plan::node_at;
 use crate::services::Service;
@@ -178,6 +178,9 @@ impl Conversation {
         let is_active = self.has_begun() && !self.is_over();
         if is_active && (!self.is_calm(cx) || self.deadlines.is_recovering()) {
             self.disturb(cx);
+            for node in cx.members.alive() {
+                note_shed_transfer(cx.now, &node, self.call_number(), cx.effects);
+            }
         }
         flows::note_stranded_legs(self, cx);
         self.poll_legs(cx);
