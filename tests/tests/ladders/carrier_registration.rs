@@ -137,6 +137,19 @@ fn a_carrier_that_refuses_credentials_from_the_floating_address_keeps_the_bindin
 }
 
 #[test]
+fn only_the_second_503_of_a_registrar_leads_to_the_nodes_own_address() {
+    let ladder = Ladder::new(1, CUSTOMER);
+    let carrier = ladder.udp("198.51.100.1");
+    let own = node_sip(ladder.holder()).to_string();
+    add_gateway(&ladder, "sip:198.51.100.1", "probe.interval = '0s'");
+    let register = carrier.receives("REGISTER");
+    for expected in [HOME.to_string(), own] {
+        register.responds(503).within(5).receives("REGISTER");
+        assert_eq!(via_host(register), expected);
+    }
+}
+
+#[test]
 fn a_home_with_a_transport_that_its_node_lacks_backs_off_after_a_refusal() {
     let ladder = Ladder::configured(1, CUSTOMER, |mut config| {
         config

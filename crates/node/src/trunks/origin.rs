@@ -4,6 +4,8 @@
 //! has accepted a REGISTER from the floating address, one that fails there is sent from the own address, with that as its
 //! Contact. Each refresh tries the floating address again, and the Contact moves back when that succeeds.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use machine::Instant;
@@ -32,6 +34,8 @@ pub(super) struct Origin {
     has_fallen_back: bool,
     /// Until when the home's address is not tried, because credentials from there were refused.
     home_refused_until: Option<Instant>,
+    /// The hosts that have responded with 5xx to the home's address.
+    unavailable: BTreeSet<SocketAddr>,
 }
 
 impl Origin {
@@ -43,6 +47,7 @@ impl Origin {
             next_source: Address::Home,
             has_fallen_back: false,
             home_refused_until: None,
+            unavailable: BTreeSet::new(),
         }
     }
 
@@ -87,12 +92,21 @@ impl Origin {
         }
     }
 
+    /// The attempt has failed with 5xx. That is usually the host's own trouble, so only its second counts against the address.
+    pub(super) fn host_failed(&mut self, host: SocketAddr) {
+        if self.can_fall_back() && self.unavailable.insert(host) {
+            return;
+        }
+        self.failed();
+    }
+
     /// The attempt has succeeded. Returns the time within which another should follow, if one should.
     pub(super) fn succeeded(&mut self) -> Option<Duration> {
         match self.source {
             Address::Home => {
                 self.has_fallback = false;
-                (self.contact == Address::Own).then_some(MOVE_CONTACT)
+                // Calls leave from the Contact's address, which a strict carrier no longer admits.
+                (self.contact == Address::Own).then_some(Duration::ZERO)
             }
             // The carrier may only have come back between the two requests.
             Address::Own => {
@@ -121,8 +135,6 @@ impl Origin {
 const RETRY_HOME: Duration = Duration::from_secs(10);
 /// The same after the carrier has refused credentials from there again.
 const RETRY_CREDENTIALS: Duration = Duration::from_secs(3_600);
-/// The time after a success from the floating address at which the Contact follows.
-const MOVE_CONTACT: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
@@ -147,7 +159,7 @@ mod tests {
             (origin.source(), origin.contact_to_claim()),
             (Address::Home, None)
         );
-        assert_eq!(origin.succeeded(), Some(MOVE_CONTACT));
+        assert_eq!(origin.succeeded(), Some(Duration::ZERO));
         origin.begin_attempt(Instant::ZERO);
         assert_eq!(origin.contact_to_claim(), Some(Address::Home));
         assert!(!origin.can_fall_back());

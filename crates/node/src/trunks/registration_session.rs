@@ -479,7 +479,10 @@ impl Session {
     /// The attempt has failed. Returns the change to commit, unless the status is the same as before.
     fn failed(&mut self, status: u16) -> Option<RegistrationStep> {
         self.set_binding(None);
-        self.origin.failed();
+        match (status, self.flow) {
+            (500..600, Some(flow)) => self.origin.host_failed(flow.remote),
+            _ => self.origin.failed(),
+        }
         add(&self.site.metrics.carrier_failures);
         let target = self
             .target()
