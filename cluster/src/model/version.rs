@@ -49,6 +49,8 @@ gates! {
         records_registrations
     }
     SECOND {
+        /// Whether every node tells a starting one how far its log has reached before.
+        reports_durable_indexes,
         /// Whether the route of a registration with a carrier is recorded.
         records_registration_routes,
         /// Whether the step of a call in a flow can be recorded.

@@ -21,7 +21,7 @@ use record::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::frame::{Answer, Request};
-use super::rollback_guard::check_disk_age;
+use super::rollback_guard::{check_disk_age, may_respond};
 use super::types::{self, TypeConfig};
 use super::{Leader, Raft, Stopped};
 use crate::codec;
@@ -184,7 +184,7 @@ impl Newcomer {
 impl Raft {
     /// Whether this node may respond to a Raft request: for a vote, or to append entries.
     pub(super) async fn accepts(&self, from: NodeId, request: &Request) -> bool {
-        if !self.rollback_guard.has_checked() {
+        if !may_respond(self, from, request).await {
             return false;
         }
         if planted("newcomer-votes") {

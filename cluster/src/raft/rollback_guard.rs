@@ -2,12 +2,12 @@
 //! votes and entries that majorities relied on, and must not take part again.
 //!
 //! Each node reports to the others the highest committed index on its disk. A starting node queries them for that index
-//! before its first vote.
+//! before its first vote. One that it could not reach, or does not know, is queried when it sends a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ::machine::museum::planted;
@@ -46,6 +46,10 @@ pub(super) struct RollbackGuard {
     /// The durable index that each other node has reported.
     kept: Mutex<BTreeMap<u64, u64>>,
     has_checked: AtomicBool,
+    /// The last index of the log at the start, unless the disk was empty.
+    started_with: OnceLock<u64>,
+    /// The nodes whose record of this node agrees with its disk.
+    agreeing: Mutex<BTreeSet<NodeId>>,
     found: OnceLock<OlderCopy>,
 }
 
@@ -61,6 +65,10 @@ impl RollbackGuard {
     /// Whether this node may vote, and be given entries.
     pub(super) fn has_checked(&self) -> bool {
         self.has_checked.load(Ordering::Relaxed)
+    }
+
+    fn agreeing(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.agreeing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a node's report of its durable index.
@@ -132,41 +140,18 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
     });
     let (has, own_term, mut others) = own.await.map_err(|error| Stopped::new(&error))?;
     others.remove(&raft.node.0);
+    raft.rollback_guard.started_with.get_or_init(|| has);
     let began = raft.group.exchange.now();
     loop {
         let mut has_leader = false;
         let mut responses = 0;
-        for DurableReport {
-            by,
-            upto,
-            matched,
-            term,
-            leads,
-        } in query_durable(raft, &others).await
-        {
-            // Later leaders may have truncated what an earlier leader replicated to this node.
-            let had = if term >= own_term {
-                upto.max(matched)
-            } else {
-                upto
-            };
-            let mut is_older = had > has;
-            if planted("older-copy-trusted") {
-                is_older = false;
-            }
-            if is_older {
-                return record_older_copy(
-                    raft,
-                    OlderCopy {
-                        node: raft.node,
-                        has,
-                        had,
-                        by,
-                    },
-                )
-                .await;
-            }
-            has_leader |= leads;
+        let queries = others
+            .iter()
+            .map(|node| query_durable(raft, NodeId(*node), RESPONSE_TIMEOUT));
+        let reports = join_all(queries).await;
+        for report in reports.into_iter().flatten() {
+            compare(raft, &report, has, own_term).await?;
+            has_leader |= report.leads;
             responses += 1;
         }
         let waited = raft.group.exchange.now().since(began);
@@ -187,6 +172,53 @@ pub(super) async fn check_disk_age(raft: &Raft) -> Result<(), Stopped> {
     Ok(())
 }
 
+/// Whether this node may respond to a request of Raft. Until its log has grown, it first queries a sender that is ahead of it:
+/// that node may have been unreachable at the start, or have joined after the copy was made.
+pub(super) async fn may_respond(raft: &Raft, from: NodeId, request: &Request) -> bool {
+    let guard = &raft.rollback_guard;
+    if !guard.has_checked() || !must_query(raft, from, request) {
+        return guard.has_checked();
+    }
+    let Some(report) = query_durable(raft, from, SENDER_TIMEOUT).await else {
+        return false;
+    };
+    // The log may have changed meanwhile, and the report with it.
+    let own = raft.group.raft.with_raft_state(|state| {
+        let last = state.log_ids.last().map_or(0, |at| at.index);
+        (last, state.vote_ref().leader_id.term)
+    });
+    let Ok((has, own_term)) = own.await else {
+        return false;
+    };
+    compare(raft, &report, has, own_term).await.is_ok() && guard.has_checked()
+}
+
+fn must_query(raft: &Raft, from: NodeId, request: &Request) -> bool {
+    let guard = &raft.rollback_guard;
+    let Some(&has) = guard.started_with.get() else {
+        return false;
+    };
+    !guard.agreeing().contains(&from)
+        && raft.group.log.last().map_or(0, |at| at.index) == has
+        && is_ahead(request, has)
+        && raft
+            .replica
+            .read(|state| state.version().reports_durable_indexes())
+}
+
+/// Whether a request shows that its sender has entries after this index.
+fn is_ahead(request: &Request, index: u64) -> bool {
+    let known = match request {
+        Request::Append(append) | Request::Mention(append) => {
+            append.prev_log_id.max(append.leader_commit)
+        }
+        Request::Vote(vote) | Request::PreVote(vote) => vote.last_log_id,
+        Request::Chunk(_) | Request::Delivered(_) => return true,
+        Request::Transfer(_) | Request::Change(_) | Request::Meet(_) | Request::Inquire(_) => None,
+    };
+    known.is_some_and(|at| at.index > index)
+}
+
 /// Another voter's record of this node's log; see [`Reply::Kept`].
 struct DurableReport {
     by: NodeId,
@@ -196,34 +228,64 @@ struct DurableReport {
     leads: bool,
 }
 
-async fn query_durable(raft: &Raft, others: &BTreeSet<u64>) -> Vec<DurableReport> {
-    let asked = others.iter().map(|node| async move {
-        let answer = raft
-            .group
-            .exchange
-            .open(*node)
-            .once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
-        match TypeConfig::timeout(RESPONSE_TIMEOUT, answer).await {
-            Ok(Some(Answer::Told(Reply::Kept {
-                upto,
-                matched,
-                term,
-                leads,
-            }))) => Some(DurableReport {
-                by: NodeId(*node),
-                upto,
-                matched,
-                term,
-                leads,
-            }),
-            _ => None,
-        }
-    });
-    join_all(asked).await.into_iter().flatten().collect()
+async fn query_durable(raft: &Raft, by: NodeId, within: Duration) -> Option<DurableReport> {
+    let answer = raft
+        .group
+        .exchange
+        .open(by.0)
+        .once(Purpose::Raft, Request::Inquire(Inquiry::Kept));
+    match TypeConfig::timeout(within, answer).await {
+        Ok(Some(Answer::Told(Reply::Kept {
+            upto,
+            matched,
+            term,
+            leads,
+        }))) => Some(DurableReport {
+            by,
+            upto,
+            matched,
+            term,
+            leads,
+        }),
+        _ => None,
+    }
+}
+
+/// Stops this node if its log, which ends at `has`, is shorter than a report says.
+async fn compare(
+    raft: &Raft,
+    report: &DurableReport,
+    has: u64,
+    own_term: u64,
+) -> Result<(), Stopped> {
+    // Later leaders may have truncated what an earlier leader replicated to this node.
+    let had = if report.term >= own_term {
+        report.upto.max(report.matched)
+    } else {
+        report.upto
+    };
+    let mut is_older = had > has;
+    if planted("older-copy-trusted") {
+        is_older = false;
+    }
+    if is_older {
+        let found = OlderCopy {
+            node: raft.node,
+            has,
+            had,
+            by: report.by,
+        };
+        return record_older_copy(raft, found).await;
+    }
+    raft.rollback_guard.agreeing().insert(report.by);
+    Ok(())
 }
 
 /// Marks the disk as an older copy, so that the refusal outlasts the other nodes' records, and stops this node.
 async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped> {
+    raft.rollback_guard
+        .has_checked
+        .store(false, Ordering::Relaxed);
     let mut bytes = Vec::new();
     codec::encode(&found, &mut bytes);
     let chunks = Box::new(std::iter::once(bytes));
@@ -238,7 +300,7 @@ async fn record_older_copy(raft: &Raft, found: OlderCopy) -> Result<(), Stopped>
     if let Err(error) = written.await {
         tracing::warn!(%error, "can't mark the data directory as an older copy");
     }
-    // Nothing else sets it.
+    // The first finding stays.
     let _ = raft.rollback_guard.found.set(found);
     Err(Stopped::new(&found))
 }
@@ -256,6 +318,8 @@ pub(crate) fn read_older_copy(disk: &dyn Disk) -> io::Result<Option<OlderCopy>> 
 
 const FILE: &str = "older-copy";
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The same for the sender of a request. Behind a slower link, a node would never rejoin.
+const SENDER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(25);
 /// The time allowed for the remaining voters to connect when there is no leader.
 const NO_LEADER_WAIT: Duration = Duration::from_millis(300);

@@ -197,6 +197,34 @@ fn an_older_copy_of_a_disk_is_refused_by_what_the_others_remember_and_stays_refu
     });
 }
 
+#[test]
+fn an_older_copy_is_refused_although_no_node_responds_at_its_start() {
+    virtually(|| async {
+        let mut nodes = Nodes::found(232, 3).await;
+        let node = nodes.leader().await % 3 + 1;
+        put(nodes.node(node), "t").await;
+        pause(2_000).await;
+        nodes.kill(node);
+        let copy = nodes.disks[&node].copy();
+        nodes.start(node).await;
+        put(nodes.node(node), "u").await;
+        pause(500).await;
+        nodes.kill(node);
+        nodes.disks.insert(node, copy);
+
+        nodes.net.isolate(node);
+        let (world, config) = nodes.prepare(node, |_| ());
+        let opening = tokio::spawn(async move { world.try_open(config).await.err() });
+        pause(5_000).await;
+        nodes.net.heal();
+        pause(2_000).await;
+        assert!(opening.is_finished());
+        let refused = opening.await.unwrap().expect("it lacks what it had");
+        assert!(refused.to_string().contains("older copy"), "{refused}");
+        put(nodes.node(nodes.leader().await), "v").await;
+    });
+}
+
 /// The cluster has changed its members twice, and its first leader is gone with them, when the next ends while it lets a node
 /// in.
 #[test]
