@@ -158,6 +158,8 @@ gates! {
         shards_keep_flows
     }
     SIXTH {
+        /// Whether a call that leaves its shard keeps a place in a queue that the shard has not recorded yet.
+        keeps_granted_places,
         /// Whether commands, attempts and the admissions of shards carry the ids of their tenants.
         carries_tenant_ids,
         /// Whether `Change::Foreign` can be proposed.

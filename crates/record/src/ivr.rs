@@ -4,7 +4,7 @@ use machine::{ClusterTime, WallTime};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Name;
 
-use crate::QueuePlace;
+use crate::{QueueId, QueuePlace};
 
 /// The progress of a call in an IVR flow.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -45,9 +45,19 @@ pub struct IvrState {
     /// When the caller last joined a queue. Since version 16.
     #[serde(index = 12, skip_serializing_if = "Option::is_none")]
     pub queued_at: Option<WallTime>,
+    /// The queue and the time of a place that was granted while the call left its shard. Only the next state can take it. Since
+    /// version 17.
+    #[serde(index = 13, skip_serializing_if = "Option::is_none")]
+    pub granted_place: Option<Box<(QueueId, ClusterTime)>>,
 }
 
 impl IvrState {
+    /// When the caller was granted a place in the queue at the step of `next`, if it has yet to take it.
+    pub(crate) fn place_granted_at(&self, next: &IvrState) -> Option<ClusterTime> {
+        let (queue, at) = self.granted_place.as_deref()?;
+        (*queue == QueueId::of(next)).then_some(*at)
+    }
+
     /// A call that comes to a flow.
     pub fn new(flow: Name, owner: Name) -> IvrState {
         let typed = String::new();
@@ -65,6 +75,7 @@ impl IvrState {
             without_flow: None,
             offer: None,
             queued_at: None,
+            granted_place: None,
         }
     }
 }

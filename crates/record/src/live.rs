@@ -339,12 +339,17 @@ impl CallRecord {
         let before = self.ivr.as_ref().filter(|before| {
             (&before.flow, before.flows, before.step) == (&ivr.flow, ivr.flows, ivr.step)
         });
+        let granted = self
+            .ivr
+            .as_ref()
+            .and_then(|before| before.place_granted_at(ivr));
         let joined = before
             .and_then(|before| before.queue.as_ref())
-            .map_or(at, |queue| queue.since);
+            .map_or(granted.unwrap_or(at), |queue| queue.since);
         let released = self.slots_released_in(ivr);
         let mut ivr = IvrState {
             since: at,
+            granted_place: None,
             ..ivr.clone()
         };
         if let Some(place) = &mut ivr.queue {

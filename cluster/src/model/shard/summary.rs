@@ -92,6 +92,15 @@ impl CallSummary {
         record
     }
 
+    /// Notes a place in a queue that the record does not have yet. The call will ask for it again.
+    pub(crate) fn keep_granted_place(&self, record: &mut Arc<CallRecord>) {
+        let Some(caller) = self.queued() else { return };
+        let is_recorded = QueuedCaller::of(record).is_some_and(|known| known.queue == caller.queue);
+        if !is_recorded && let Some(ivr) = &mut Arc::make_mut(record).ivr {
+            ivr.granted_place = Some(Box::new((caller.queue.clone(), caller.since)));
+        }
+    }
+
     /// The CDR of a call whose record is lost. Its duration is unknown, so it ends at its last known event.
     pub(crate) fn written_off(&self, node: NodeId) -> Cdr {
         let CallSummary {

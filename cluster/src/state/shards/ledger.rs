@@ -354,7 +354,10 @@ impl Ledger<'_> {
     /// A record takes the place of its summary. Slots that were granted and are not in the record yet become free.
     fn take(&mut self, record: Arc<CallRecord>) -> Option<(ShardId, Arc<CallRecord>)> {
         let summary = self.remove(record.id)?;
-        let record = summary.reconcile(record);
+        let mut record = summary.reconcile(record);
+        if self.state.version().keeps_granted_places() {
+            summary.keep_granted_place(&mut record);
+        }
         let unused: Vec<_> = summary
             .slots
             .iter()
