@@ -89,6 +89,13 @@ impl Dialog {
         let retry_after_s = (random % 11) as u8;
         let last = self.state.remote_cseq;
         if last.is_some_and(|last| cseq < last) {
+            // A previous owner may have received this PRACK in order. Without SDP, it can't undo a later request.
+            if method == Method::Prack
+                && !has_sdp
+                && let Ok(prack) = self.receive_prack(request, false, retry_after_s)
+            {
+                return Ok(prack);
+            }
             return Err(Reject::OutOfOrder { retry_after_s });
         }
         let repeated = last == Some(cseq);
