@@ -194,7 +194,9 @@ impl PastAttempt {
     /// The attempts in a call record, by number. Includes the ringing one: a new owner that cannot resolve its host
     /// name moves on to the next target and has no transaction for it.
     fn of(record: &CallRecord, resources: &trunk::Resources) -> Box<[PastAttempt]> {
-        let answered = usize::from(matches!(record.phase, Phase::Answered { .. }));
+        // A flow answers the caller itself, so its last attempt has no leg.
+        let has_callee = matches!(record.phase, Phase::Answered { .. }) && !record.is_in_flow();
+        let answered = usize::from(has_callee);
         let past = record
             .attempts
             .iter()
