@@ -169,6 +169,10 @@ impl Dialogs {
             self.set_reinvite_deadline(side, Some(cx.now() + cx.times().give_up() * 2));
             return self.rehome_later(cx, side, ADDRESS_WAIT);
         }
+        if side == Side::Egress && self.owes_ack() {
+            // We have no SDP for the callee until the caller has answered its offer.
+            return self.rehome_later(cx, side, ADDRESS_WAIT);
+        }
         let sdp = media.ours(side);
         // Never without an offer: the peer's would be another session. Without media an UPDATE does.
         let method = if sdp.is_empty() {
@@ -217,7 +221,7 @@ impl Dialogs {
     pub fn rehome_due(&mut self, cx: &mut CallContext, media: &Media, side: Side) {
         self.queued
             .retain(|(at, queued)| *at != side || !matches!(queued, Queued::Rehome));
-        if side == Side::Ingress && self.awaits_ack() && !self.owes_ack() {
+        if side == Side::Ingress && self.awaits_ack() {
             // The caller's ACK may keep going to the lost home. A re-INVITE confirms the dialog just as well.
             if let Some(dialog) = self.dialog_mut(side) {
                 dialog.ack_timed_out();
@@ -234,6 +238,12 @@ impl Dialogs {
         self.set_reinvite_deadline(side, None);
         self.finish_rehoming(cx);
         if side == Side::Ingress && self.awaits_ack() {
+            if self.owes_ack() {
+                // The re-INVITE has repeated the callee's offer, so its answer replaces that of the lost ACK.
+                let answer = media.theirs(side);
+                self.acknowledge_answer(cx, media, &answer);
+                self.relay_answered(cx, media);
+            }
             cx.lazy(Change::Acked(None));
             self.end_setup();
             self.send_queued(cx, media, side);

@@ -530,6 +530,36 @@ fn a_caller_whose_ack_is_lost_gets_a_reinvite() {
 }
 
 #[test]
+fn a_reinvite_fetches_the_answer_that_was_in_a_lost_ack() {
+    let mut w = World::with(&crate::ladder::invite("", ""), |_, _| {});
+    let invite = ringing(&mut w);
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    w.adopt_at(ELSEWHERE);
+    w.commit_all();
+    w.after(Duration::from_millis(2_100));
+    let near = w.take("INVITE").pop().expect("a re-INVITE after 4·T1");
+    w.sent.clear();
+    w.receive(
+        CALLER,
+        &response(&near, "200 OK", "", CALLER_CONTACT, OFFER),
+    );
+    w.commit_all();
+    w.expect(CALLER, "ACK");
+    let ack = w.expect(CALLEE, "ACK");
+    assert!(ack.body().contains("c=IN IP4 203.0.113.2"));
+    assert!(!ack.body().contains("m=audio 0 "));
+
+    w.after(Duration::from_millis(300));
+    let far = w.expect(CALLEE, "INVITE");
+    assert_eq!(far.get("Contact"), "<sip:203.0.113.2:5060>");
+    w.receive(CALLEE, &response(&far, "200 OK", "", CONTACT, ANSWER));
+    w.commit_all();
+    w.after(Duration::from_secs(40));
+    assert!(w.record.is_some() && w.events.contains(&Event::Rehomed));
+}
+
+#[test]
 fn a_third_home_uses_an_unused_sdp_version() {
     // RFC 3264 §8: the caller received the second home's 200, and then that node died too.
     let mut w = World::new();
