@@ -42,14 +42,16 @@ pub(super) fn note_stranded_legs(conversation: &mut Conversation, cx: &Context<'
         let address = agent.dialogs[leg.phone.dialog].next_hop().ip();
         if agent.checks_source(leg.phone.dialog) && node_at(address).is_some() {
             let node = cx.members.running_at(address);
-            conversation.has_stranded_leg |= !node.is_some_and(|node| node.is_ready());
+            if !node.is_some_and(|node| node.is_ready()) {
+                conversation.stranded_at.get_or_insert(cx.now);
+            }
         }
     }
 }
 
 /// Whether one of its peers has been unreachable since a time.
 pub(super) fn has_lost_flow(conversation: &Conversation, cx: &Context<'_>, since: Instant) -> bool {
-    conversation.has_stranded_leg
+    conversation.stranded_at.is_some()
         || conversation
             .devices()
             .into_iter()

@@ -403,7 +403,7 @@ impl Conversation {
         };
         if !is_allowed && self.phase == Phase::Running {
             let exception = match status {
-                403 if self.has_stranded_leg => Some(Exception::FlowLost),
+                403 if self.stranded_at.is_some() => Some(Exception::FlowLost),
                 500.. => self.exception(cx, cx.now),
                 _ => None,
             };

@@ -94,8 +94,8 @@ pub(super) struct Conversation {
     was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
-    /// Whether a leg's peer admits only the own address of a node that has stopped serving.
-    has_stranded_leg: bool,
+    /// When a node first stopped serving whose own address is the only one that a leg's peer admits.
+    stranded_at: Option<Instant>,
     /// The earliest time of the next OPTIONS.
     probe_at: Instant,
     /// With whom, and since when, the customer has had an unchanged two-way session.
@@ -140,7 +140,7 @@ impl Conversation {
             outage_end: None,
             was_transferred_in_pause: false,
             is_redirected_by_order: false,
-            has_stranded_leg: false,
+            stranded_at: None,
             probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
