@@ -154,14 +154,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::CrashAtSync],
     },
     KnownFailure {
-        name: "placed-call-stalls",
-        plans: &["placed-call-stalls"],
-        invariant: "I-70",
-        texts: &["route 0 (placed ", "stays at Hunt"],
-        circumstances: &["joined", "in-flow", "cluster-changed", "direct"],
-        faults: &[Kind::PowerCut],
-    },
-    KnownFailure {
         name: "adopted-before-ack",
         plans: &["bye-lost-with-connection"],
         invariant: "I-8",

@@ -253,10 +253,20 @@ impl Conversation {
         })
     }
 
-    /// A placed call has the trunk's only channel itself, so no target of its queue is ever free.
+    /// Whether it is a placed call that has the trunk's only paid leg, and the agent of its queue needs another.
+    pub(super) fn needs_own_paid_leg(&self, cx: &Context<'_>) -> bool {
+        self.has(Feature::Placed)
+            && cx.hosts.script.paid_legs == Some(1)
+            && self
+                .route
+                .as_ref()
+                .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward))
+    }
+
+    /// A placed call has the trunk's only channel or paid leg itself, so no target of its queue is ever free.
     fn waits_for_own_channel(&self, cx: &Context<'_>) -> bool {
         self.has(Feature::Placed)
-            && cx.hosts.has(Feature::OneChannel)
+            && (cx.hosts.has(Feature::OneChannel) || self.needs_own_paid_leg(cx))
             && self
                 .route
                 .as_ref()

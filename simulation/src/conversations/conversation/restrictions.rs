@@ -36,7 +36,7 @@ pub(super) enum Restriction {
     HangUp,
     /// The PBX of a deleted trunk sends an INVITE, which gets no response (I-36).
     UnknownSource,
-    /// A placed call waits in a queue for the channel that it has itself.
+    /// A placed call waits in a queue for the channel or paid leg that it has itself.
     OwnChannel,
 }
 
