@@ -133,14 +133,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
-        name: "old-bye-after-pause",
-        plans: &["old-bye-after-pause"],
-        invariant: "I-12",
-        texts: &["call #999", "BYE has CSeq"],
-        circumstances: &[],
-        faults: &[Kind::LongPause],
-    },
-    KnownFailure {
         name: "bye-lost-in-restarts",
         plans: &["bye-lost-in-restarts"],
         invariant: "I-44",

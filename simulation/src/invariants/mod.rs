@@ -362,7 +362,10 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
             keep_floating::is_ok_to_bye,
             commit_before_send,
         )),
-        Box::new(Sequence::new(effects.clone())),
+        Box::new(Sequence::new(
+            effects.clone(),
+            plan.keeps_floating().is_some(),
+        )),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
         Box::new(OneOffer::new(effects.clone())),

@@ -12,6 +12,8 @@ use crate::sip_text::{SipText, Start};
 #[derive(Debug)]
 pub struct Sequence {
     effects: Arc<Effects>,
+    /// Whether nodes without a lease keep their calls.
+    keeps_calls: bool,
     legs: BTreeMap<(String, IpAddr), Leg>,
     /// The tags under which a peer has answered INVITEs of one Call-ID, in their order.
     answered: BTreeMap<(String, IpAddr), Vec<String>>,
@@ -23,6 +25,8 @@ pub struct Sequence {
 #[derive(Debug, Default)]
 struct Leg {
     cseq: u32,
+    /// The node that has sent that highest CSeq.
+    node: u64,
     /// That of the last INVITE outside a dialog.
     invite_cseq: u32,
     /// Of the requests so far, by their branches: each may be sent again until it is answered.
@@ -72,9 +76,10 @@ impl Leg {
 
 impl Sequence {
     /// Skips calls whose bytes the network corrupted.
-    pub fn new(effects: Arc<Effects>) -> Sequence {
+    pub fn new(effects: Arc<Effects>, keeps_calls: bool) -> Sequence {
         Sequence {
             effects,
+            keeps_calls,
             legs: BTreeMap::new(),
             answered: BTreeMap::new(),
             early: BTreeMap::new(),
@@ -159,6 +164,21 @@ impl Invariant for Sequence {
             .legs
             .entry((format!("{}{dialog}", message.call_id), sent.to.ip()))
             .or_default();
+        let node = sent.process.node();
+        if message.cseq.0 > leg.cseq {
+            leg.node = node;
+        }
+        // A node that keeps its calls without a lease passes a BYE on, and can't know of its successor.
+        let is_kept_bye = self.keeps_calls
+            && method == "BYE"
+            && node != leg.node
+            && sent
+                .node(node)
+                .is_some_and(|handle| !handle.cluster().may_send());
+        if is_kept_bye {
+            leg.branches
+                .insert(message.branch.to_owned(), message.cseq.0);
+        }
         leg.check_request(&message, method)
             .map(|found| format!("call #{number}: {found}"))
     }
@@ -183,7 +203,7 @@ mod tests {
 
     #[test]
     fn i12_a_second_answer_of_one_callee_is_a_dialog_of_its_own() {
-        let mut sequence = Sequence::new(Arc::default());
+        let mut sequence = Sequence::new(Arc::default(), false);
         let peer = IpAddr::from([10, 0, 2, 1]);
         sequence.answered.insert(
             ("c".to_owned(), peer),
