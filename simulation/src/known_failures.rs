@@ -93,22 +93,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::TcpHalfOpen],
     },
     KnownFailure {
-        name: "late-prack-refused",
-        plans: &["late-prack-refused"],
-        invariant: "I-8",
-        texts: &["unexpected 500 to PRACK"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "older-copy-joins",
-        plans: &["older-copy-joins"],
-        invariant: "panics",
-        texts: &["follower log reversion is not allowed"],
-        circumstances: &[],
-        faults: &[Kind::CopyRestored],
-    },
-    KnownFailure {
         name: "options-overtaken-by-reinvite",
         plans: &["options-overtaken-by-reinvite"],
         invariant: "I-12",
@@ -144,14 +128,6 @@ pub const ALL: &[KnownFailure] = &[
             "repriced",
         ],
         faults: &[Kind::CrashAtSync],
-    },
-    KnownFailure {
-        name: "adopted-before-ack",
-        plans: &["bye-lost-with-connection"],
-        invariant: "I-8",
-        texts: &["was adopted at", "was never told"],
-        circumstances: &[],
-        faults: &[Kind::MemberRemoved],
     },
     KnownFailure {
         name: "final-response-lost-with-record",
@@ -200,22 +176,6 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["call #999", "has no ACK for its 2xx"],
         circumstances: &["tcp-or-tls"],
         faults: &[Kind::Crash, Kind::Isolation, Kind::DrainAndResume],
-    },
-    KnownFailure {
-        name: "queue-refusal-unacknowledged",
-        plans: &["queue-refusal-unacknowledged"],
-        invariant: "I-83",
-        texts: &["has no ACK for its refusal"],
-        circumstances: &["queued"],
-        faults: &[Kind::Crash, Kind::Isolation, Kind::DrainAndResume],
-    },
-    KnownFailure {
-        name: "queue-joined-twice",
-        plans: &["queue-joined-twice"],
-        invariant: "I-65",
-        texts: &["has lost its place"],
-        circumstances: &["left-shard-on-arrival"],
-        faults: &[],
     },
 ];
 

@@ -27,8 +27,6 @@ struct NothingLeftOpen {
     holders: BTreeMap<CallId, (u32, u64)>,
     /// For each number, the last holders of its calls that have ended, with the times.
     ends: BTreeMap<u32, Vec<(u64, Instant)>>,
-    /// The calls that have waited in a queue.
-    queued: BTreeSet<u32>,
     effects: Arc<Effects>,
 }
 
@@ -70,7 +68,6 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
         legs: BTreeMap::new(),
         holders: BTreeMap::new(),
         ends: BTreeMap::new(),
-        queued: BTreeSet::new(),
         effects: world.effects.clone(),
     }))
 }
@@ -86,7 +83,6 @@ impl NothingLeftOpen {
         } else {
             "udp"
         }];
-        tags.extend(self.queued.contains(&number).then_some("queued"));
         tags.extend(
             self.has_ended_in_takeover(number)
                 .then_some("ended-in-takeover"),
@@ -153,9 +149,6 @@ impl Invariant for NothingLeftOpen {
                     && cluster.may_send()
                 {
                     self.holders.insert(record.id, (number, cluster.node().0));
-                    if record.queue().is_some() {
-                        self.queued.insert(number);
-                    }
                 }
             }
             cluster.read(|state| {

@@ -1,7 +1,6 @@
 //! I-65: a caller keeps its place in a queue, and takes no channel that a caller before it waits for.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use call::CallId;
 use cluster::{LiveCall, State};
@@ -15,8 +14,6 @@ use super::{AppliedIndexes, Invariant, View};
 pub struct InOrder {
     last: BTreeMap<u64, BTreeMap<Scope, Callers>>,
     applied_indexes: AppliedIndexes,
-    /// For each node, those of the last callers that were in a shard.
-    in_shards: BTreeMap<u64, BTreeSet<CallId>>,
 }
 
 /// For each caller and its flow: when it joined, and whether it has a channel.
@@ -40,17 +37,6 @@ fn find_violation(before: &Callers, now: &Callers, free: usize) -> Option<String
             (passed > free).then(|| {
                 format!("call {call} has passed {passed} callers, and {free} channels are free")
             })
-        })
-}
-
-/// Whether each caller with a new place has moved to the main group, and had arrived only a takeover earlier.
-fn has_joined_again(before: &Callers, now: &Callers, moved: &BTreeSet<CallId>) -> bool {
-    now.iter()
-        .all(|(caller, (since, _))| match before.get(caller) {
-            Some((first, _)) if first != since => {
-                moved.contains(&caller.0) && since.since(*first) < TAKEOVER
-            }
-            _ => true,
         })
 }
 
@@ -104,16 +90,6 @@ impl Invariant for InOrder {
             let now = cluster.read(read);
             // Within skipped entries a caller may have been served and returned to its place.
             let has_skipped = self.applied_indexes.has_skipped(id, cluster.applied());
-            let mut in_shards: BTreeSet<CallId> = now
-                .values()
-                .flat_map(|callers| callers.keys().map(|(call, _)| *call))
-                .collect();
-            cluster.read(|state| in_shards.retain(|call| state.summary(*call).is_some()));
-            let moved = &self
-                .in_shards
-                .insert(id, in_shards.clone())
-                .unwrap_or_default()
-                - &in_shards;
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
                 let free = if has_skipped {
@@ -121,22 +97,13 @@ impl Invariant for InOrder {
                 } else {
                     cluster.read(|state| free_channels(state, scope))
                 };
-                let earlier = before.get(scope)?;
-                let found = find_violation(earlier, callers, free)?;
-                let is_moved = !moved.is_empty() && has_joined_again(earlier, callers, &moved);
-                Some(if is_moved {
-                    format!("{found} [left-shard-on-arrival]")
-                } else {
-                    found
-                })
+                find_violation(before.get(scope)?, callers, free)
             });
             *before = now;
             found.map(|found| format!("on node {id}, {found}"))
         })
     }
 }
-
-const TAKEOVER: Duration = Duration::from_millis(1_500);
 
 #[cfg(test)]
 mod tests {
