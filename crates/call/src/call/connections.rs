@@ -13,6 +13,7 @@ use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::leg::Role;
 use crate::dialogs::liveness::RESET_WITHIN;
+use crate::dialogs::lost_connection::{HALF_CLOSED, is_lost};
 use crate::dialogs::nat::{KnownPeer, RECONNECT};
 use crate::setup::invitation::Prack;
 
@@ -40,8 +41,8 @@ struct RingingCheck {
 enum Next {
     /// A request is sent at this time.
     Send(Instant),
-    /// The caller has no early dialog yet in which it could be asked.
-    AwaitDialog,
+    /// The caller has no early dialog yet in which it could be asked, or its refusal is not committed yet.
+    AwaitProgress,
     /// The OPTIONS of the exchange with this number is pending.
     AwaitResponse(u32),
 }
@@ -50,7 +51,7 @@ impl ConnectionChecks {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let due = |side| match self.ringing.of(side).as_ref()?.next {
             Next::Send(at) => Some(at),
-            Next::AwaitDialog | Next::AwaitResponse(_) => None,
+            Next::AwaitProgress | Next::AwaitResponse(_) => None,
         };
         Side::BOTH.into_iter().filter_map(due).min()
     }
@@ -63,6 +64,16 @@ impl Call {
             ingress: self.has_lost(Side::Ingress, lost),
             egress: self.has_lost(Side::Egress, lost),
         };
+        self.dialogs.connection_lost(&self.cx, lost);
+        self.abandoned.connection_lost(&self.cx, lost);
+        if let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
+            && (sides.egress || invite.flow().has_same_ends(lost))
+        {
+            invite.connection_lost(self.cx.now());
+        }
+        if sides.ingress && self.final_status().is_some() {
+            self.check_ringing(Side::Ingress, PEER_REACTION, true);
+        }
         if sides == Sides::default() || !self.cx.is_active() {
             return;
         }
@@ -71,12 +82,17 @@ impl Call {
         let checks = self.connection_checks.get_or_insert_default();
         checks.losses = checks.losses.saturating_add(1);
         // A peer that closes each connection after its response must not be probed without a pause.
-        let delay = if checks.losses > PROMPT_CHECKS_MAX {
-            LATER_CHECKS
-        } else {
+        let is_prompt = checks.losses <= PROMPT_CHECKS_MAX;
+        let delay = if is_prompt {
             PEER_REACTION
+        } else {
+            LATER_CHECKS
         };
         for side in Side::BOTH.into_iter().filter(|side| *sides.of(*side)) {
+            if is_prompt {
+                self.dialogs
+                    .repeat_recent_acks(&mut self.cx, &self.media, side);
+            }
             if self.dialogs.legs().with_role(Role::of(side)).is_none() {
                 let is_half_closed = side == Side::Ingress;
                 self.check_ringing(
@@ -154,10 +170,7 @@ impl Call {
         let Some(known) = self.flow_mut(side).copied() else {
             return false;
         };
-        // The connection of a registration may end at another home.
-        let is_registration = lost.connection == Flow::INBOUND && known.remote == lost.remote;
-        (known.has_same_ends(lost) || is_registration)
-            && !self.cx.context().status.is_open(known.connection)
+        is_lost(&self.cx, known, lost)
     }
 
     /// Checks the peers on streams of a ringing call that is restored.
@@ -223,7 +236,7 @@ impl Call {
             let delay = match check.next {
                 Next::Send(at) if now < at && check.is_half_closed => times.t2 + times.t1,
                 Next::Send(at) => at.since(now).max(AFTER_ANSWER),
-                Next::AwaitDialog | Next::AwaitResponse(_) => AFTER_ANSWER,
+                Next::AwaitProgress | Next::AwaitResponse(_) => AFTER_ANSWER,
             };
             self.dialogs.check_peer(&self.cx, Side::Ingress, delay);
             self.dialogs.follow_bindings(
@@ -237,7 +250,7 @@ impl Call {
             return None;
         }
         if self.cx.has_ended() || self.invitation.as_ref()?.is_cancelled() {
-            return None;
+            return self.repeat_refusal(check);
         }
         match check.next {
             Next::Send(at) if self.cx.now() < at => return Some(check),
@@ -245,11 +258,11 @@ impl Call {
                 return Some(check);
             }
             Next::AwaitResponse(_) => return self.caller_probe_failed(check),
-            Next::Send(_) | Next::AwaitDialog => {}
+            Next::Send(_) | Next::AwaitProgress => {}
         }
         let Some(fork) = self.dialogs.early().len().checked_sub(1) else {
             return Some(RingingCheck {
-                next: Next::AwaitDialog,
+                next: Next::AwaitProgress,
                 ..check
             });
         };
@@ -286,6 +299,31 @@ impl Call {
         Some(RingingCheck {
             next: Next::AwaitResponse(exchange),
             deadline,
+            ..check
+        })
+    }
+
+    /// Repeats the caller's failure response until its ACK. On a stream, its transaction sends it only once.
+    fn repeat_refusal(&mut self, check: RingingCheck) -> Option<RingingCheck> {
+        let now = self.cx.now();
+        if !self.cx.is_over() {
+            return Some(RingingCheck {
+                next: Next::AwaitProgress,
+                ..check
+            });
+        }
+        self.final_status()?;
+        let at = match check.next {
+            Next::Send(at) if now < at => at,
+            Next::Send(_) => {
+                self.follow_ringing_binding(Side::Ingress);
+                self.invitation.as_mut()?.repeat(&mut self.cx);
+                now + REPEAT_INTERVAL
+            }
+            Next::AwaitProgress | Next::AwaitResponse(_) => now + RECONNECT,
+        };
+        Some(RingingCheck {
+            next: Next::Send(at),
             ..check
         })
     }
@@ -330,7 +368,7 @@ impl Call {
         // A callee that has not noticed the loss yet sends its response into the old connection.
         let deadline = check.deadline.unwrap_or(now + UNREACHABLE_MAX);
         (now < deadline).then_some(RingingCheck {
-            next: Next::Send(now + INVITE_AGAIN),
+            next: Next::Send(now + REPEAT_INTERVAL),
             deadline: Some(deadline),
             ..check
         })
@@ -471,11 +509,9 @@ const PROMPT_CHECKS_MAX: u8 = 4;
 const LATER_CHECKS: Duration = Duration::from_secs(30);
 /// The time in which a peer ends the calls that it gives up with a connection. Asterisk needs up to 220 ms.
 const PEER_REACTION: Duration = Duration::from_secs(1);
-/// For this long after a peer's FIN, the transport may still write responses into the old connection.
-const HALF_CLOSED: Duration = Duration::from_millis(3_100);
 /// How long a ringing peer has to become reachable.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(8);
-/// The interval at which a callee gets its INVITE again.
-const INVITE_AGAIN: Duration = Duration::from_secs(2);
+/// The interval at which a callee gets its INVITE again, and a caller its refusal.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The time that a caller gets to receive its 200, before it is probed.
 const AFTER_ANSWER: Duration = Duration::from_secs(1);

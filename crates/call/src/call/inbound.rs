@@ -149,7 +149,9 @@ impl Call {
             .and_then(|dialer| dialer.invite_mut())
             .filter(|invite| invite.has_branch(of.branch))
         {
-            if invite.receive(cx.now(), &of) {
+            if invite.absorb(&of, &message) {
+                self.callee_responded();
+            } else if invite.receive(cx.now(), &of) {
                 // After a takeover, the new DNS lookup may have returned a host other than the one that has the INVITE.
                 // The rest of this transaction goes to the host that responded.
                 if media.is_resumed() && invite.flow().remote.ip() != flow.remote.ip() {

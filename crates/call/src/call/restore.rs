@@ -290,6 +290,7 @@ impl Call {
                 egress: true,
             },
         );
+        dialogs.repeat_recent_acks(cx, media, Side::Egress);
         if let Some(pending) = &record.reinvite {
             pending_invite::resume(
                 dialogs,

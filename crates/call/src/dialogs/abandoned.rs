@@ -14,6 +14,7 @@ use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
+use crate::dialogs::lost_connection::is_lost;
 use crate::wire::challenge::AccountAt;
 
 /// An outgoing INVITE whose result is not needed.
@@ -60,6 +61,15 @@ impl Abandoned {
     pub fn push(&mut self, cx: &mut CallContext, mut invite: AbandonedInvite) {
         invite.pump(cx);
         self.invites.push(invite);
+    }
+
+    /// Marks the INVITEs of a connection that has ended.
+    pub fn connection_lost(&mut self, cx: &CallContext, lost: Flow) {
+        for AbandonedInvite { invite, .. } in &mut self.invites {
+            if is_lost(cx, invite.flow(), lost) {
+                invite.connection_lost(cx.now());
+            }
+        }
     }
 
     /// Whether an INVITE has no final response yet.

@@ -11,6 +11,8 @@ use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::any_transaction::{Client, Server};
 use crate::dialogs::invite::refusal_ack;
+use crate::dialogs::lost_connection::Redelivery;
+use crate::dialogs::response_poll::ResponsePoll;
 use crate::wire::route::Branch;
 
 /// The branch, status and CSeq method of a response.
@@ -157,6 +159,8 @@ pub(crate) struct ReceivedRequest {
     pub(super) last: Option<(u16, Bytes)>,
     /// The Refer-To of a REFER, translated for the other leg.
     pub(super) refer_to: Option<Bytes>,
+    /// Present once its connection has ended.
+    pub(super) redelivery: Option<Redelivery>,
 }
 
 /// The client half of an exchange.
@@ -184,6 +188,8 @@ pub(crate) struct SentRequest {
     pub(super) again_at: Option<Instant>,
     /// Since when it waits for that.
     pub(super) waits_since: Option<Instant>,
+    /// Present for an open re-INVITE whose connection has ended.
+    pub(super) poll: Option<Box<ResponsePoll>>,
 }
 
 impl SentRequest {
@@ -222,6 +228,7 @@ impl SentRequest {
             succeeded: false,
             again_at: None,
             waits_since: None,
+            poll: None,
         }
     }
 
@@ -265,7 +272,12 @@ impl Exchange {
             .inherited
             .as_ref()
             .and_then(|inherited| inherited.retry_at);
-        [server, ok, client, again, retry]
+        let redelivery = received.and_then(|received| received.redelivery?.again_at);
+        let poll = self
+            .sent
+            .as_ref()
+            .and_then(|sent| sent.poll.as_ref()?.poll_timeout());
+        [server, ok, client, again, retry, redelivery, poll]
             .into_iter()
             .flatten()
             .min()

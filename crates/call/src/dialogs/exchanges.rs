@@ -133,6 +133,12 @@ impl Exchanges {
         );
     }
 
+    pub(super) fn all_received(&mut self) -> impl Iterator<Item = &mut ReceivedRequest> {
+        self.all
+            .iter_mut()
+            .filter_map(|exchange| exchange.received.as_deref_mut())
+    }
+
     pub(super) fn all_sent(&mut self) -> impl Iterator<Item = &mut SentRequest> {
         self.all
             .iter_mut()
@@ -182,6 +188,7 @@ impl Exchanges {
             decided: is_refused,
             last: None,
             refer_to: None,
+            redelivery: None,
         };
         self.push(kind, Some(Box::new(received)), None);
         self.all.len() - 1

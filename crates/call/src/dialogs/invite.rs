@@ -8,6 +8,7 @@ use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use crate::base::call_context::CallContext;
 use crate::dialogs::exchange::Response;
+use crate::dialogs::response_poll::ResponsePoll;
 use crate::wire::route::Branch;
 
 /// An INVITE that was sent to a callee.
@@ -18,6 +19,8 @@ pub(crate) struct ClientInvite {
     message: OwnedMessage,
     client: InviteClient,
     cancel: Option<NonInviteClient>,
+    /// Present from the end of its connection until its final response.
+    poll: Option<Box<ResponsePoll>>,
 }
 
 impl ClientInvite {
@@ -33,6 +36,7 @@ impl ClientInvite {
             message,
             client,
             cancel: None,
+            poll: None,
         }
     }
 
@@ -60,6 +64,22 @@ impl ClientInvite {
         self.client.handle(now, input);
     }
 
+    /// The connection of the first INVITE has ended. Polling begins with the next provisional response or the CANCEL.
+    pub fn connection_lost(&mut self, now: Instant) {
+        let poll = self.poll.get_or_insert_default();
+        if self.cancel.is_some() {
+            poll.start(now);
+        }
+    }
+
+    /// Returns whether polling has fetched a provisional response that is known already.
+    pub fn absorb(&mut self, of: &Response<'_>, response: &OwnedMessage) -> bool {
+        match &mut self.poll {
+            Some(poll) if of.method == Method::Invite && of.status < 200 => poll.absorb(response),
+            _ => false,
+        }
+    }
+
     /// Takes a response with this branch. Gives whether it is to the INVITE, and not to its CANCEL.
     pub fn receive(&mut self, now: Instant, response: &Response<'_>) -> bool {
         let input = ClientInput::Response {
@@ -69,6 +89,9 @@ impl ClientInvite {
             (Method::Cancel, Some(cancel)) => cancel.handle(now, input),
             (Method::Cancel, None) => {}
             _ => self.client.handle(now, input),
+        }
+        if let Some(poll) = &mut self.poll {
+            poll.start(now);
         }
         response.method != Method::Cancel
     }
@@ -87,6 +110,19 @@ impl ClientInvite {
             cancel.handle_timeout(cx.now());
             send_pending(cx, cancel, self.flow);
         }
+        if self.client.is_final() {
+            self.poll = None;
+        }
+        if let Some(poll) = &mut self.poll
+            && poll.handle_timeout(cx.now())
+        {
+            cx.send(self.flow, self.message.bytes().clone());
+            if self.cancel.is_some() {
+                // A callee that has forgotten the INVITE takes its copy for a new call.
+                let cancel = write_cancel(&self.message.view(), &cx.reason_for(Side::Egress));
+                cx.send(self.flow, cancel);
+            }
+        }
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -94,6 +130,7 @@ impl ClientInvite {
             .poll_timeout()
             .into_iter()
             .chain(self.cancel.as_ref().and_then(Machine::poll_timeout))
+            .chain(self.poll.as_ref().and_then(|poll| poll.poll_timeout()))
             .min()
     }
 
@@ -106,6 +143,9 @@ impl ClientInvite {
                 Tx::SendCancel => {
                     let reason = cx.reason_for(Side::Egress);
                     self.cancel = Some(start_cancel(cx, self.flow, &self.message.view(), &reason));
+                    if let Some(poll) = &mut self.poll {
+                        poll.start(cx.now());
+                    }
                 }
                 other => return Some(other),
             }

@@ -17,6 +17,7 @@ mod fallback;
 pub(crate) mod invite;
 pub(crate) mod leg;
 pub(crate) mod liveness;
+pub(crate) mod lost_connection;
 pub(crate) mod message;
 pub(crate) mod nat;
 pub(crate) mod new_invite;
@@ -25,6 +26,7 @@ pub(crate) mod refer;
 pub(crate) mod rehome;
 pub(crate) mod request_order;
 mod requests;
+mod response_poll;
 mod responses;
 pub(crate) mod signature;
 pub(crate) mod standalone_request;
@@ -91,6 +93,8 @@ pub(crate) struct Dialogs {
     pending_invite: Option<u32>,
     /// The last CSeq of a request in an early dialog with a callee.
     last_early_cseq: u32,
+    /// Until when a callee whose ACK is lost waits for it.
+    ack_wanted_until: Instant,
 }
 
 impl Dialogs {
@@ -124,8 +128,10 @@ impl Dialogs {
             .as_ref()
             .map(|transfers| transfers.passed.clone())
             .unwrap_or_default();
+        let passed = time.since(record.moments.egress);
         let mut dialogs = Dialogs {
             passed_refers,
+            ack_wanted_until: cx.now() + cx.times().give_up().saturating_sub(passed),
             ..Dialogs::default()
         };
         dialogs.connect(cx, caller, callee, confirm.delayed_offer);
@@ -290,6 +296,7 @@ impl Dialogs {
         let cseq = callee.state().invite_cseq;
         callee.sent_request(Method::Ack, cseq, !body.is_empty());
         media.sent(Side::Egress, body);
+        self.ack_wanted_until = cx.now() + cx.times().give_up();
         self.repeat_ack(cx, media, cseq);
     }
 
@@ -431,6 +438,7 @@ impl Dialogs {
                 leg.look_up(cx);
             }
         }
+        self.drive_lost_transactions(cx);
         pending_invite::remove_completed(self, cx);
         self.exchanges.settle() || !self.queued.is_empty()
     }

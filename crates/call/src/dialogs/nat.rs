@@ -145,6 +145,7 @@ impl Dialogs {
     /// Requests along `flow` could not be sent. Where only their peer can open a connection, they wait for one, as long as
     /// their transactions last.
     pub(super) fn await_connection(&mut self, cx: &mut CallContext, flow: Flow) {
+        self.hold_responses(cx, flow);
         for sent in self.exchanges.all_sent() {
             let is_registered = self
                 .legs
@@ -195,6 +196,16 @@ impl Dialogs {
         for sent in self.exchanges.all_sent() {
             if sent.side == side && sent.flow.remote == before {
                 sent.flow = flow;
+            }
+        }
+        // So do the responses that are owed on a stream, where the peer does not repeat its request.
+        for received in self.exchanges.all_received() {
+            if received.side == side
+                && received.flow.remote == before
+                && received.flow.is_reliable()
+            {
+                received.flow = flow;
+                received.redeliver(cx, Duration::ZERO);
             }
         }
         if cx.is_active() && cx.context().features().records_moves {

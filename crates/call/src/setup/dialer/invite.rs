@@ -244,7 +244,12 @@ impl Dialer {
         } else {
             InviteClient::start(cx.now(), cx.times(), flow.is_reliable(), bytes)
         };
-        attempt.invite = Some(ClientInvite::new(flow, branch, invite, client));
+        let invite = attempt
+            .invite
+            .insert(ClientInvite::new(flow, branch, invite, client));
+        if attempt.is_inherited && flow.is_reliable() {
+            invite.connection_lost(cx.now());
+        }
         attempt.hops = hops;
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
         if !is_ringing && let Some(settings) = cx.settings(Side::Egress) {

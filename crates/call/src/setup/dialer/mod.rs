@@ -101,6 +101,8 @@ struct CurrentAttempt {
     has_response: bool,
     /// Whether the record shows that the callee has the INVITE, so that it gets no copy.
     is_ringing: bool,
+    /// Whether a previous owner may have sent the INVITE.
+    is_inherited: bool,
     /// The target's hosts that are left to try.
     hops: SmallVec<[Hop; 1]>,
     /// The host that gets the INVITE over TCP only because of its size. UDP is tried next.
@@ -385,6 +387,7 @@ impl Dialer {
         let target = record.attempts.last()?.target;
         self.admit.plan.targets.get(usize::from(target))?;
         self.open(cx, record.attempt, target, early_dialog.is_some());
+        self.current().is_inherited = true;
         cx.retain_deleted_parties();
         self.call_target(cx, media, early_dialog)
     }
@@ -409,6 +412,7 @@ impl Dialer {
             invite: None,
             has_response: is_ringing,
             is_ringing,
+            is_inherited: false,
             hops: SmallVec::new(),
             tcp_for_size: None,
             respond_by: None,
