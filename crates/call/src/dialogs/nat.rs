@@ -252,14 +252,7 @@ impl KnownPeer<'_> {
     /// The id and the source address of its binding, if it is reachable only there. `is_lost`: its connection is gone, and
     /// it may have registered over another.
     pub fn binding(&self, profile: &CallProfile, is_lost: bool) -> Option<(u32, SocketAddr)> {
-        let Party::Trunk {
-            name,
-            account: Some(account),
-        } = profile.party_of(self.side)?
-        else {
-            return None;
-        };
-        let all = profile.context().registrations.bindings(name, *account);
+        let all = self.candidates(profile)?;
         let usable = || {
             let usable = all
                 .iter()
@@ -279,6 +272,39 @@ impl KnownPeer<'_> {
                 similar.next().is_none().then_some(only)
             });
         found.map(|(id, remote, _)| (id, remote))
+    }
+
+    /// The bindings of its account.
+    fn candidates(&self, profile: &CallProfile) -> Option<Vec<(u32, Registered)>> {
+        let Party::Trunk { name, account } = profile.party_of(self.side)? else {
+            return None;
+        };
+        let registrations = &profile.context().registrations;
+        if let Some(account) = account {
+            return Some(registrations.bindings(name, *account));
+        }
+        // A caller may register, although it is admitted by its address. Behind NAT, no other connection reaches it.
+        if self.side != Side::Ingress || !self.flow.is_reliable() {
+            return None;
+        }
+        let contact = Uri::parse(self.contact.as_bytes())
+            .ok()?
+            .socket_address(0)?;
+        if !profile
+            .source(self.side, self.flow)
+            .is_behind_nat(contact.ip())
+        {
+            return None;
+        }
+        let accounts = profile.resources().trunks.get(name)?.accounts.len();
+        (1..=u8::MAX).take(accounts).find_map(|account| {
+            let mut bindings = registrations.bindings(name, account);
+            bindings.retain(|(_, found)| {
+                found.host.ip() == Some(self.flow.remote.ip())
+                    && self.is_same_device(found, self.flow.remote)
+            });
+            (!bindings.is_empty()).then_some(bindings)
+        })
     }
 
     /// Whether a registration is this peer's. Several devices may use one account.
