@@ -230,6 +230,25 @@ impl Streams {
         }
     }
 
+    /// Takes back the selected messages that wait for a new connection to a peer's host, in order.
+    pub fn withdraw(&self, peer: Peer, is_selected: impl Fn(&[u8]) -> bool) -> Vec<Bytes> {
+        let mut withdrawn = Vec::new();
+        for (key, waiting) in lock(&self.0.dialling).iter_mut() {
+            let is_same_host = key.local == peer.local && key.remote.ip() == peer.remote.ip();
+            if !is_same_host || key.peer().secure != peer.secure {
+                continue;
+            }
+            for message in std::mem::take(waiting) {
+                if is_selected(&message) {
+                    withdrawn.push(message);
+                } else {
+                    waiting.push_back(message);
+                }
+            }
+        }
+        withdrawn
+    }
+
     /// Whether a peer's connection could be closed to make room for a new one, and is not protected.
     pub fn is_evictable(&self, peer: Peer) -> bool {
         lock(&self.0.table).is_evictable(peer)

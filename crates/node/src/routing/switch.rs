@@ -286,7 +286,10 @@ impl Switch {
     fn unmatched_in_dialog(&self, incoming: &Incoming<'_>, call: Option<CallId>) -> SourceStatus {
         let message = &incoming.message;
         let is_ack = message.method() == Some(Method::Ack);
-        if call.is_some_and(|call| self.forwarding.forward(call, incoming)) {
+        if let Some(call) = call
+            && self.forwarding.forward(call, incoming)
+        {
+            self.transport.follow_dialog(call, incoming.flow, message);
             return SourceStatus::Known;
         }
         if self.responder.replay(incoming) == SourceStatus::Known {

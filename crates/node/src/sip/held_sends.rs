@@ -3,14 +3,12 @@
 //! silent node counts as alive. It also waits for an address that is moving to this machine, since no connection can be
 //! opened from it before.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
 use call::{Epoch, Flow, HomeId};
 use machine::museum::planted;
-use sip::{Framing, Message};
-use trunk::Transport;
 
 /// The capacity; one more message clears the queue. Each leg of a home that is taken over may have one.
 const WAITING_MAX: usize = 32_768;
@@ -37,8 +35,6 @@ pub(crate) struct HeldSends {
     ticks: u32,
     /// Addresses that this machine does not have yet.
     awaited: BTreeSet<SocketAddr>,
-    /// By Call-ID, the flow of the last request that a peer has sent while messages were waiting.
-    newest: BTreeMap<Vec<u8>, Flow>,
 }
 
 impl HeldSends {
@@ -71,47 +67,22 @@ impl HeldSends {
         self.waiting.push(message);
     }
 
-    /// The peer of a dialog has sent a request along `flow`. The waiting requests of that dialog follow it. Without
-    /// a lease, so do those that its call writes before it has read this one.
-    pub(crate) fn follow(&mut self, call_id: &[u8], flow: Flow, has_lease: bool) {
-        if (!has_lease || !self.waiting.is_empty()) && self.newest.len() < WAITING_MAX {
-            self.newest.insert(call_id.to_vec(), flow);
-        }
-    }
-
-    /// The connection on which the peer of a held request has continued, if there is one.
-    fn newer_connection(&self, held: &HeldMessage) -> Option<u64> {
-        // Without a number, a TLS request is meant for a connection that we open.
-        if self.newest.is_empty()
-            || (held.flow.transport, held.flow.connection) == (Transport::Tls, 0)
-        {
-            return None;
-        }
-        let request = Message::parse(&held.bytes, Framing::Stream)
-            .ok()
-            .filter(Message::is_request)?;
-        let newest = self.newest.get(request.call_id().ok()?)?;
-        newest.has_same_ends(held.flow).then_some(newest.connection)
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
     }
 
     /// Takes the messages whose local address may send now.
     pub(crate) fn take(&mut self, may_send: impl Fn(SocketAddr) -> bool) -> Vec<HeldMessage> {
         if self.waiting.is_empty() {
-            self.newest.retain(|_, flow| !may_send(flow.local));
             return Vec::new();
         }
         let is_free = |HeldMessage { flow, .. }: &HeldMessage| {
             !self.awaited.contains(&flow.local) && may_send(flow.local)
         };
-        let (mut free, waiting): (Vec<_>, _) = std::mem::take(&mut self.waiting)
+        let (free, waiting): (Vec<_>, _) = std::mem::take(&mut self.waiting)
             .into_iter()
             .partition(is_free);
         self.waiting = waiting;
-        for held in &mut free {
-            if let Some(connection) = self.newer_connection(held) {
-                held.flow.connection = connection;
-            }
-        }
         free
     }
 
@@ -142,6 +113,8 @@ impl HeldSends {
 
 #[cfg(test)]
 mod tests {
+    use trunk::Transport;
+
     use super::*;
 
     fn flow(local: &str) -> Flow {
@@ -231,24 +204,6 @@ mod tests {
                 sends.tick(25);
             }
             assert_eq!(words(sends.take(|_| true)), expected);
-        }
-    }
-
-    #[test]
-    fn a_waiting_request_follows_the_new_connection_of_its_dialog() {
-        let bye = "BYE sip:a@b SIP/2.0\r\nVia: SIP/2.0/TCP h;branch=z9hG4bK1\r\nFrom: <sip:a@b>;tag=1\r\n\
-            To: <sip:c@d>;tag=2\r\nCall-ID: x\r\nCSeq: 1 BYE\r\nContent-Length: 0\r\n\r\n";
-        for (call_id, local, expected) in [("x", HERE, 9), ("y", HERE, 0), ("x", THERE, 0)] {
-            let mut sends = held(&[(HERE, bye)]);
-            sends.follow(
-                call_id.as_bytes(),
-                Flow {
-                    connection: 9,
-                    ..flow(local)
-                },
-                true,
-            );
-            assert_eq!(sends.take(|_| true)[0].flow.connection, expected);
         }
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod client_certificate;
 pub(crate) mod client_request;
 pub(crate) mod connection_calls;
 pub(crate) mod context;
+pub(crate) mod dialog_connections;
 pub(crate) mod expiring_addresses;
 pub(crate) mod failed_hosts;
 pub(crate) mod forwarding;

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use call::{CallId, Flow, NodeId, PeerSource, route};
-use sip::{Framing, Message};
+use sip::{Framing, Message, Method};
 use transport::{Counters, Outbox, Peer, SendObserver, Streams};
 use trunk::Transport;
 use trunk::settings::Nat;
 
 use crate::lock;
+use crate::sip::dialog_connections::{DialogConnections, DialogEnds};
 use crate::sip::forwarding::Forwarding;
 use crate::sip::held_sends::{HeldMessage, HeldSends, Owner};
 use crate::sip::unanswered::{Lost, Unanswered};
@@ -25,6 +26,8 @@ const CHECKS_MAX: u32 = CHECKS;
 /// The longest wait for the connections of a home to close, and the interval at which that is checked.
 const CLOSE_MAX: Duration = Duration::from_millis(500);
 const CLOSE_POLL: Duration = Duration::from_millis(1);
+/// The time in which a call of this node reads a request, and so learns of its connection.
+const READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// Sends all messages of a node.
 pub(crate) struct TransportLayer {
@@ -40,6 +43,7 @@ pub(crate) struct TransportLayer {
     /// Messages for streams that wait for a lease or for their address.
     held: Mutex<HeldSends>,
     unanswered: Mutex<Unanswered>,
+    dialog_connections: Mutex<DialogConnections>,
     /// The unanswered requests that another node was to write to a connection.
     forwarded: Mutex<Unanswered>,
     /// Whether a home's address comes to this machine only after its calls.
@@ -87,6 +91,7 @@ impl TransportLayer {
             site: site.clone(),
             held: Mutex::default(),
             unanswered: Mutex::default(),
+            dialog_connections: Mutex::default(),
             forwarded: Mutex::default(),
             loopback: OnceLock::new(),
             moves_addresses: site.world.addresses.is_some(),
@@ -283,24 +288,72 @@ impl TransportLayer {
         failed
     }
 
-    /// The peer of a call has sent a request along `flow`. The requests of its dialog that are held, or unanswered on an
-    /// older connection, take that connection.
+    /// The peer of a call has sent a request along `flow`. The requests of its dialog take that connection: those that
+    /// are unanswered on an older one, those that wait for a new one, and later ones.
     pub(crate) fn follow_dialog(&self, call: CallId, flow: Flow, request: &Message<'_>) {
         if !flow.is_reliable() {
             return;
         }
         let call_id = request.call_id().unwrap_or_default();
-        lock(&self.held).follow(call_id, flow, self.lease.may_send_from(flow.local));
-        let may_move = |old: Flow| {
-            // Only the call knows whether an inbound TLS connection may replace one that we have opened.
-            let is_allowed =
-                flow.transport == Transport::Tcp || self.streams.is_inbound(old.connection);
-            is_allowed && old.has_same_ends(flow)
-        };
-        let requests = lock(&self.unanswered).superseded(call, call_id, flow, may_move);
+        // A call does not follow an ACK either.
+        let is_ack = request.method() == Some(Method::Ack);
+        if !is_ack {
+            let dialog = DialogEnds::new(call, self.site.secret.digest(&[call_id]), flow);
+            lock(&self.dialog_connections).insert(self.site.now(), dialog, flow.connection);
+        }
+        let may_move = |old: Flow| old.has_same_ends(flow) && self.may_leave(old);
+        let mut requests = lock(&self.unanswered).superseded(call, call_id, flow, may_move);
+        if !is_ack
+            && self.may_leave(Flow {
+                connection: 0,
+                ..flow
+            })
+        {
+            let is_of_dialog = |bytes: &[u8]| dialog_of(bytes) == Some((call, call_id));
+            for waiting in self.streams.withdraw(peer(flow), is_of_dialog) {
+                if !requests.contains(&waiting) {
+                    requests.push(waiting);
+                }
+            }
+        }
         for bytes in requests {
             self.send(flow, bytes);
         }
+    }
+
+    /// Whether a request for this flow may take a connection that its peer has opened.
+    fn may_leave(&self, flow: Flow) -> bool {
+        if flow.transport == Transport::Tcp
+            || flow.connection == Flow::INBOUND
+            || self.streams.is_inbound(flow.connection)
+        {
+            return true;
+        }
+        self.homes.at(flow.local).is_some_and(|home| {
+            home.context()
+                .resources
+                .reuses_inbound(flow.remote, flow.local.port())
+        })
+    }
+
+    /// The flow for a request whose peer has continued the dialog on a newer connection.
+    fn newer_flow(&self, flow: Flow, bytes: &[u8]) -> Option<Flow> {
+        if lock(&self.dialog_connections).is_empty() {
+            return None;
+        }
+        let (call, call_id) = dialog_of(bytes)?;
+        let dialog = DialogEnds::new(call, self.site.secret.digest(&[call_id]), flow);
+        let connection = lock(&self.dialog_connections).get(dialog)?;
+        let usual = if self.streams.is_open(flow.connection) {
+            Some(flow.connection)
+        } else {
+            self.streams
+                .between(flow.local, flow.remote)
+                .first()
+                .copied()
+        };
+        let is_newer = usual <= Some(connection) && self.streams.is_open(connection);
+        (is_newer && self.may_leave(flow)).then_some(Flow { connection, ..flow })
     }
 
     /// Forgets the requests whose transactions have timed out.
@@ -308,6 +361,12 @@ impl TransportLayer {
         lock(&self.unanswered).expire(self.site.now());
         lock(&self.forwarded).expire(self.site.now());
         self.forwarding.expire();
+        let has_held = !lock(&self.held).is_empty();
+        lock(&self.dialog_connections).retain(|dialog, used_at| {
+            has_held
+                || self.site.now().since(used_at) < READ_WITHIN
+                || self.forwarding.node_of(dialog.call).is_some()
+        });
     }
 
     /// Protects the connection of a received message from eviction, if that message belongs to an emergency call.
@@ -337,6 +396,7 @@ impl TransportLayer {
     }
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
+        let flow = self.newer_flow(flow, &bytes).unwrap_or(flow);
         if let Some((node, registered)) = self.connection_elsewhere(flow, &bytes) {
             if node == self.site.cluster.node() {
                 return self.streams.send(peer(registered), bytes);
@@ -394,7 +454,10 @@ impl TransportLayer {
             Transport::Udp => {
                 self.outbox.send_unleased(flow.local, flow.remote, bytes);
             }
-            Transport::Tcp | Transport::Tls => self.streams.send(peer(flow), bytes),
+            Transport::Tcp | Transport::Tls => {
+                let flow = self.newer_flow(flow, &bytes).unwrap_or(flow);
+                self.streams.send(peer(flow), bytes);
+            }
         }
     }
 
@@ -478,6 +541,15 @@ impl TransportLayer {
 }
 
 const _: () = assert!(Flow::INBOUND == Peer::INBOUND);
+
+/// The call and the Call-ID of a request of ours.
+fn dialog_of(bytes: &[u8]) -> Option<(CallId, &[u8])> {
+    if bytes.starts_with(b"SIP/") {
+        return None;
+    }
+    let request = Message::parse(bytes, Framing::Stream).ok()?;
+    Some((route::response(&request)?, request.call_id().ok()?))
+}
 
 /// Converts a connection to a call's flow.
 pub(crate) fn flow(peer: Peer) -> Flow {

@@ -191,6 +191,15 @@ impl Resources {
             .any(|(candidate, _)| !candidate.settings().tls.peer_names.is_empty())
     }
 
+    /// Whether this source is admitted over TLS, and only by parties with `tls.reuse_inbound`.
+    pub fn reuses_inbound(&self, source: SocketAddr, local_port: u16) -> bool {
+        let found = self.candidates(source, Transport::Tls, local_port);
+        !found.is_empty()
+            && found
+                .iter()
+                .all(|(candidate, _)| candidate.settings().tls.reuse_inbound)
+    }
+
     /// The host names of the trunks or gateways at an address, one of which their certificate may have.
     pub fn names_at(&self, address: IpAddr) -> Vec<String> {
         self.index.sources.names_at(address)
