@@ -350,6 +350,9 @@ impl Call {
         // The transport sends an INVITE again that has no response at all.
         let is_ringing = dialer.open_attempt().is_some()
             && dialer.has_response()
+            && !dialer
+                .invite()
+                .is_some_and(|invite| invite.client().is_final())
             && check.attempt == self.cx.attempts();
         let is_cancelled = self
             .invitation
@@ -361,13 +364,25 @@ impl Call {
         if matches!(check.next, Next::Send(at) if now < at) {
             return Some(check);
         }
+        // While this node was stalled, the callee's silence proves nothing.
+        let was_stalled = matches!(check.next, Next::Send(at) if now.since(at) > REPEAT_INTERVAL);
+        let deadline = match check.deadline {
+            Some(deadline) if !was_stalled => deadline,
+            _ => now + UNREACHABLE_MAX,
+        };
+        if now >= deadline + REPEAT_INTERVAL {
+            // Even the last copy has no response, so an answer would not arrive either.
+            if self.dialer.as_mut()?.request_redial() {
+                self.attempt_failed(408, None);
+            }
+            return None;
+        }
         self.follow_ringing_binding(Side::Egress);
         let invite = self.dialer.as_ref()?.invite()?;
         self.cx
             .send(invite.flow(), invite.message().bytes().clone());
         // A callee that has not noticed the loss yet sends its response into the old connection.
-        let deadline = check.deadline.unwrap_or(now + UNREACHABLE_MAX);
-        (now < deadline).then_some(RingingCheck {
+        Some(RingingCheck {
             next: Next::Send(now + REPEAT_INTERVAL),
             deadline: Some(deadline),
             ..check

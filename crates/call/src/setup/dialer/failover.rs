@@ -81,6 +81,7 @@ impl Dialer {
         if self.hunt.is_some_and(|hunt| hunt.is_over(cx.now())) {
             next.from_target = u16::MAX;
         } else if !self.retries(cx, media, failure.view().as_ref())
+            && !self.redials(cx, &mut next)
             && !self.tries_next_host(failure.status, failure.response.is_some(), has_rung)
             && !self.tries_former_source(cx, media, &failure, has_rung, &mut next)
         {

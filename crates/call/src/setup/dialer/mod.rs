@@ -7,6 +7,7 @@ mod host_failover;
 mod http_lookup;
 pub(crate) mod hunt;
 mod invite;
+mod redial;
 mod screening;
 mod timers;
 
@@ -32,6 +33,7 @@ use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::dialer::hunt::Hunt;
+use crate::setup::dialer::redial::Redial;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::reject;
@@ -67,6 +69,7 @@ pub(crate) struct Dialer {
     /// The current target's challenge, which its INVITE answers.
     challenge: Option<Box<Challenged>>,
     hosts: HostFailover,
+    redial: Redial,
     /// While a target is tried from its former source: how it has failed before.
     first_failure: Option<Failure>,
     /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
@@ -152,6 +155,7 @@ impl Dialer {
             session_expires: None,
             challenge: None,
             hosts: HostFailover::default(),
+            redial: Redial::Unused,
             first_failure: None,
             located: None,
             deprioritized: SmallVec::new(),
