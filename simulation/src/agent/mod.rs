@@ -32,6 +32,7 @@ pub(crate) use nat::MAPPED_PORT;
 use nat::Nat;
 pub use registrar::Registrar;
 pub use text::Text;
+pub use transactions::InviteCopies;
 use transactions::Transactions;
 
 /// A user agent at one address.
@@ -46,6 +47,8 @@ pub struct Agent {
     pub account: Option<(String, String)>,
     /// Methods that it answers with 200 by itself. OPTIONS is that outside a dialog, `OPTIONS in a dialog` inside.
     pub automatic: Vec<&'static str>,
+    /// What it does with the copy of an INVITE on a stream.
+    pub invite_copies: InviteCopies,
     /// The media of its new dialogs.
     pub profile: Profile,
     /// The host of their media, if it is not that of its SIP.
@@ -84,6 +87,7 @@ impl Agent {
             usual: Vec::new(),
             account: None,
             automatic: vec!["OPTIONS", "OPTIONS in a dialog"],
+            invite_copies: InviteCopies::default(),
             profile: Profile::default(),
             last_probe: None,
             dialogs: Vec::new(),
@@ -229,8 +233,15 @@ impl Agent {
             }
             return;
         }
-        if self.transactions.absorb(&mut self.link, &message) {
-            if let Some(index) = known {
+        let copies = if message.hop.connection.is_some() && message.name() == "INVITE" {
+            self.invite_copies
+        } else {
+            InviteCopies::Followed
+        };
+        if self.transactions.absorb(&mut self.link, &message, copies) {
+            if let Some(index) = known
+                && copies == InviteCopies::Followed
+            {
                 self.dialogs[index].follow_retransmission(&message);
             }
             return;

@@ -9,6 +9,18 @@ use machine::Instant;
 use super::link::Link;
 use super::message::Message;
 
+/// What an agent does with the copy of an INVITE, which may arrive on another connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum InviteCopies {
+    /// The last response is repeated there, and later ones go there too.
+    #[default]
+    Followed,
+    /// The last response is repeated there. Later ones go to the source of the first INVITE, as in Sofia-SIP.
+    Answered,
+    /// Nothing is sent there.
+    Ignored,
+}
+
 #[derive(Default)]
 pub(super) struct Transactions {
     /// The received messages, each with its last reply.
@@ -85,13 +97,20 @@ impl Transactions {
     }
 
     /// Returns whether a message is a retransmission, and repeats its reply if so.
-    pub(super) fn absorb(&mut self, link: &mut Link, message: &Message) -> bool {
+    pub(super) fn absorb(
+        &mut self,
+        link: &mut Link,
+        message: &Message,
+        copies: InviteCopies,
+    ) -> bool {
         let key = key(message);
         let Some(reply) = self.seen.get(&key) else {
             self.seen.insert(key, None);
             return false;
         };
-        if let Some(reply) = reply {
+        if let Some(reply) = reply
+            && copies != InviteCopies::Ignored
+        {
             link.send(message.hop, &reply.text);
         }
         true

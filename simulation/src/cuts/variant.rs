@@ -95,7 +95,7 @@ fn use_tcp(plan: &mut Plan) {
             &mut tenant.carrier,
             &mut tenant.second_carrier,
         ] {
-            party.0.insert(Feature::Tcp);
+            party.0.extend([Feature::Tcp, Feature::Sofia]);
         }
     }
 }

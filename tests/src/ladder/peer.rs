@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use simulation::agent::{Agent, Message, Registrar};
+use simulation::agent::{Agent, InviteCopies, Message, Registrar};
 use trunk::Transport;
 
 use super::draft::Draft;
@@ -106,6 +106,11 @@ impl<'a> Peer<'a> {
     /// The messages that it has not admitted because of their source.
     pub fn not_admitted(self) -> Vec<Message> {
         self.agent(|agent| agent.not_admitted.clone())
+    }
+
+    /// Treats the copies of an INVITE on a stream in this way.
+    pub fn with_invite_copies(self, copies: InviteCopies) -> Self {
+        self.change(|agent| agent.invite_copies = copies)
     }
 
     /// Closes its connections.

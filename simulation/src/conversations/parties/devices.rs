@@ -7,7 +7,7 @@ use std::sync::Arc;
 use env::AudioCodec;
 use trunk::{Transport, Word as _};
 
-use crate::agent::{Agent, Profile, Registrar};
+use crate::agent::{Agent, InviteCopies, Profile, Registrar};
 use crate::conversations::script::{Feature, Features, TenantScript};
 use crate::deployment::{Network, TLS_PORT};
 use crate::plan::DOMAIN;
@@ -161,6 +161,9 @@ impl Devices {
                 is_holding: false,
                 varies_names: true,
             };
+            if features.has(Feature::Sofia) {
+                agent.invite_copies = InviteCopies::Answered;
+            }
             if features.has(Feature::BehindNat) {
                 agent.move_behind_nat();
             }

@@ -51,6 +51,9 @@ pub(crate) fn draw(plan: &mut Plan, is_service: bool) {
     for tenant in &mut tenants {
         generator.check_dialogs(tenant);
     }
+    for tenant in &mut tenants {
+        generator.choose_stacks(tenant);
+    }
     plan.tenants = tenants;
     plan.outages = outages;
     plan.neighbours = crate::conversations::neighbours::draw(plan);
@@ -77,7 +80,7 @@ impl Generator<'_> {
                 Feature::Nat => deployment.nat,
                 // It depends on the conversations: see `check_dialogs`.
                 Feature::DialogCheck => return false,
-                Feature::SecondAccount => return false,
+                Feature::SecondAccount | Feature::Sofia => return false,
                 _ => true,
             };
             self.rng.below(100) >= off_percent && is_available
@@ -100,6 +103,20 @@ impl Generator<'_> {
             second_carrier,
             paid_legs: None,
             conversations: Vec::new(),
+        }
+    }
+
+    /// Draws which of the parties on streams respond as Sofia-SIP does.
+    fn choose_stacks(&mut self, tenant: &mut TenantScript) {
+        let sofia = Features([Feature::Sofia].into());
+        for party in [
+            &mut tenant.trunk,
+            &mut tenant.carrier,
+            &mut tenant.second_carrier,
+        ] {
+            if party.has_any(&[Feature::Tcp, Feature::Tls, Feature::Srtp]) {
+                party.0.extend(sofia.draw(&mut self.rng, &[Scope::Party]).0);
+            }
         }
     }
 

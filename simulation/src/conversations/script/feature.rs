@@ -48,6 +48,8 @@ features! {
     Outage = ("outage", World, 0),
     /// SIP over TCP.
     Tcp = ("tcp", Party, 20),
+    /// On a stream, each new response goes to the source of the first INVITE, as in Sofia-SIP.
+    Sofia = ("sofia", Party, 50),
     /// SIP over TLS.
     Tls = ("tls", Party, 15),
     /// SIP over TLS, and SRTP.
