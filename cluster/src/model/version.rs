@@ -174,6 +174,8 @@ gates! {
         assumes_emergency_numbers,
         /// Whether peers without session timers are checked by OPTIONS.
         checks_dialogs,
+        /// Whether a pending re-INVITE has the CSeq with which it is passed on.
+        records_far_cseq,
         /// Whether a tariff can keep separate options for amendments, and the sources of copied rates.
         keeps_amendment_options_and_copies,
         /// Whether the calendar notes the terms that ended before their report.
@@ -204,6 +206,7 @@ impl Version {
             records_moves: self.records_moves(),
             has_ratings: self.has_ratings(),
             records_reinvites: self.records_reinvites(),
+            records_far_cseq: self.records_far_cseq(),
             restricts_targets: self.restricts_targets(),
             separates_tenants: self.separates_tenants(),
             records_events: self.records_events(),

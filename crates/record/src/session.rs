@@ -78,4 +78,7 @@ pub struct PendingInvite {
     /// The request.
     #[serde(index = 3)]
     pub request: Bytes,
+    /// The CSeq with which it is passed on, if the other leg is on a stream. Since version 17.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub far_cseq: Option<u32>,
 }

@@ -562,6 +562,7 @@ impl Call {
         self.connect_placed();
         self.run(|runner| runner.drive());
         self.run_ringing_checks();
+        pending_invite::acknowledge_inherited(&mut self.dialogs, &mut self.cx, &self.media);
         self.drive_waiting_join();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
         self.inherit_pause_of_new_leg();

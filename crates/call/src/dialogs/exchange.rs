@@ -122,6 +122,8 @@ pub(crate) struct Exchange {
 pub(super) struct Inherited {
     pub(super) retries: u8,
     pub(super) retry_at: Option<Instant>,
+    /// The CSeq of the previous owner's, until that is acknowledged.
+    pub(super) far_cseq: Option<u32>,
 }
 
 /// The step of an exchange that is being committed.

@@ -12,7 +12,7 @@ use sip::{Framing, Message, Method, OwnedMessage};
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::Incoming;
+use crate::dialogs::exchange::{Incoming, Inherited};
 use crate::media::Media;
 use crate::wire::description::description;
 
@@ -26,10 +26,18 @@ pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut CallContext, index: usize)
         .received
         .as_ref()
         .expect("only a received request is passed on");
+    let far_cseq = match dialogs.legs.get(received.side.other()) {
+        Some(far) if far.flow.is_reliable() && cx.context().features().records_far_cseq => {
+            let mut numbers = far.dialog.state().cseq;
+            numbers.take().ok()
+        }
+        _ => None,
+    };
     let pending = PendingInvite {
         side: received.side,
         flow: received.flow,
         request: received.request.bytes().clone(),
+        far_cseq,
     };
     dialogs.pending_invite = Some(exchange.number);
     cx.propose(
@@ -98,7 +106,10 @@ pub(crate) fn resume(
         .exchanges
         .get_mut(index)
         .expect("it was just opened");
-    exchange.inherited = Some(Box::default());
+    exchange.inherited = Some(Box::new(Inherited {
+        far_cseq: pending.far_cseq,
+        ..Inherited::default()
+    }));
     dialogs.pending_invite = Some(exchange.number);
     if !needs_other_leg {
         exchange.answer = local_sdp.clone();
@@ -131,6 +142,29 @@ pub(super) fn schedule_retry(
     inherited.retries += 1;
     inherited.retry_at = Some(cx.now() + RETRY * u32::from(inherited.retries));
     true
+}
+
+/// Acknowledges the previous owner's re-INVITE, once the far leg is known to have completed it. On a stream, the copies
+/// of its 2xx may not reach us (`response_poll`), and the peer would end the call after 64·T1.
+pub(crate) fn acknowledge_inherited(
+    dialogs: &mut Dialogs,
+    cx: &mut CallContext,
+    media: &Media,
+) -> Option<()> {
+    let index = dialogs.exchanges.find(dialogs.pending_invite?)?;
+    let exchange = dialogs.exchanges.get_mut(index)?;
+    if exchange.is_unanswered() {
+        return None;
+    }
+    let cseq = exchange.inherited.as_mut()?.far_cseq.take()?;
+    let received = exchange.received.as_ref()?;
+    let far = dialogs.legs.get(received.side.other())?;
+    let answer = match description(&received.request.view()) {
+        Some(_) => Bytes::new(),
+        None => media.ours(far.side()),
+    };
+    far.send_ack(cx, far.flow, cseq, &answer);
+    Some(())
 }
 
 /// Sends a retry that is due.

@@ -17,6 +17,8 @@ pub struct Features {
     pub has_ratings: bool,
     /// A pending re-INVITE is recorded.
     pub records_reinvites: bool,
+    /// So is the CSeq with which it is passed on.
+    pub records_far_cseq: bool,
     /// A target that a tenant has named is marked as such.
     pub restricts_targets: bool,
     /// A call records for which tenants it is paused, and whose its events and orders are.
@@ -46,6 +48,7 @@ impl Features {
         records_moves: true,
         has_ratings: true,
         records_reinvites: true,
+        records_far_cseq: true,
         restricts_targets: true,
         separates_tenants: true,
         records_events: true,
