@@ -7,6 +7,8 @@ use machine::Instant;
 use super::{Context, Conversation};
 use crate::agent::Message;
 use crate::conversations::oracle::FLOW;
+use crate::conversations::parties::Device;
+use crate::conversations::script::Feature;
 use crate::invariants::Exception;
 use crate::plan::node_at;
 
@@ -35,10 +37,17 @@ pub(in crate::conversations) fn judge_source(
     conversation.verdict.fail_unless(exception, FLOW, found);
 }
 
-/// Notes when a node stops serving whose own address is the only one that the peer of a leg admits.
+/// Notes when a node stops serving whose own address is the only one that the peer of a leg admits, or when a PBX
+/// behind NAT has lost its connection and can't register again, because its trunk is deleted.
 pub(super) fn note_stranded_legs(conversation: &mut Conversation, cx: &Context<'_>) {
+    let is_locked_out = cx.flows_lost[Device::Pbx as usize] == Some(cx.now)
+        && cx.operator.may_have_applied(&[Feature::Delete], cx.now);
     for leg in conversation.legs.iter().filter(|leg| leg.phone.is_live()) {
         let agent = &cx.devices[leg.phone.device];
+        if is_locked_out && leg.phone.device == Device::Pbx && agent.checks_source(leg.phone.dialog)
+        {
+            conversation.stranded_at.get_or_insert(cx.now);
+        }
         let address = agent.dialogs[leg.phone.dialog].next_hop().ip();
         if agent.checks_source(leg.phone.dialog) && node_at(address).is_some() {
             let node = cx.members.running_at(address);
