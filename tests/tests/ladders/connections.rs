@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use node::HomeNetwork;
+use simulation::agent::InviteCopies;
 use tests::ladder::{Ladder, Peer};
 
 const OURS: &str = "+31201234567";
 const FAR: &str = "+493012345678";
+const HOLD: &str = "m=audio PORT RTP/AVP 8\na=sendonly";
 const PARTIES: &str = "
 [[trunk]]
 name = 'pbx'
@@ -368,4 +370,146 @@ fn the_tls_name_of_a_home_is_its_contact_over_tls_alone() {
     b.last().lacks("sip.example.net:");
     let contact = a.receives(200).last().header("Contact").to_owned();
     assert!(contact.contains("sip.example.net:443"), "{contact}");
+}
+
+/// A PBX on TCP that sends its new responses to the source of the first INVITE, and a carrier on UDP.
+fn sofia_peers(ladder: &Ladder) -> [Peer<'_>; 2] {
+    [
+        ladder
+            .tcp("192.0.2.1")
+            .with_invite_copies(InviteCopies::Answered),
+        ladder.udp("198.51.100.1"),
+    ]
+}
+
+fn end_connection(ladder: &Ladder, peer: Peer<'_>, is_takeover: bool) {
+    if is_takeover {
+        ladder.take_over();
+    } else {
+        ladder.wait(Duration::from_millis(200));
+        peer.disconnects();
+    }
+}
+
+#[test]
+fn a_final_response_is_fetched_long_after_the_end_of_its_connection() {
+    for (is_takeover, status) in [(false, 200), (true, 200), (true, 486)] {
+        let ladder = Ladder::new(1, PARTIES);
+        let [pbx, carrier] = sofia_peers(&ladder);
+        let a = carrier.calls(OURS);
+        let b = pbx.is_called().responds(180);
+        a.receives(180);
+        end_connection(&ladder, pbx, is_takeover);
+        a.receives_nothing(20);
+        b.responds(status);
+        a.within(2).receives(status);
+    }
+}
+
+#[test]
+fn an_answer_without_a_connection_that_crosses_the_cancel_gets_a_bye() {
+    let ladder = Ladder::new(1, PARTIES);
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let b = pbx.is_called().responds(180);
+    a.receives(180);
+    end_connection(&ladder, pbx, false);
+    b.responds(200);
+    a.sends("CANCEL").receives(200).receives(487);
+    b.receives("CANCEL").responds(481);
+    b.within(2).receives("ACK").receives("BYE").responds(200);
+}
+
+#[test]
+fn the_response_to_our_reinvite_is_fetched_after_the_end_of_its_connection() {
+    let ladder = Ladder::new(1, PARTIES);
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let b = pbx.answers(a);
+    a.request("INVITE").media(HOLD).send();
+    b.receives("INVITE").responds(100);
+    end_connection(&ladder, pbx, false);
+    ladder.wait(Duration::from_secs(5));
+    b.responds(200);
+    a.within(2).receives(200);
+}
+
+#[test]
+fn a_successor_acknowledges_the_reinvite_of_its_predecessor() {
+    let ladder = Ladder::new(1, PARTIES);
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let b = pbx.answers(a);
+    a.request("INVITE").media(HOLD).send();
+    b.receives("INVITE").with("CSeq: 2 INVITE").responds(100);
+    ladder.wait(Duration::from_millis(200));
+    ladder.kill(ladder.holder());
+    b.responds(200);
+    b.within(3).receives("INVITE").answers(a);
+    b.receives("ACK").with("CSeq: 2 ACK");
+}
+
+#[test]
+fn the_response_to_a_hold_waits_for_a_pbx_behind_nat() {
+    for (is_takeover, method, status) in [
+        (true, "INVITE", 200),
+        (false, "INVITE", 488),
+        (false, "UPDATE", 200),
+    ] {
+        let ladder = Ladder::new(1, REGISTERING);
+        let pbx = ladder
+            .tcp("192.0.2.1")
+            .account("office", "a long secret")
+            .behind_nat()
+            .registered();
+        let a = pbx.calls(FAR);
+        let b = ladder.udp("198.51.100.1").answers(a);
+        a.request(method).media(HOLD).send();
+        b.receives(method).responds(100);
+        end_connection(&ladder, pbx, is_takeover);
+        if is_takeover {
+            b.receives(method);
+        }
+        b.responds(status);
+        a.receives_nothing(if method == "INVITE" { 40 } else { 10 });
+        pbx.registered();
+        a.within(1).receives(status);
+    }
+}
+
+#[test]
+fn a_refusal_reaches_a_caller_behind_nat_that_has_registered_again() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let pbx = ladder
+        .tcp("192.0.2.1")
+        .account("office", "a long secret")
+        .behind_nat()
+        .registered();
+    let a = pbx.calls(FAR);
+    let b = ladder.udp("198.51.100.1").is_called().responds(180);
+    a.receives(180);
+    pbx.disconnects();
+    b.responds(486);
+    a.receives_nothing(10);
+    pbx.registered();
+    a.within(3).receives(486);
+}
+
+#[test]
+fn a_ringing_callee_that_stays_silent_after_a_takeover_is_called_anew() {
+    let ladder = Ladder::new(1, PARTIES);
+    let pbx = ladder
+        .tcp("192.0.2.1")
+        .with_invite_copies(InviteCopies::Ignored);
+    let a = ladder.udp("198.51.100.1").calls(OURS);
+    let first = pbx.is_called().responds(180);
+    a.receives(180);
+    ladder.take_over();
+    first.receives_nothing(5).within(6).receives("CANCEL");
+    let second = pbx.answers(a);
+    assert_ne!(
+        first.first().header("Call-ID"),
+        second.first().header("Call-ID")
+    );
+    a.talks_with(second).hangs_up_on(second);
 }
