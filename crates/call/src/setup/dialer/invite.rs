@@ -238,9 +238,12 @@ impl Dialer {
             return Some(DialerEvent::Failed(503));
         };
         cx.store_credentials(target, challenge, &invite.view());
-        // A stream connection to this address closed with the previous owner: resend the INVITE to get a response.
-        let client = if is_ringing && !flow.is_reliable() {
-            InviteClient::proceed(cx.times(), false, bytes)
+        let client = if is_ringing {
+            if flow.is_reliable() {
+                // Its connection has closed with the previous owner, so only a copy gets a response.
+                cx.send(flow, bytes.clone());
+            }
+            InviteClient::proceed(cx.times(), flow.is_reliable(), bytes)
         } else {
             InviteClient::start(cx.now(), cx.times(), flow.is_reliable(), bytes)
         };
