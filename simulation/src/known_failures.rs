@@ -93,30 +93,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::TcpHalfOpen],
     },
     KnownFailure {
-        name: "options-overtaken-by-reinvite",
-        plans: &["options-overtaken-by-reinvite"],
-        invariant: "I-12",
-        texts: &["call #999", "OPTIONS has CSeq"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "bye-waits-for-lease",
-        plans: &["bye-waits-for-lease"],
-        invariant: "I-19",
-        texts: &["sends BYE", "is newer; the request had waited for a lease"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "forwarded-leg-keeps-connection",
-        plans: &["forwarded-leg-keeps-connection"],
-        invariant: "I-19",
-        texts: &["call #999", "is newer; it sends for another node's call"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
         name: "bye-lost-in-restarts",
         plans: &["bye-lost-in-restarts"],
         invariant: "I-44",
@@ -168,14 +144,6 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["a second answer was left up [ended-in-takeover]|a second fork without a BYE"],
         circumstances: &[],
         faults: &[Kind::Crash],
-    },
-    KnownFailure {
-        name: "answer-lost-with-connection",
-        plans: &["answer-lost-with-connection"],
-        invariant: "I-83",
-        texts: &["call #999", "has no ACK for its 2xx"],
-        circumstances: &["tcp-or-tls"],
-        faults: &[Kind::Crash, Kind::Isolation, Kind::DrainAndResume],
     },
 ];
 
