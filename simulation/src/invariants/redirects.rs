@@ -32,6 +32,8 @@ pub struct Redirected {
     signs: bool,
     /// The gateways' targets, without scheme and user.
     gateways: BTreeSet<String>,
+    /// That of the gateway with a rate limit. No redirect leads a call back to a target that it has skipped.
+    limited_gateway: Option<String>,
     /// The calls to the PBX that registers. They go to its Contact, and it redirects none.
     to_desk: BTreeSet<u32>,
     calls: BTreeMap<u32, Chain>,
@@ -285,6 +287,10 @@ impl Redirected {
         let is_to_desk = |number: &u32| {
             plan.desk().is_some() && is_for_desk(*number) && !plan.variety.is_emergency(*number)
         };
+        let rate_limit = plan
+            .limits
+            .gateway_per_second
+            .or(plan.limits.gateway_per_minute);
         Redirected {
             effects,
             to_desk: plan
@@ -305,6 +311,7 @@ impl Redirected {
                 .variety
                 .redirects
                 .is_some_and(|redirects| redirects.signs),
+            limited_gateway: rate_limit.and(gateways.clone().next()),
             gateways: gateways.collect(),
             calls: BTreeMap::new(),
             parties: BTreeMap::new(),
@@ -349,7 +356,8 @@ impl Redirected {
         let is_redirected = self
             .calls
             .get(&number)
-            .is_some_and(|chain| chain.wanted(max_hops).is_some());
+            .and_then(|chain| chain.wanted(max_hops))
+            .is_some_and(|wanted| wanted.rsplit('@').next() != self.limited_gateway.as_deref());
         let is_decision = matches!(
             message.start,
             Start::Request("INVITE") | Start::Response(480)
