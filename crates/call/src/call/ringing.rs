@@ -522,6 +522,7 @@ impl Call {
         if early.answered != Answered::Success {
             return Ok(());
         }
+        dialogs.refuse_held_offers(cx);
         let is_outdated = media.is_offer_outdated();
         let caller_has_answer = dialogs
             .early()

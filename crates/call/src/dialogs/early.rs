@@ -92,6 +92,30 @@ impl Dialogs {
             .find(Side::Ingress, &exchange.received.as_ref()?.request.view())
     }
 
+    /// The exchange of a callee's UPDATE whose offer waits for the caller's PRACK.
+    pub fn held_offer(&self, fork: usize) -> Option<usize> {
+        let callee = self.early.get(Side::Egress, fork)?;
+        self.exchanges.iter().position(|exchange| {
+            exchange.kind == Kind::Update
+                && exchange.is_unanswered()
+                && exchange.sent.is_none()
+                && matches!(exchange.step, Step::Open)
+                && exchange
+                    .received
+                    .as_ref()
+                    .is_some_and(|received| callee.owns(&received.request.view()))
+        })
+    }
+
+    /// Refuses those offers, because the early dialogs end.
+    pub fn refuse_held_offers(&mut self, cx: &mut CallContext) {
+        for fork in 0..self.early.len() {
+            if let Some(index) = self.held_offer(fork) {
+                self.respond_with(cx, index, 491);
+            }
+        }
+    }
+
     /// A new owner may have no CSeq yet; then there is no request.
     fn start_early(
         &mut self,

@@ -248,9 +248,12 @@ impl Ringing<'_> {
         Some(())
     }
 
-    /// If an exchange is a PRACK that is answered, commits the 18x that waited for it, and gives the 2xx that did.
+    /// If an exchange is a PRACK that is answered, passes on the offer and the 18x that waited for it, and gives the 2xx that did.
     pub fn release(&mut self, index: usize) -> Option<(OwnedMessage, Flow)> {
         let fork = self.dialogs.answered_prack(index)?;
+        if let Some(update) = self.dialogs.held_offer(fork) {
+            self.offer(update, fork);
+        }
         let mut held = None;
         self.media
             .change_session(fork, |session| held = session.held.take());

@@ -169,6 +169,16 @@ impl Ringing<'_> {
         if !may_update {
             return self.answer_here(index, fork);
         }
+        // RFC 3311 §5.1: until its PRACK, the caller may lack the answer to its own offer. `release` continues then.
+        if far == Side::Ingress
+            && !self
+                .dialogs
+                .early()
+                .get(far, fork)
+                .is_some_and(Dialog::may_answer)
+        {
+            return;
+        }
         let Some(flow) = self.flow(far) else {
             return self.answer_here(index, fork);
         };

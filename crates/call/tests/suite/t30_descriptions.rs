@@ -238,6 +238,28 @@ fn an_offer_in_an_early_update_is_passed_on_and_so_is_its_answer() {
     assert_eq!(remotes(&w), now);
 }
 
+/// RFC 3311 §5.1: the callee of a dialog makes no offer before the PRACK of its answer.
+#[test]
+fn an_offer_in_an_early_update_waits_for_the_callers_prack() {
+    for is_acknowledged in [true, false] {
+        let mut w = calling(OFFER, "Supported: 100rel\r\n");
+        let invite = invited(&mut w);
+        let early = progress(&mut w, &invite, RELIABLE, ANSWER);
+        let moved = ANSWER.replace("o=b 1 1", "o=b 1 2").replace("6000", "6300");
+        w.receive(CALLEE, &from_callee(&invite, "b1", "UPDATE", 1, &moved));
+        w.expect_silence();
+        if is_acknowledged {
+            w.receive(CALLER, &prack(&early, 2, ""));
+            w.expect(CALLER, "SIP/2.0 200");
+            w.expect(CALLER, "UPDATE");
+        } else {
+            // Another fork answers.
+            w.receive(CALLEE, &response(&invite, "200 OK", "b2", CONTACT, ANSWER));
+            assert_eq!(w.expect(CALLEE, "SIP/2.0 491").get("CSeq"), "1 UPDATE");
+        }
+    }
+}
+
 /// Control: the caller does not allow UPDATE, or responds 405. The callee is answered from the caller's last SDP.
 #[test]
 fn an_offer_in_an_early_update_is_answered_here_where_the_far_side_takes_none() {

@@ -450,6 +450,7 @@ impl Dialer {
         dialogs: &mut Dialogs,
         is_last: bool,
     ) -> Option<AbandonedInvite> {
+        dialogs.refuse_held_offers(cx);
         dialogs.clear_early();
         let account = self.target().map(AccountAt::of);
         let CurrentAttempt {
