@@ -16,6 +16,8 @@ use crate::invariants::Exception;
 pub(super) enum Restriction {
     /// The tenant or its trunk is suspended.
     Suspension,
+    /// The suspension also ends calls that ring.
+    SuspensionHangUp,
     /// The destination is on a block list.
     Block,
     /// So is the number that a failover forwards to, and the caller gets the failure of the target before it.
@@ -67,6 +69,7 @@ impl Restriction {
                 (&[403, 409, 480], "suspended:"),
                 (&[409], "may not call this target"),
             ],
+            Restriction::SuspensionHangUp => &[(&[503], "suspended")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),
@@ -142,6 +145,10 @@ impl Context<'_> {
             (
                 Restriction::Suspension,
                 has_applied(&[Feature::Suspend, Feature::SuspendHangUp, Feature::Delete]),
+            ),
+            (
+                Restriction::SuspensionHangUp,
+                has_applied(&[Feature::SuspendHangUp]),
             ),
             (Restriction::Block, has_applied(&[Feature::Block])),
             (Restriction::Deletion, has_applied(&[Feature::Delete])),
