@@ -130,6 +130,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "waiting-bye-lost-with-record",
+        plans: &["waiting-bye-lost-with-record"],
+        invariant: "I-44",
+        texts: &["the staff is not released"],
+        circumstances: &["tcp-or-tls", "ended-in-cluster", "ended-in-takeover"],
+        faults: &[Kind::TcpReset, Kind::TcpHalfOpen],
+    },
+    KnownFailure {
         name: "repeated-bye-gets-481",
         plans: &["repeated-bye-gets-481"],
         invariant: "I-8",
