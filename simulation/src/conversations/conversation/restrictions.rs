@@ -16,7 +16,7 @@ use crate::invariants::Exception;
 pub(super) enum Restriction {
     /// The tenant or its trunk is suspended.
     Suspension,
-    /// The suspension also ends calls that ring.
+    /// The suspension also ends calls that ring, and transfers with them.
     SuspensionHangUp,
     /// The destination is on a block list.
     Block,
@@ -69,7 +69,7 @@ impl Restriction {
                 (&[403, 409, 480], "suspended:"),
                 (&[409], "may not call this target"),
             ],
-            Restriction::SuspensionHangUp => &[(&[503], "suspended")],
+            Restriction::SuspensionHangUp => &[(&[487, 503], "suspended")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),
