@@ -146,6 +146,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "cancel-lost-in-failover",
+        plans: &["cancel-lost-in-failover"],
+        invariant: "I-44",
+        texts: &["an absent agent is not released"],
+        circumstances: &["rung-out-in-takeover"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "fork-left-in-takeover",
         plans: &["fork-left-in-takeover"],
         invariant: "I-8 I-83",

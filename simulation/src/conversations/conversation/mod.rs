@@ -28,6 +28,7 @@ use super::oracle::{
     AUDIO, Copies, Deadlines, Digits, ENDS, Endpoint, Expectation, REQUESTS, SERVED, Verdict,
 };
 use super::parties::{Device, Devices, Hosts, Stream};
+use super::resources::RING;
 use super::script::{Feature, Script};
 use crate::fault::Effects;
 use crate::invariants::{Exception, note_shed_transfer};
@@ -434,6 +435,7 @@ impl Conversation {
             (self.orders.is_sending_digit(), "beside-api-digit"),
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
             (self.has_ended_in_takeover(cx), "ended-in-takeover"),
+            (self.has_rung_out_in_takeover(cx), "rung-out-in-takeover"),
             (self.was_transferred_in_pause, "transferred-in-pause"),
             (
                 self.orders.has_ended_ringing_call,
@@ -486,6 +488,19 @@ impl Conversation {
             .filter_map(|leg| Some(leg.phone.ended.as_ref()?.0));
         ends.chain(self.ending_at)
             .any(|at| cx.effects.was_node_lost_near(at))
+    }
+
+    /// Whether a node was lost just as the ring timeout of an absent agent was being committed.
+    fn has_rung_out_in_takeover(&self, cx: &Context<'_>) -> bool {
+        let mut absent = self
+            .legs
+            .iter()
+            .filter(|leg| matches!(leg.role, Role::Absent(_)));
+        absent.any(|leg| {
+            let timeout = leg.phone.began + RING;
+            let loss = cx.effects.unavailability_at(timeout + REPLICATION);
+            !loss.is_empty() && timeout.since(loss.start) < REPLICATION
+        })
     }
 
     /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.
