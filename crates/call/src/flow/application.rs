@@ -394,7 +394,12 @@ impl Runner<'_> {
                 };
                 return self.dial(targets, None);
             }
-            IvrAction::Hangup(_) if self.cx.is_answered() => return Some(Next::HangUp),
+            IvrAction::Hangup(_) if self.cx.is_answered() => {
+                if self.app.ivr.lacks_steps() {
+                    self.cx.note(CdrEvent::FlowWithoutTarget);
+                }
+                return Some(Next::HangUp);
+            }
             IvrAction::Hangup(status) => {
                 return Some(Next::Refuse(LocalResponse::new(
                     status,

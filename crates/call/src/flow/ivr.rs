@@ -89,6 +89,11 @@ impl Ivr {
         )
     }
 
+    /// Whether its flow has no steps, as one that was deleted before the call was restored.
+    pub const fn lacks_steps(&self) -> bool {
+        self.steps.is_empty() && self.state.without_flow.is_none()
+    }
+
     /// Whether one of its steps is a queue.
     pub fn has_queue(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Queue(_)))
