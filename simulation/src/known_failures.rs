@@ -154,6 +154,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "forwarded-request-lost",
+        plans: &["forwarded-request-lost"],
+        invariant: "I-70",
+        texts: &["() stays at Start"],
+        circumstances: &["replaces-in-takeover"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "fork-left-in-takeover",
         plans: &["fork-left-in-takeover"],
         invariant: "I-8 I-83",

@@ -436,6 +436,10 @@ impl Conversation {
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
             (self.has_ended_in_takeover(cx), "ended-in-takeover"),
             (self.has_rung_out_in_takeover(cx), "rung-out-in-takeover"),
+            (
+                self.has_sent_replaces_in_takeover(cx),
+                "replaces-in-takeover",
+            ),
             (self.was_transferred_in_pause, "transferred-in-pause"),
             (
                 self.orders.has_ended_ringing_call,
@@ -500,6 +504,16 @@ impl Conversation {
             let timeout = leg.phone.began + RING;
             let loss = cx.effects.unavailability_at(timeout + REPLICATION);
             !loss.is_empty() && timeout.since(loss.start) < REPLICATION
+        })
+    }
+
+    /// Whether an INVITE with Replaces has no response, and was sent on a connection just as a node was lost.
+    fn has_sent_replaces_in_takeover(&self, cx: &Context<'_>) -> bool {
+        self.legs.iter().any(|leg| {
+            matches!(leg.role, Role::Staff(1..))
+                && leg.phone.is_calling()
+                && cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp
+                && cx.effects.was_node_lost_near(leg.phone.began)
         })
     }
 
