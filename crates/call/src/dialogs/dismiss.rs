@@ -105,6 +105,10 @@ impl Dialogs {
         record: &CallRecord,
     ) -> Option<()> {
         let target = record.target()?;
+        if target.flow().is_some() {
+            // A flow is reached without an INVITE.
+            return None;
+        }
         let transport = target.transport;
         let remote = target_address(target)?;
         let registered = cx.registered_local(
