@@ -167,6 +167,25 @@ impl Members {
             .find_map(|machine| machine.handle.as_ref())
     }
 
+    /// Whether this is the own address of a node that does not run, or that the others have evicted.
+    pub fn is_address_lost(&self, address: IpAddr) -> bool {
+        if crate::plan::node_at(address).is_none() {
+            return false;
+        }
+        let Some(owner) = self.running_at(address) else {
+            return true;
+        };
+        let id = owner.cluster().node();
+        let mut nodes = self
+            .machines
+            .values()
+            .filter_map(|machine| machine.handle.as_ref());
+        nodes.any(|node| {
+            let cluster = node.cluster();
+            cluster.read(|state| state.node(id).is_some_and(|entry| !entry.alive))
+        })
+    }
+
     /// The API of a node that is up.
     pub fn api(&self, node: u64) -> Option<Api> {
         let machine = self.machines.get(&node)?;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use call::Phase;
 use machine::Instant;
+use node::NodeHandle;
 
 use super::{Context, Conversation};
 use crate::agent::Message;
@@ -11,6 +13,7 @@ use crate::conversations::parties::Device;
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
 use crate::plan::node_at;
+use crate::sip_text::number_in;
 
 /// Judges a message that a NAT has dropped, or a carrier has refused, because of its source.
 pub(in crate::conversations) fn judge_source(
@@ -55,6 +58,32 @@ pub(super) fn note_stranded_legs(conversation: &mut Conversation, cx: &Context<'
                 conversation.stranded_at.get_or_insert(cx.now);
             }
         }
+    }
+}
+
+/// Records that the INVITE of a transfer was open at a node's own address when that was lost. It does not pass the network.
+pub(super) fn note_lost_internal_invite(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+    node: &NodeHandle,
+) {
+    let number = conversation.call_number();
+    let address = node.cluster().read(|state| {
+        let record = state.calls().find(|record| {
+            let facts = &record.admit.facts;
+            record.admit.ingress.is_internal()
+                && matches!(record.phase, Phase::Ringing { .. })
+                && [&facts.from, &facts.to]
+                    .iter()
+                    .any(|party| number_in(party.as_bytes()) == Some(number))
+        });
+        record.map(|record| record.admit.ingress.local.ip())
+    });
+    if address.is_some_and(|address| cx.members.is_address_lost(address))
+        && cx.effects.lost_with_fixed_home(number, cx.now).is_none()
+    {
+        cx.effects
+            .lose(cx.now, number, "INVITE", Exception::FixedHomeLost);
     }
 }
 

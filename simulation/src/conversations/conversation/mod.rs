@@ -181,6 +181,7 @@ impl Conversation {
             self.disturb(cx);
             for node in cx.members.alive() {
                 note_shed_transfer(cx.now, &node, self.call_number(), cx.effects);
+                flows::note_lost_internal_invite(self, cx, &node);
             }
         }
         flows::note_stranded_legs(self, cx);

@@ -17,6 +17,7 @@ pub(super) enum Restriction {
     /// The tenant or its trunk is suspended.
     Suspension,
     /// The suspension also ends calls that ring, and transfers with them.
+    /// A consultation that it ends may have been answered.
     SuspensionHangUp,
     /// The destination is on a block list.
     Block,
@@ -69,7 +70,7 @@ impl Restriction {
                 (&[403, 409, 480], "suspended:"),
                 (&[409], "may not call this target"),
             ],
-            Restriction::SuspensionHangUp => &[(&[487, 503], "suspended")],
+            Restriction::SuspensionHangUp => &[(&[200, 487, 503], "suspended")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),
