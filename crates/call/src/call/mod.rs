@@ -193,6 +193,25 @@ impl Call {
         may_transfer || self.dialer.is_some() || self.application.is_some()
     }
 
+    /// Whether an input is the answer of the callee that is being called.
+    pub fn is_answer(&self, input: &Input) -> bool {
+        let Input::Received { message, .. } = input else {
+            return false;
+        };
+        let message = message.view();
+        matches!(message.status(), Some(200..300))
+            && matches!(message.cseq(), Ok((_, Method::Invite)))
+            && self
+                .dialer
+                .as_ref()
+                .is_some_and(|dialer| dialer.open_attempt().is_some())
+    }
+
+    /// Whether neither a callee nor a flow has answered yet.
+    pub fn is_trying(&self) -> bool {
+        self.cx.is_trying()
+    }
+
     /// Gives the call the resources by which it plans further legs.
     pub fn update_resources(&mut self, resources: Arc<Resources>) {
         self.cx.update_resources(resources);

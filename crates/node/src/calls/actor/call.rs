@@ -81,7 +81,7 @@ pub(crate) struct State {
     committer: Committer,
     /// The monotonic time and the call's own time at which this actor started.
     since: (Instant, WallTime),
-    /// The record of an answered call that was restored before the length of an outage was known.
+    /// The record of a call that was restored before the length of an outage was known.
     before_outage: Option<Arc<CallRecord>>,
     begin: Option<(Arc<Context>, Begin)>,
     /// Inputs that arrived before the state machine existed.
@@ -117,7 +117,9 @@ impl State {
             Begin::Record(record) => {
                 let wall = site.time_of_call(record);
                 let is_answered = matches!(record.phase, call::Phase::Answered { .. });
-                let awaits_outage = is_answered && site.awaits_outage();
+                // The answer of an emergency call waits for nothing.
+                let awaits_outage =
+                    (is_answered || !record.admit.emergency) && site.awaits_outage();
                 (wall, awaits_outage.then(|| record.clone()))
             }
             Begin::Arrival(_) | Begin::Inquiry(..) => (site.wall(), None),
@@ -149,7 +151,11 @@ impl State {
             return;
         };
         let now = site.now();
-        if !site.awaits_outage() {
+        let was_ringing = matches!(record.phase, call::Phase::Ringing { .. });
+        if was_ringing && !self.call.as_ref().is_some_and(|call| call.is_trying()) {
+            // A flow has answered since, so the outage is no part of the call's duration.
+            self.before_outage = None;
+        } else if !site.awaits_outage() {
             self.since = (now, site.time_of_call(record));
             self.before_outage = None;
         } else if let Msg::Input(input) = msg
@@ -158,6 +164,11 @@ impl State {
             // The former holder has kept the call through the outage, and knows that it has lasted until then.
             self.since = (now, later(self.since.1, now.since(self.since.0)).max(at));
         }
+    }
+
+    /// Whether an input would begin a billed leg while the call's time lacks an outage.
+    fn is_early_answer(&self, input: &Input) -> bool {
+        self.before_outage.is_some() && self.call.as_ref().is_some_and(|call| call.is_answer(input))
     }
 
     /// Its entry in the timer wheel.
@@ -235,6 +246,11 @@ impl Actor for CallActor {
             }
             Msg::Passivate(_) => {}
             Msg::Due if state.is_idling => self.end_idling(state),
+            Msg::Input(input) if state.is_early_answer(&input) => {
+                if self.await_outage(&me, state).await {
+                    self.receive(&me, state, Msg::Input(input));
+                }
+            }
             msg => self.receive(&me, state, msg),
         }
         Ok(())
@@ -280,8 +296,31 @@ const LOOKUP_SLOW_AFTER: Duration = Duration::from_millis(50);
 const EARLY_MAX: usize = 16;
 /// The interval at which an expired deadline is retried without a lease.
 const LEASE_RETRY: Duration = Duration::from_millis(50);
+/// The longest that an answer waits for the length of an outage. A new leader reports that within about 4 s.
+const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl CallActor {
+    /// Waits until the length of an outage is known. If it were added after an answer, that leg would be billed for it.
+    /// Returns whether the call still belongs to this actor.
+    async fn await_outage(&self, me: &ActorRef<Msg>, state: &mut State) -> bool {
+        let site = &self.calls.site;
+        let deadline = site.now() + OUTAGE_WAIT_MAX;
+        while site.awaits_outage() {
+            if site.now() >= deadline {
+                state.before_outage = None;
+                break;
+            }
+            self.calls
+                .thread
+                .sleep_until(site.now() + LEASE_RETRY)
+                .await;
+            if !self.calls.is_with(state.id, me.get_id()) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Hands a message to the state machine.
     fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
         self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
