@@ -114,6 +114,12 @@ impl Arguments {
             }
         }
         let cut = &read.cut;
+        if !read.digest
+            && let Some((name, _)) = &cut.stored
+            && let Ok(stored) = Stored::open(name)
+        {
+            warn_of_unplayed(&stored, read.plant.as_deref());
+        }
         if cut.stored.is_some() && (cut.only.is_some() || cut.nodes.is_some()) {
             eprintln!("--only and --nodes are ignored with --plan; edit its file instead");
         }
@@ -201,6 +207,17 @@ fn read_cut(cut: &mut Cut, option: &str, value: &str) -> Option<()> {
         _ => return None,
     }
     Some(())
+}
+
+/// Names the parts of a plan that a run leaves out.
+fn warn_of_unplayed(stored: &Stored, planted: Option<&str>) {
+    if let (Some(bug), None) = (&stored.plant, planted) {
+        eprintln!("this plan is played without its bug; `--plant {bug}` adds that");
+    }
+    let plan = &stored.plan;
+    if plan.faults.iter().any(|fault| fault.from > plan.calm) {
+        eprintln!("faults after `calm` are cut off; set that key to a time after the last fault");
+    }
 }
 
 fn read_seeds(text: &str) -> Option<Range<u64>> {

@@ -30,6 +30,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, ExitCode> {
         total.add(&row);
     }
     total.print("all");
+    if total.good + total.excused + total.known + total.bad == 0 {
+        eprintln!("no point was run; choose a --share K/N with a smaller K");
+    }
     search.print_causes();
     // It stays if it has plans.
     let _ = std::fs::remove_dir(&search.folder);

@@ -62,7 +62,13 @@ impl fmt::Display for Groups {
             writeln!(f, "{:>6}  {kind}", group.seeds.len())?;
             writeln!(f, "        in {:?}", group.seeds)?;
             if let Some(plan) = &group.plan {
-                writeln!(f, "        --plan {}", plan.display())?;
+                let bug = machine::museum::chosen().map(|bug| format!(" --plant {bug}"));
+                writeln!(
+                    f,
+                    "        --plan {}{}",
+                    plan.display(),
+                    bug.unwrap_or_default()
+                )?;
             }
         }
         Ok(())

@@ -87,14 +87,21 @@ pub fn main(words: &[String]) -> ExitCode {
     let Some((command, rest)) = words.split_first() else {
         return usage();
     };
-    let Some(arguments) = Arguments::parse(rest) else {
+    if rest.iter().any(|word| word == "--help") {
         return usage();
+    }
+    let Some(arguments) = Arguments::parse(rest) else {
+        eprintln!("`banyan-sim --help` lists the options and their values");
+        return ExitCode::from(2);
     };
     if let Err(code) = museum::plant(arguments.plant.as_deref()) {
         return code;
     }
     if !arguments.names.is_empty() && !matches!(command.as_str(), "museum" | "plans" | "cuts") {
         return usage();
+    }
+    if command == "sweep" && arguments.save.is_some() && !arguments.keep_going {
+        eprintln!("--save is ignored without --keep-going");
     }
     let is_stored = arguments.cut.stored.is_some() && arguments.seeds.is_none();
     match (

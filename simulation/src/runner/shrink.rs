@@ -30,6 +30,9 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> Result<ExitCode, ExitCode> {
             println!("seed {seed} has no failure with that text");
         } else {
             println!("seed {seed} is good");
+            for known in report::known_failures(&first.stdout) {
+                println!("`--keep {known}` shrinks its known failure");
+            }
         }
         return Ok(ExitCode::SUCCESS);
     }
