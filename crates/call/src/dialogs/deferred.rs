@@ -74,6 +74,10 @@ fn is_early(cx: &CallContext, request: &Incoming, dialogs: &Dialogs) -> bool {
     if !cx.is_answered() || !matches!(method, Some(Method::Invite | Method::Update)) {
         return cx.is_confirming();
     }
+    // The answer in the caller's ACK is being committed, and must reach the callee before any new offer.
+    if dialogs.owes_ack() && !dialogs.awaits_ack() {
+        return true;
+    }
     // Its sender has answered our request, and that answer is being committed or has not been acknowledged on the other leg.
     let is_finishing = |exchange: &Exchange| {
         let is_committing = !matches!(exchange.step, Step::Open);

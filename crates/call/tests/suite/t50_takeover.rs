@@ -258,6 +258,30 @@ fn a_delayed_offer_is_answered_through_a_successor() {
 }
 
 #[test]
+fn a_reinvite_does_not_overtake_a_delayed_answer() {
+    // RFC 3264 §4: no new offer while the callee's own has no answer.
+    let mut w = World::with(&crate::ladder::invite("", ""), |_, _| {});
+    let invite = ringing(&mut w);
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    let ok = w.expect(CALLER, "SIP/2.0 200");
+    w.take_over();
+    w.sent.clear();
+    w.commit_all();
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, OFFER));
+    let held = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
+    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &held));
+    w.expect_silence();
+    w.commit_all();
+    w.expect(CALLEE, "ACK");
+    assert!(
+        w.expect_reinvite(CALLER, CALLEE)
+            .body()
+            .contains("a=sendonly")
+    );
+}
+
+#[test]
 fn a_successor_sends_ack_and_bye_to_a_late_fork() {
     let mut w = World::new();
     let (invite, _) = up(&mut w, true);
