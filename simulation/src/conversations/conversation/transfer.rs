@@ -181,6 +181,7 @@ pub(super) fn follow_transfer(
 
 /// The REFER or the order was accepted.
 pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
+    let replaces_linked_flow = replaces_linked_flow(conversation, cx);
     let Some(transfer) = &mut conversation.transfer else {
         return;
     };
@@ -202,7 +203,7 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
         None if conversation.partner.is_some() && transfer.route.is_some() => {
             transfer.transferor = conversation.partner
         }
-        None if has_flow_continued => {
+        None if has_flow_continued && !replaces_linked_flow => {
             fail_transfer(conversation, cx, &Failure::silent("its flow continues"))
         }
         None => switch_route(conversation, cx),
@@ -216,6 +217,18 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
         }
         Some(_) => {}
     }
+}
+
+/// Whether a transfer that no rule forbids is to replace a linked call. The flow of that call knows nothing of it, and
+/// calls its own targets until the new one answers.
+fn replaces_linked_flow(conversation: &Conversation, cx: &Context<'_>) -> bool {
+    let Some(transfer) = &conversation.transfer else {
+        return false;
+    };
+    conversation.is_joined()
+        && transfer.route.as_ref().is_some_and(|route| {
+            transfer_restrictions(conversation, cx, transfer, route).is_empty()
+        })
 }
 
 pub(super) fn handle_transfer_event(
