@@ -387,11 +387,17 @@ impl Redirected {
                 sender_knows_ringing,
             };
             let is_forwarded = self.forwards && uri == to_uri && chain.forwarder_of(uri).is_some();
+            // A forward has queued its number at each gateway, and such a target keeps its place.
+            let is_queued = self.forwards
+                && chain.wanted(max_hops).is_some_and(|wanted| {
+                    let host = wanted.split_once('@').map_or("", |(_, host)| host);
+                    self.gateways.contains(host) && chain.forwarder_of(wanted).is_some()
+                });
             return chain.record_attempt(
                 &invite,
                 &self.gateways,
                 max_hops,
-                strict && !is_forwarded,
+                strict && !is_forwarded && !is_queued,
             );
         }
         let chain = self.calls.get_mut(&number)?;
