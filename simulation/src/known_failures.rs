@@ -162,6 +162,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "forwarded-leg-loses-connection",
+        plans: &["forwarded-leg-loses-connection"],
+        invariant: "I-44",
+        texts: &["the staff is not released"],
+        circumstances: &["second-connection-lost"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "fork-left-in-takeover",
         plans: &["fork-left-in-takeover"],
         invariant: "I-8 I-83",

@@ -441,6 +441,10 @@ impl Conversation {
                 self.has_sent_replaces_in_takeover(cx),
                 "replaces-in-takeover",
             ),
+            (
+                self.has_lost_second_connection(cx),
+                "second-connection-lost",
+            ),
             (self.was_transferred_in_pause, "transferred-in-pause"),
             (
                 self.orders.has_ended_ringing_call,
@@ -515,6 +519,22 @@ impl Conversation {
                 && leg.phone.is_calling()
                 && cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp
                 && cx.effects.was_node_lost_near(leg.phone.began)
+        })
+    }
+
+    /// Whether a PBX behind NAT has replaced its leg at another home, over a connection that has ended since.
+    fn has_lost_second_connection(&self, cx: &Context<'_>) -> bool {
+        let [first, second] = self.script.servers;
+        if first == second || !cx.hosts.has(Feature::BehindNat) {
+            return false;
+        }
+        self.legs.iter().any(|leg| {
+            let agent = &cx.devices[leg.phone.device];
+            let last = agent.dialogs[leg.phone.dialog].received.last();
+            matches!(leg.role, Role::Staff(1..))
+                && leg.phone.is_caller
+                && leg.phone.is_up()
+                && last.is_some_and(|message| !agent.is_connected(message))
         })
     }
 
