@@ -135,6 +135,18 @@ pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> V
             Endpoint::Bot(_) => "the bot".to_owned(),
         };
         if tone_at(conversation, cx, listener) != Some(tone) {
+            // A pause changes the tone, but does not begin another silence with a deadline of its own.
+            let source = if listener == near {
+                conversation.partner
+            } else {
+                Some(customer)
+            };
+            let tone = match (tone, source) {
+                (Tone::Voice(id, Speaker::Secret), Some(leg)) => {
+                    Tone::Voice(id, conversation.legs[leg].speaker)
+                }
+                _ => tone,
+            };
             unmet.push(format!("{name} does not hear {tone}"));
         }
     }
