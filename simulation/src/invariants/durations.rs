@@ -86,7 +86,11 @@ fn bounds(
         .ends()
         .filter_map(|end| Some(end.ended.as_ref()?.0))
         .max()?;
-    let earliest = effects.unavailability_at(left).start
+    // A party's end is noted only at the response to its BYE.
+    let hung_up = effects
+        .first_lost_bye(number)
+        .map_or(left, |at| at.min(left));
+    let earliest = effects.unavailability_at(hung_up).start
         - effects.unmeasured_outage(picked_up..left, has_wrong_clock);
     let mut latest = effects.unavailability_at(over).end;
     if effects.lost_message(number, left, over).is_some() {
