@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use call::{Epoch, Flow, HomeId};
 use machine::museum::planted;
+use sip::{Framing, Message, Method};
 
 /// The capacity; one more message clears the queue. Each leg of a home that is taken over may have one.
 const WAITING_MAX: usize = 32_768;
@@ -26,6 +27,20 @@ pub(crate) struct HeldMessage {
     pub(crate) owner: Option<Owner>,
     pub(crate) flow: Flow,
     pub(crate) bytes: Bytes,
+}
+
+impl HeldMessage {
+    /// Whether it is a request with a CSeq of its own in the dialog that a BYE ends.
+    fn is_superseded_by(&self, bye: &Message<'_>) -> bool {
+        let Ok(held) = Message::parse(&self.bytes, Framing::Stream) else {
+            return false;
+        };
+        !matches!(
+            held.method(),
+            None | Some(Method::Ack | Method::Cancel | Method::Bye)
+        ) && held.call_id().ok() == bye.call_id().ok()
+            && held.to_tag().ok() == bye.to_tag().ok()
+    }
 }
 
 /// The held messages, in sending order.
@@ -104,6 +119,19 @@ impl HeldSends {
         }
     }
 
+    /// A message leaves without waiting. If it is a BYE, the held requests of its leg would follow it with a lower CSeq
+    /// (RFC 3261 §12.2.1.1), and are dropped.
+    pub(crate) fn overtake(&mut self, flow: Flow, message: &[u8]) {
+        let Ok(bye) = Message::parse(message, Framing::Stream) else {
+            return;
+        };
+        if bye.method() != Some(Method::Bye) {
+            return;
+        }
+        self.waiting
+            .retain(|held| !(held.flow.has_same_ends(flow) && held.is_superseded_by(&bye)));
+    }
+
     /// Drops the messages of an address whose home another node holds now.
     pub(crate) fn forget(&mut self, local: SocketAddr) {
         self.waiting.retain(|held| held.flow.local != local);
@@ -160,6 +188,28 @@ mod tests {
         }
         sends.open(flow(HERE).local);
         assert_eq!(words(sends.take(|_| true)), ["a", "c"]);
+    }
+
+    #[test]
+    fn a_bye_that_overtakes_drops_only_the_requests_of_its_dialog() {
+        let request = |method: &str, call_id: &str| {
+            Bytes::from(format!(
+                "{method} sip:b@x SIP/2.0\r\nVia: SIP/2.0/TCP x;branch=z9hG4bK1\r\nFrom: <sip:a@x>;tag=1\r\n\
+                 To: <sip:b@x>;tag=2\r\nCall-ID: {call_id}\r\nCSeq: 1 {method}\r\nContent-Length: 0\r\n\r\n"
+            ))
+        };
+        let mut sends = HeldSends::default();
+        for (method, call_id) in [("ACK", "a"), ("INFO", "a"), ("INFO", "b")] {
+            sends.hold(HeldMessage {
+                bytes: request(method, call_id),
+                ..message(HERE, "")
+            });
+        }
+        sends.overtake(flow(HERE), &request("BYE", "a"));
+        assert_eq!(
+            words(sends.take(|_| true)),
+            [request("ACK", "a"), request("INFO", "b")]
+        );
     }
 
     #[test]

@@ -473,7 +473,10 @@ impl TransportLayer {
             Transport::Udp => {
                 self.outbox.send_unleased(flow.local, flow.remote, bytes);
             }
-            Transport::Tcp | Transport::Tls => self.send_over_stream(flow, bytes),
+            Transport::Tcp | Transport::Tls => {
+                lock(&self.held).overtake(flow, &bytes);
+                self.send_over_stream(flow, bytes);
+            }
         }
     }
 
