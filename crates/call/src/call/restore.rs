@@ -7,7 +7,7 @@ use std::time::Duration;
 use dialog::DialogState;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
-use record::{Attempt, AttemptEnd, CallRecord, Confirm, HangupBy, Phase, Progress, Side};
+use record::{Attempt, AttemptEnd, CallRecord, CdrEvent, Confirm, HangupBy, Phase, Progress, Side};
 use sip::{Framing, OwnedMessage};
 
 use crate::base::call_context::CallTimer;
@@ -387,6 +387,12 @@ impl Call {
                 FailureResponse::Local(LocalResponse::new(503, NO_PORTS)),
                 HangupBy::System,
             );
+        }
+        if record
+            .target()
+            .is_some_and(|target| target.lookup().is_some())
+        {
+            cx.note(CdrEvent::LookupFailed);
         }
         let Some(next) = record
             .attempts

@@ -105,8 +105,8 @@ impl Dialogs {
         record: &CallRecord,
     ) -> Option<()> {
         let target = record.target()?;
-        if target.flow().is_some() {
-            // A flow is reached without an INVITE.
+        if target.flow().is_some() || target.lookup().is_some() || target.stream().is_some() {
+            // These are reached without an INVITE.
             return None;
         }
         let transport = target.transport;
