@@ -225,7 +225,16 @@ fn time_without_service(
     match phone.answered {
         // The commit precedes the 200 to a caller, and lies between a callee's 200 and its ACK (I-9).
         Some(at) if phone.is_caller => {
-            long_by += at.since(cx.conditions.disturbance_at(at).start.max(phone.began))
+            // A half-open connection swallows each copy of the 200, also after its fault has ended.
+            let number = conversation.call_number();
+            let was_swallowed = cx.effects.was_silently_lost(number)
+                && cx.effects.lost_transaction(number, "INVITE", at).is_some();
+            let sent = if was_swallowed {
+                at - TRANSACTION_TIMEOUT.min(at.since(phone.began))
+            } else {
+                cx.conditions.disturbance_at(at).start.max(phone.began)
+            };
+            long_by += at.since(sent);
         }
         Some(at) => short_by += leg.confirmed_at.unwrap_or(ended).since(at),
         None => short_by += ended.since(phone.began),
