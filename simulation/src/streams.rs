@@ -259,7 +259,8 @@ impl Wire {
             }
             // A paused node still has its socket, but the peer's challenge ACK goes to the successor.
             if connection.state == State::Intact
-                && !self.guards.has(connection.node, lost.local.ip())
+                && (!self.guards.has(connection.node, lost.local.ip())
+                    || self.is_paused(connection.node))
             {
                 connection.interrupt_calls(self);
                 connection.state = State::Orphaned;
