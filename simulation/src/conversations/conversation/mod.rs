@@ -338,6 +338,11 @@ impl Conversation {
                 None
             }
             ENDS => self.lost_message(cx, since),
+            // Until that request times out, its party refuses the re-INVITE with the new address.
+            AUDIO if self.has_interrupted_request() => cx
+                .effects
+                .lost_transaction(self.call_number(), "INVITE", cx.now)
+                .filter(|cause| *cause == Exception::FixedHomeLost),
             REQUESTS if self.has_interrupted_request() => self.lost_message(cx, since),
             _ => None,
         };
