@@ -70,6 +70,12 @@ impl Route {
         *self.stages.last().expect("it begins with one")
     }
 
+    /// Whether a target has been called, or the first INVITE of a queue may be on its way.
+    pub fn may_have_called(&self, now: Instant) -> bool {
+        let (stage, since) = self.stage();
+        self.offered.is_some() || stage == Stage::Hunt && now < since + FIRST_INVITE
+    }
+
     pub fn enter(&mut self, now: Instant, stage: Stage) {
         if stage > self.stage().0 {
             self.stages.push((stage, now));
@@ -401,6 +407,8 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
 
 /// The time for which a queue's agent is busy at first.
 const AGENT_BUSY: Duration = Duration::from_secs(2);
+/// A large INVITE tries TCP for a second before it goes by UDP.
+const FIRST_INVITE: Duration = Duration::from_millis(1_200);
 /// The default of `timers.ring`.
 const DEFAULT_RING: Duration = Duration::from_secs(60);
 const BOT_DURATION: Duration = Duration::from_secs(4);

@@ -356,7 +356,7 @@ pub(super) fn fail_transfer(
         && conversation
             .route
             .as_ref()
-            .is_none_or(|route| route.offered.is_some())
+            .is_none_or(|route| route.may_have_called(cx.now))
     {
         // The API takes no caller from a flow that has begun to call its targets.
     } else {
