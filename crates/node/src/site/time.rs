@@ -303,7 +303,8 @@ impl Timekeeper {
         {
             // An emergency call may have been committed long after it began.
             Some(time) if record.admit.emergency => time.max(date),
-            Some(time) => time,
+            // A CDR moves an answer that precedes the ringing, and the call would be billed for that much less.
+            Some(time) => time.max(record.ringing_at.unwrap_or(time)),
             None => date,
         }
     }
