@@ -138,14 +138,6 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::TcpReset, Kind::TcpHalfOpen],
     },
     KnownFailure {
-        name: "second-forward-unpriced",
-        plans: &["second-forward-unpriced"],
-        invariant: "I-71",
-        texts: &["the rate Outgoing is not charged"],
-        circumstances: &["has-flow", "second-carrier", "trunk-deleted"],
-        faults: &[],
-    },
-    KnownFailure {
         name: "repeated-bye-gets-481",
         plans: &["repeated-bye-gets-481"],
         invariant: "I-8",

@@ -168,6 +168,8 @@ gates! {
         names_dropped_media,
         /// Whether a call can use the SIP sockets of another home.
         shares_sockets,
+        /// Whether a forwarded leg that has failed keeps no rates, which would price the next one.
+        unpins_failed_forwards,
         /// Whether trunks and numbers record which `number:` targets their tenant has set.
         records_tenant_numbers,
         /// Whether a gateway's rate limits spare a leg that a trunk of an unknown country forwards to 999 or the like.

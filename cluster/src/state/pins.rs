@@ -3,7 +3,7 @@
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use record::CallId;
+use record::{CallId, Tried};
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Party, Resources, Scope, Table, Tariff, changed_keys};
 
@@ -148,9 +148,12 @@ fn rated_by(
             let payer = admit
                 .billed_on()
                 .map(|(trunk, _)| Scope::Trunk(trunk.clone()));
+            let has_failed =
+                |attempt: &Tried| attempt.ended.as_ref().is_some_and(|end| end.status >= 300);
             let forwarded = record
                 .attempts
                 .last()
+                .filter(|attempt| !(version.unpins_failed_forwards() && has_failed(attempt)))
                 .and_then(|attempt| attempt.forwarded.as_deref());
             ((rated.to, admit.facts.canonical()), payer, forwarded)
         }
