@@ -386,44 +386,6 @@ impl Conversation {
     /// The tags by which the signatures of known failures distinguish conversations.
     fn circumstances(&self, cx: &Context<'_>) -> String {
         let tags = [
-            (
-                self.legs
-                    .iter()
-                    .any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
-                "tcp-or-tls",
-            ),
-            (
-                self.script
-                    .routes()
-                    .any(|route| route.has_any(&Feature::OF_FLOWS)),
-                "has-flow",
-            ),
-            (
-                self.legs.iter().any(|leg| {
-                    super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1
-                }),
-                "one-codec",
-            ),
-            (
-                cx.operator.may_have_applied(&BANS, self.began),
-                "restricted",
-            ),
-            (
-                cx.conditions
-                    .has_cluster_changed(self.began, self.ended(cx)),
-                "cluster-changed",
-            ),
-            (
-                cx.conditions.had_fault(
-                    &[
-                        crate::fault::Kind::ClockWrong,
-                        crate::fault::Kind::ClockJump,
-                    ],
-                    Instant::ZERO,
-                    self.ended(cx),
-                ),
-                "wrong-clock",
-            ),
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
             (self.transfer.is_some(), "transferring"),
@@ -486,12 +448,58 @@ impl Conversation {
             (self.verdict.disturbed_at.is_some(), "disturbed"),
             (self.uses_fixed_home(cx), "fixed-home"),
         ];
-        let tags: Vec<&str> = tags
+        let tags: Vec<&str> = self
+            .surroundings(cx)
             .into_iter()
+            .chain(tags)
             .filter(|(applies, _)| *applies)
             .map(|(_, word)| word)
             .collect();
         format!(" [{}]", tags.join(" "))
+    }
+
+    /// The tags for its peers, routes and world, each with whether it applies.
+    fn surroundings(&self, cx: &Context<'_>) -> [(bool, &'static str); 6] {
+        [
+            (
+                self.legs
+                    .iter()
+                    .any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
+                "tcp-or-tls",
+            ),
+            (
+                self.script
+                    .routes()
+                    .any(|route| route.has_any(&Feature::OF_FLOWS)),
+                "has-flow",
+            ),
+            (
+                self.legs.iter().any(|leg| {
+                    super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1
+                }),
+                "one-codec",
+            ),
+            (
+                cx.operator.may_have_applied(&BANS, self.began),
+                "restricted",
+            ),
+            (
+                cx.conditions
+                    .has_cluster_changed(self.began, self.ended(cx)),
+                "cluster-changed",
+            ),
+            (
+                cx.conditions.had_fault(
+                    &[
+                        crate::fault::Kind::ClockWrong,
+                        crate::fault::Kind::ClockJump,
+                    ],
+                    Instant::ZERO,
+                    self.ended(cx),
+                ),
+                "wrong-clock",
+            ),
+        ]
     }
 
     /// Whether it, or one of its legs, began to end just as a node was lost.
