@@ -138,6 +138,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[Kind::TcpReset, Kind::TcpHalfOpen],
     },
     KnownFailure {
+        name: "moved-join-mixes-codecs",
+        plans: &["moved-join-mixes-codecs"],
+        invariant: "I-66",
+        texts: &["gets a format that it did not negotiate"],
+        circumstances: &["one-codec", "joined", "ended-in-takeover", "fixed-home"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "repeated-bye-gets-481",
         plans: &["repeated-bye-gets-481"],
         invariant: "I-8",
