@@ -178,6 +178,14 @@ pub const ALL: &[KnownFailure] = &[
         faults: &[],
     },
     KnownFailure {
+        name: "reinvite-ack-lost-with-record",
+        plans: &["reinvite-ack-lost-with-record"],
+        invariant: "I-83",
+        texts: &["has no ACK for its 2xx"],
+        circumstances: &["ended-in-reinvite"],
+        faults: &[],
+    },
+    KnownFailure {
         name: "fork-left-in-takeover",
         plans: &["fork-left-in-takeover"],
         invariant: "I-8 I-83",

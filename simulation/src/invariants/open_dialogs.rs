@@ -37,6 +37,10 @@ struct Leg {
     uses_connection: bool,
     /// All that was ever opened, and whether it still is. A retransmission opens nothing again.
     items: BTreeMap<Item, bool>,
+    /// The items of re-INVITEs that the peer retransmits while they are open.
+    retransmitted: BTreeSet<Item>,
+    /// Whether one of them was open when the dialog ended in a takeover.
+    has_ended_in_reinvite: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,6 +91,7 @@ impl NothingLeftOpen {
             self.has_ended_in_takeover(number)
                 .then_some("ended-in-takeover"),
         );
+        tags.extend(leg.has_ended_in_reinvite.then_some("ended-in-reinvite"));
         leg.left()
             .map(|left| format!("call #{number}: {peer} {left} [{}]", tags.join(" ")))
             .collect()
@@ -124,6 +129,12 @@ impl Invariant for NothingLeftOpen {
         leg.number = leg.number.or(message.number);
         leg.uses_connection |= sent.connection.is_some();
         leg.uses_fixed_home |= node_at(home.ip()).is_some();
+        if sent.connection.is_none() {
+            leg.note_reinvite(message, is_from_peer);
+        }
+        if is_from_peer && message.cseq.1 == "BYE" && self.effects.was_node_lost_near(sent.at) {
+            leg.give_up_reinvites();
+        }
         if is_from_peer {
             leg.send(message, sent.connection.is_none());
         } else {
@@ -241,6 +252,36 @@ impl Leg {
                 if status < 300 && method == "INVITE" {
                     self.open(Item::Dialog(message.from_tag.to_owned()));
                 }
+            }
+        }
+    }
+
+    /// Notes what the peer retransmits after this datagram.
+    fn note_reinvite(&mut self, message: &SipText<'_>, is_from_peer: bool) {
+        let (cseq, method) = message.cseq;
+        let request = || Item::Request(cseq, method.to_owned());
+        match message.start {
+            Start::Request("INVITE") if !message.to_tag.is_empty() => {
+                self.retransmitted.insert(if is_from_peer {
+                    request()
+                } else {
+                    Item::Answer(cseq)
+                });
+            }
+            Start::Response(..200) if !is_from_peer => {
+                self.retransmitted.remove(&request());
+            }
+            _ => {}
+        }
+    }
+
+    /// A peer may stop retransmitting when its dialog ends, so that no successor gets a copy. A later copy opens its item
+    /// again.
+    fn give_up_reinvites(&mut self) {
+        for item in std::mem::take(&mut self.retransmitted) {
+            if self.items.get(&item) == Some(&true) {
+                self.items.remove(&item);
+                self.has_ended_in_reinvite = true;
             }
         }
     }
