@@ -197,13 +197,18 @@ pub const ALL: &[KnownFailure] = &[
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
+    candidates(violation).next()
+}
+
+/// All such entries.
+fn candidates(violation: &Violation) -> impl Iterator<Item = &'static KnownFailure> {
     let bracketed = violation
         .found
         .split('[')
         .skip(1)
         .filter_map(|rest| Some(rest.split_once(']')?.0));
     let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
-    ALL.iter().find(|known| {
+    ALL.iter().filter(move |known| {
         violation
             .clause
             .split(' ')
@@ -224,7 +229,7 @@ pub(crate) fn find(
     violation: &Violation,
     effects: &[(Kind, u64)],
 ) -> Option<&'static KnownFailure> {
-    described_by(violation).filter(|known| {
+    candidates(violation).find(|known| {
         known.faults.is_empty() || effects.iter().any(|(kind, _)| known.faults.contains(kind))
     })
 }
