@@ -185,7 +185,7 @@ impl Call {
         if is_callee_ringing
             && self
                 .flow_mut(Side::Egress)
-                .is_some_and(|flow| flow.is_reliable())
+                .is_none_or(|flow| flow.is_reliable())
         {
             // The dialer has just sent the INVITE again, perhaps before the callee has noticed the reset.
             self.check_ringing(Side::Egress, RESET_WITHIN, false);
@@ -347,12 +347,19 @@ impl Call {
     fn check_callee(&mut self, check: RingingCheck) -> Option<RingingCheck> {
         let now = self.cx.now();
         let dialer = self.dialer.as_ref()?;
+        let Some(invite) = dialer.invite() else {
+            // A restored attempt has no INVITE until DNS has answered.
+            let is_open = dialer.open_attempt().is_some() && check.attempt == self.cx.attempts();
+            return (is_open && !self.cx.has_ended()).then_some(RingingCheck {
+                next: Next::Send(now + REPEAT_INTERVAL),
+                ..check
+            });
+        };
         // The transport sends an INVITE again that has no response at all.
         let is_ringing = dialer.open_attempt().is_some()
             && dialer.has_response()
-            && !dialer
-                .invite()
-                .is_some_and(|invite| invite.client().is_final())
+            && invite.flow().is_reliable()
+            && !invite.client().is_final()
             && check.attempt == self.cx.attempts();
         let is_cancelled = self
             .invitation
@@ -372,7 +379,8 @@ impl Call {
         };
         if now >= deadline + REPEAT_INTERVAL {
             // Even the last copy has no response, so an answer would not arrive either.
-            if self.dialer.as_mut()?.request_redial() {
+            // An emergency service may still answer on a connection of its own (RFC 3261 §18.2.2).
+            if !self.cx.is_emergency() && self.dialer.as_mut()?.request_redial() {
                 self.attempt_failed(408, None);
             }
             return None;

@@ -807,6 +807,7 @@ fn a_peer_over_tcp_is_dialled_where_it_wants_requests() {
     });
     w.adopt_over(&[trunk::Transport::Udp, trunk::Transport::Tcp], ELSEWHERE);
     w.commit_all();
+    assert_eq!(w.take("ACK").len(), 1, "a recent ACK is repeated");
     let (near, far) = reinvites(&mut w); // They go to the Contacts: `CALLER` and `CALLEE`.
     assert_eq!(near.get("Contact"), "<sip:203.0.113.2:5060;transport=tcp>");
     assert!(far.get("Via").starts_with("SIP/2.0/TCP 203.0.113.2:5060;"));
@@ -828,6 +829,7 @@ fn a_sips_dialog_gets_a_sips_contact() {
         }
         w.adopt_over(&[trunk::Transport::Udp, trunk::Transport::Tls], ELSEWHERE);
         w.commit_all();
+        assert_eq!(w.take("ACK").len(), 1, "a recent ACK is repeated");
         let (near, far) = reinvites(&mut w);
         assert_eq!(near.get("Contact"), contact);
         assert!(far.get("Via").starts_with("SIP/2.0/TLS 203.0.113.2:5060;"));
@@ -861,6 +863,7 @@ fn a_reinvite_is_retried_after_a_refused_connection() {
     over(&mut w, |flow| flow.transport = trunk::Transport::Tcp);
     w.adopt_over(&[trunk::Transport::Udp, trunk::Transport::Tcp], ELSEWHERE);
     w.commit_all();
+    assert_eq!(w.take("ACK").len(), 1, "a recent ACK is repeated");
     let (near, _) = reinvites(&mut w);
     w.input(call::Input::Unreachable(call::Flow {
         transport: trunk::Transport::Tcp,

@@ -26,6 +26,10 @@ fn taken_over(transport: Transport) -> World {
         confirm.egress.flow.transport = transport;
     }
     w.take_over();
+    if transport == Transport::Tcp {
+        // The callee has just answered, so its ACK may have been lost with the connection.
+        w.expect(CALLEE, "ACK");
+    }
     w.expect_silence();
     w.commit_all();
     w
