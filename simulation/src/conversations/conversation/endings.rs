@@ -353,8 +353,6 @@ impl Conversation {
         if is_ordered {
             return self.end(cx);
         }
-        // The cluster gives up on a peer that it can't reach, and bills only until the last sign of it.
-        self.ending_at = self.ending_at.or(self.stranded_at);
         if cx.hosts.has(Feature::Required) && lacks_recorder {
             self.verdict.exceptions.insert(Exception::ServiceOutage);
         } else if self.transfer.as_ref().is_some_and(|transfer| {
@@ -364,6 +362,8 @@ impl Conversation {
         } else if self.route.is_some() {
             self.fail_route(cx, failure);
         } else {
+            // The cluster gives up on a peer that it can't reach, and bills only until the last sign of it.
+            self.ending_at = self.ending_at.or(self.stranded_at);
             let stranded = self.stranded_at.and(Some(Exception::FlowLost));
             // Even in a storm, the cluster does not hang up on parties that have lost no message.
             let lost = cx.effects.lost_message(self.call_number(), cx.now, cx.now);
