@@ -7,9 +7,9 @@ use cluster::CdrFilter;
 use machine::Instant;
 use node::NodeHandle;
 
-use super::Oracle;
 use super::call_outcomes::first_departure;
 use super::one_sided_calls::may_be_uncommitted;
+use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
 use crate::peers::{CallHistories, CallHistory};
 use crate::plan::Plan;
@@ -62,7 +62,17 @@ pub fn judge(
                 .as_u64()
                 .expect("an answered call has one"),
         );
-        if billed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
+        // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection.
+        let is_silent = record["packets_a"].is_null() && record["packets_b"].is_null();
+        let loss = effects
+            .first_lost_bye(number)
+            .and_then(|at| effects.lost_transaction(number, "BYE", at));
+        let unnoticed = if is_silent && loss == Some(Exception::ConnectionLost) {
+            PROBED_WITHIN
+        } else {
+            Duration::ZERO
+        };
+        if billed + unnoticed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
             let found = format!("call #{number}: {billed:?} are recorded, expected {bounds:?}");
             oracle.found(at, "I-71 a record has the duration of its call", found);
         }
@@ -99,5 +109,7 @@ fn bounds(
     Some(earliest.since(connected)..=latest.since(picked_up))
 }
 
+/// The time after the loss of a connection until its peer is probed: T2 and T1, for a caller that has just been answered.
+const PROBED_WITHIN: Duration = Duration::from_millis(4_500);
 /// Transit times and commits, and a clock that runs 1 % wrong.
 const TOLERANCE: Duration = Duration::from_millis(1_500);
