@@ -373,7 +373,12 @@ impl Conversation {
 
     fn check_called_once(&mut self, cx: &Context<'_>, role: Role) {
         let is_earlier = |leg: &&Leg| {
-            leg.role == role && !matches!(role, Role::Absent(_)) && leg.phone.is_live()
+            // An attempt whose 200 has crossed its CANCEL can get its BYE only when that 200 arrives.
+            let is_given_up = leg.phone.is_cancelled_late && !leg.phone.is_confirmed;
+            leg.role == role
+                && !matches!(role, Role::Absent(_))
+                && leg.phone.is_live()
+                && !is_given_up
         };
         if let Some(earlier) = self.legs.iter().find(is_earlier) {
             // An attempt that was given up may not have got its CANCEL or BYE yet.

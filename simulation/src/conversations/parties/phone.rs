@@ -24,6 +24,8 @@ pub(crate) struct Phone {
     pub answered: Option<Instant>,
     /// Whether the ACK of its answer was sent or received.
     pub is_confirmed: bool,
+    /// Whether a CANCEL has crossed its final response.
+    pub is_cancelled_late: bool,
     pub ended: Option<(Instant, Ending)>,
     /// Whether it has the other side on hold.
     pub is_holding: bool,
@@ -109,6 +111,7 @@ impl Phone {
             began: now,
             answered: None,
             is_confirmed: false,
+            is_cancelled_late: false,
             ended: None,
             is_holding: false,
             changed: now,
@@ -299,7 +302,10 @@ impl Phone {
         let is_inviting = self.answered.is_none()
             || self.requested.is_some() && self.wanted() != Some(Change::Refresh);
         let status = match request.name() {
-            "CANCEL" if self.response.is_none() => 200,
+            "CANCEL" if self.response.is_none() => {
+                self.is_cancelled_late = true;
+                200
+            }
             "CANCEL" | "BYE" => {
                 agent.respond(self.dialog, 200);
                 return self.end(now, agent, Ending::Released);
