@@ -32,8 +32,10 @@ pub struct Redirected {
     signs: bool,
     /// The gateways' targets, without scheme and user.
     gateways: BTreeSet<String>,
-    /// That of the gateway with a rate limit. No redirect leads a call back to a target that it has skipped.
+    /// That of the gateway with a rate limit.
     limited_gateway: Option<String>,
+    /// The URIs at that gateway which their calls have passed. No redirect leads back to one that was skipped.
+    passed: BTreeSet<String>,
     /// The calls to the PBX that registers. They go to its Contact, and it redirects none.
     to_desk: BTreeSet<u32>,
     calls: BTreeMap<u32, Chain>,
@@ -312,6 +314,7 @@ impl Redirected {
                 .redirects
                 .is_some_and(|redirects| redirects.signs),
             limited_gateway: rate_limit.and(gateways.clone().next()),
+            passed: BTreeSet::new(),
             gateways: gateways.collect(),
             calls: BTreeMap::new(),
             parties: BTreeMap::new(),
@@ -340,6 +343,27 @@ impl Redirected {
         }
     }
 
+    /// Notes whether the limited gateway precedes the target of a call's new INVITE.
+    fn note_passed_gateway(&mut self, number: u32, sent: &Sent<'_>) {
+        if self.limited_gateway.is_none() || self.max_hops == 0 {
+            return;
+        }
+        for record in sent.nodes.iter().flat_map(super::records) {
+            if number_of(&record) != Some(number) {
+                continue;
+            }
+            let before = record
+                .attempts
+                .last()
+                .map_or(0, |last| usize::from(last.target));
+            for target in record.admit.plan.targets.iter().take(before) {
+                if target.uri.rsplit('@').next() == self.limited_gateway.as_deref() {
+                    self.passed.insert(target.uri.clone());
+                }
+            }
+        }
+    }
+
     /// Checks a message from a node.
     fn on_node_message(
         &mut self,
@@ -357,7 +381,7 @@ impl Redirected {
             .calls
             .get(&number)
             .and_then(|chain| chain.wanted(max_hops))
-            .is_some_and(|wanted| wanted.rsplit('@').next() != self.limited_gateway.as_deref());
+            .is_some_and(|wanted| !self.passed.contains(wanted));
         let is_decision = matches!(
             message.start,
             Start::Request("INVITE") | Start::Response(480)
@@ -367,6 +391,7 @@ impl Redirected {
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
+            self.note_passed_gateway(number, sent);
             // A cluster with a key adds its own Identity.
             if self.signs
                 && uri != to_uri
