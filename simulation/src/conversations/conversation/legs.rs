@@ -206,6 +206,9 @@ impl Conversation {
             for event in std::mem::take(&mut leg.phone.events) {
                 match event {
                     Event::Refused(change, status) => self.check_refusal(cx, index, change, status),
+                    // Only a fault lets the later request arrive first.
+                    Event::Overtaken(_, sent) if self.verdict.disturbed_at >= Some(sent) => {}
+                    Event::Overtaken(change, _) => self.check_refusal(cx, index, change, 500),
                     event => transfer::handle_transfer_event(self, cx, index, event),
                 }
             }

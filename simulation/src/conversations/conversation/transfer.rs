@@ -288,7 +288,7 @@ pub(super) fn handle_transfer_event(
             transfer.is_failure_reported = true;
             fail_transfer(conversation, cx, &Failure::notified(status));
         }
-        Event::Refused(..) => {}
+        Event::Refused(..) | Event::Overtaken(..) => {}
     }
 }
 

@@ -85,6 +85,8 @@ pub(crate) enum Change {
 pub(crate) enum Event {
     /// A change was refused with this status. After 491 and 500 it is requested again.
     Refused(Change, u16),
+    /// A change that was requested at this time got 500 after a later request was sent.
+    Overtaken(Change, Instant),
     /// The final response to its REFER.
     ReferResponse(u16, String),
     /// It has accepted a REFER with this CSeq.
@@ -430,7 +432,7 @@ impl Phone {
     }
 
     fn complete_change(&mut self, now: Instant, agent: &mut Agent, cseq: u32, status: u16) {
-        let (Some(_), Some(change)) = (self.requested.take(), self.wanted()) else {
+        let (Some(sent), Some(change)) = (self.requested.take(), self.wanted()) else {
             return;
         };
         // RFC 3261 §12.2.2: a request that a later one has overtaken must get 500.
@@ -442,7 +444,9 @@ impl Phone {
             self.schedule_refresh(now);
         } else {
             profile.is_holding = self.is_holding;
-            if !is_overtaken {
+            if is_overtaken {
+                self.events.push(Event::Overtaken(change, sent));
+            } else {
                 self.events.push(Event::Refused(change, status));
             }
         }
