@@ -544,13 +544,6 @@ impl Wire {
         .any(|(node, _)| node == process.node())
     }
 
-    /// Whether the process that has a node's listeners is paused.
-    pub(crate) fn is_paused(&self, node: u64) -> bool {
-        let state = lock(&self.state);
-        let mut bindings = state.listeners.values().flatten();
-        bindings.any(|binding| binding.process.node() == node && binding.process.is_halted())
-    }
-
     /// Removes the listener with this number from an address.
     pub(crate) fn unlisten(&self, at: SocketAddr, number: u64) {
         unbind(&mut lock(&self.state).listeners, at, |binding| {

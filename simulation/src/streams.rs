@@ -257,10 +257,11 @@ impl Wire {
             {
                 continue;
             }
-            // A paused node still has its socket, but the peer's challenge ACK goes to the successor.
+            // A paused or isolated node still has its socket, but the peer's challenge ACK goes to the successor.
             if connection.state == State::Intact
                 && (!self.guards.has(connection.node, lost.local.ip())
-                    || self.is_paused(connection.node))
+                    || self.guards.receiver_of(lost.local.ip()).is_none()
+                        && connection.node != process.node())
             {
                 connection.interrupt_calls(self);
                 connection.state = State::Orphaned;
