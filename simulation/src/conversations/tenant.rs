@@ -31,6 +31,8 @@ pub(super) struct Tenant {
     other_registrar: Option<u64>,
     /// When a carrier last waited for the cluster's registration.
     carrier_waited: Option<Instant>,
+    /// Until when a leg that a broken carrier has refused may be on its way to the next, with its fee reserved.
+    failover_until: Instant,
     /// When the flows of the registrations were last observed.
     observed: Instant,
     recorder: Recorder,
@@ -74,6 +76,7 @@ impl Tenant {
             registrations: Default::default(),
             other_registrar: None,
             carrier_waited: None,
+            failover_until: Instant::ZERO,
             observed: Instant::ZERO,
             recorder: Recorder::default(),
             recorder_at: Instant::ZERO,
@@ -155,7 +158,10 @@ impl Tenant {
     }
 
     pub fn check(&mut self, tick: &Tick<'_>) {
-        let fees: u64 = self.conversations.iter().map(Conversation::fees).sum();
+        let mut fees: u64 = self.conversations.iter().map(Conversation::fees).sum();
+        if tick.now < self.failover_until {
+            fees += Rate::Outgoing.setup();
+        }
         self.shared.is_near_cap = self.shared.hosts.has(Feature::Cap)
             && fees + Rate::Outgoing.setup() + Rate::Incoming.setup() > CAP;
         for conversation in &mut self.conversations {
@@ -319,6 +325,10 @@ impl Tenant {
                     self.shared.hosts.address(device)
                 ));
                 agent.send(dialog, &response);
+            }
+            (Device::BrokenCarrier | Device::BrokenSecondCarrier, Some(_), _) => {
+                self.failover_until = tick.now + Duration::from_millis(200);
+                agent.respond(dialog, 503);
             }
             _ => agent.respond(dialog, 503),
         }
