@@ -51,6 +51,7 @@ struct Shared {
     channel_used: BTreeMap<u8, Instant>,
     paid_legs_full: Option<Instant>,
     is_near_cap: bool,
+    tls_binding_lost: Option<Instant>,
     flows_lost: [Option<Instant>; Device::ALL.len()],
 }
 
@@ -71,6 +72,7 @@ impl Tenant {
                 channel_used: BTreeMap::new(),
                 paid_legs_full: None,
                 is_near_cap: false,
+                tls_binding_lost: None,
                 flows_lost: [None; Device::ALL.len()],
             },
             registrations: Default::default(),
@@ -355,6 +357,13 @@ impl Tenant {
                 *lost = Some(tick.now);
             }
         }
+        if self.shared.hosts.is_registered()
+            && self.shared.hosts.transport(Device::Pbx) == trunk::Transport::Tls
+            && !self.registrations[0].is_registered()
+            && !tick.conditions.is_calm(tick.now)
+        {
+            self.shared.tls_binding_lost = Some(tick.now);
+        }
         self.observed = tick.now;
     }
 
@@ -448,6 +457,7 @@ impl Shared {
                 .max(),
             paid_legs_full: self.paid_legs_full,
             is_near_cap: self.is_near_cap,
+            tls_binding_lost: self.tls_binding_lost,
             flows_lost: self.flows_lost,
         }
     }

@@ -323,6 +323,7 @@ impl Conversation {
         self.verdict
             .storm(since)
             .or_else(|| self.lost_message(cx, since))
+            .or((cx.tls_binding_lost >= Some(since)).then_some(Exception::FlowLost))
     }
 
     /// The excuse of a lost message whose transaction may have lasted until a time.

@@ -66,6 +66,8 @@ pub(super) struct Context<'a> {
     pub paid_legs_full: Option<Instant>,
     /// Whether the tenant's spending cap may refuse a leg.
     pub is_near_cap: bool,
+    /// When a fault last left the PBX without its registration over TLS, so that no new call could reach it.
+    pub tls_binding_lost: Option<Instant>,
     /// For each device, when a fault last left it without the registration that it needs.
     pub flows_lost: [Option<Instant>; Device::ALL.len()],
 }
