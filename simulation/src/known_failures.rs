@@ -164,8 +164,8 @@ pub const ALL: &[KnownFailure] = &[
     KnownFailure {
         name: "forwarded-request-lost",
         plans: &["forwarded-request-lost"],
-        invariant: "I-70",
-        texts: &["() stays at Start"],
+        invariant: "I-44 I-70",
+        texts: &["() stays at Start|the staff is not released"],
         circumstances: &["replaces-in-takeover"],
         faults: &[],
     },
@@ -184,6 +184,14 @@ pub const ALL: &[KnownFailure] = &[
         texts: &["has no ACK for its 2xx"],
         circumstances: &["ended-in-reinvite"],
         faults: &[],
+    },
+    KnownFailure {
+        name: "replaced-leg-loses-connection",
+        plans: &["replaced-leg-loses-connection"],
+        invariant: "I-44",
+        texts: &["the staff is not released"],
+        circumstances: &["tcp-or-tls", "joined", "transferring"],
+        faults: &[Kind::TcpReset],
     },
     KnownFailure {
         name: "fork-left-in-takeover",

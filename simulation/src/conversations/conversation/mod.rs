@@ -537,10 +537,9 @@ impl Conversation {
         })
     }
 
-    /// Whether a PBX behind NAT has replaced its leg at another home, over a connection that has ended since.
+    /// Whether a PBX behind NAT has replaced its leg over a connection that has ended since.
     fn has_lost_second_connection(&self, cx: &Context<'_>) -> bool {
-        let [first, second] = self.script.servers;
-        if first == second || !cx.hosts.has(Feature::BehindNat) {
+        if !cx.hosts.has(Feature::BehindNat) {
             return false;
         }
         self.legs.iter().any(|leg| {
