@@ -151,7 +151,7 @@ pub const ALL: &[KnownFailure] = &[
         invariant: "I-8",
         texts: &["unexpected 481 to BYE"],
         circumstances: &["ended-in-takeover"],
-        faults: &[],
+        faults: SUDDEN_LOSSES,
     },
     KnownFailure {
         name: "cancel-lost-in-failover",
@@ -201,6 +201,36 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &[],
         faults: &[Kind::Crash],
     },
+];
+
+/// The faults in which a node loses its homes without a hand-over. A planned one must finish the ends of its calls.
+const SUDDEN_LOSSES: &[Kind] = &[
+    Kind::Isolation,
+    Kind::OneWay,
+    Kind::Flapping,
+    Kind::SlowLink,
+    Kind::DeadLink,
+    Kind::Crash,
+    Kind::CrashAtSync,
+    Kind::TornWrite,
+    Kind::CrashOfTwo,
+    Kind::PowerCut,
+    Kind::LongOutage,
+    Kind::LongPause,
+    Kind::DiskFull,
+    Kind::LeaderDeposed,
+    Kind::ForcedRemoval,
+    Kind::DiskLost,
+    Kind::BitFlip,
+    Kind::FsyncError,
+    Kind::ReadError,
+    Kind::GuardDead,
+    Kind::GuardMute,
+    Kind::DiskWiped,
+    Kind::CopyRestored,
+    Kind::ShardSplit,
+    Kind::ShardCrash,
+    Kind::ShardCrashAtInvite,
 ];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
