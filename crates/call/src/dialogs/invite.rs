@@ -1,5 +1,7 @@
 //! The client transaction of an INVITE to a callee, and that of its CANCEL (RFC 3261 §9.1, §17.1.1).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use machine::{Instant, Machine};
 use record::{Flow, Side};
@@ -21,6 +23,16 @@ pub(crate) struct ClientInvite {
     cancel: Option<NonInviteClient>,
     /// Present from the end of its connection until its final response.
     poll: Option<Box<ResponsePoll>>,
+    /// Present while no copy has left, for lack of a lease.
+    withheld: Option<Box<Withheld>>,
+}
+
+/// An INVITE that its callee can't know of.
+#[derive(Debug)]
+struct Withheld {
+    /// When it is tried again on a stream, which has no timer A.
+    retry_at: Option<Instant>,
+    is_cancelled: bool,
 }
 
 impl ClientInvite {
@@ -37,6 +49,7 @@ impl ClientInvite {
             client,
             cancel: None,
             poll: None,
+            withheld: None,
         }
     }
 
@@ -60,7 +73,37 @@ impl ClientInvite {
         self.branch == branch
     }
 
+    /// Keeps a new INVITE back until its address may send. If it is cancelled before that, it never leaves.
+    pub fn withhold(&mut self) {
+        self.withheld = Some(Box::new(Withheld {
+            retry_at: None,
+            is_cancelled: false,
+        }));
+    }
+
+    pub const fn is_withheld(&self) -> bool {
+        self.withheld.is_some()
+    }
+
+    fn send_withheld(&mut self, cx: &mut CallContext) {
+        let (Some(withheld), Some(bytes)) = (&mut self.withheld, self.client.invite()) else {
+            return;
+        };
+        if withheld.is_cancelled {
+            return;
+        }
+        if cx.context().status.may_send_from(self.flow.local) {
+            cx.send(self.flow, bytes.clone());
+            self.withheld = None;
+        } else if self.flow.is_reliable() {
+            withheld.retry_at = Some(cx.now() + LEASE_RETRY);
+        }
+    }
+
     pub fn handle(&mut self, now: Instant, input: ClientInput) {
+        if let (Some(withheld), ClientInput::Cancel) = (&mut self.withheld, &input) {
+            withheld.is_cancelled = true;
+        }
         self.client.handle(now, input);
     }
 
@@ -106,6 +149,11 @@ impl ClientInvite {
 
     pub fn handle_timeout(&mut self, cx: &mut CallContext) {
         self.client.handle_timeout(cx.now());
+        if let Some(withheld) = &mut self.withheld
+            && withheld.retry_at.take_if(|at| *at <= cx.now()).is_some()
+        {
+            self.send_withheld(cx);
+        }
         if let Some(cancel) = &mut self.cancel {
             cancel.handle_timeout(cx.now());
             send_pending(cx, cancel, self.flow);
@@ -131,6 +179,7 @@ impl ClientInvite {
             .into_iter()
             .chain(self.cancel.as_ref().and_then(Machine::poll_timeout))
             .chain(self.poll.as_ref().and_then(|poll| poll.poll_timeout()))
+            .chain(self.withheld.as_ref().and_then(|held| held.retry_at))
             .min()
     }
 
@@ -139,6 +188,7 @@ impl ClientInvite {
         loop {
             match self.client.poll_output()? {
                 Tx::Send(bytes) if !repeats && self.client.invite() == Some(&bytes) => {}
+                Tx::Send(_) if self.is_withheld() => self.send_withheld(cx),
                 Tx::Send(bytes) => cx.send(self.flow, bytes),
                 Tx::SendCancel => {
                     let reason = cx.reason_for(Side::Egress);
@@ -191,3 +241,6 @@ fn send_pending(cx: &mut CallContext, client: &mut NonInviteClient, flow: Flow) 
         }
     }
 }
+
+/// The interval at which a withheld INVITE is tried on a stream.
+const LEASE_RETRY: Duration = Duration::from_millis(20);

@@ -23,6 +23,12 @@ pub trait HomeStatus: Debug + Send + Sync {
     /// Whether this node has room for one more call of a tenant that decodes or encodes G.722 or Opus.
     fn has_codec_capacity(&self, tenant: Option<&Name>) -> bool;
 
+    /// Whether this node has its lease. Without it, another node may have taken the call over.
+    fn has_lease(&self) -> bool;
+
+    /// Whether a message can leave from this address now. A node's own address may be kept without a lease.
+    fn may_send_from(&self, local: SocketAddr) -> bool;
+
     /// Whether a connection of this node is still open.
     fn is_open(&self, connection: u64) -> bool;
 
@@ -83,6 +89,14 @@ impl HomeStatus for Standalone {
     }
 
     fn has_codec_capacity(&self, _: Option<&Name>) -> bool {
+        true
+    }
+
+    fn has_lease(&self) -> bool {
+        true
+    }
+
+    fn may_send_from(&self, _: SocketAddr) -> bool {
         true
     }
 

@@ -47,6 +47,11 @@ impl SocketDirectory {
         directory
     }
 
+    /// Whether the lease lets this node send from a socket now.
+    pub(crate) fn may_send_from(&self, local: SocketAddr) -> bool {
+        self.lease.may_send_from(local)
+    }
+
     /// Notes the sockets at a node's own addresses.
     pub(crate) fn insert(&self, node: NodeId, sockets: Vec<SipSocket>) {
         lock(&self.fixed).insert(node, sockets.into());

@@ -250,9 +250,7 @@ impl Dialer {
         let invite = attempt
             .invite
             .insert(ClientInvite::new(flow, branch, invite, client));
-        if attempt.is_inherited && flow.is_reliable() {
-            invite.connection_lost(cx.now());
-        }
+        prepare_sending(cx, invite, attempt.is_inherited);
         attempt.hops = hops;
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
         if !is_ringing && let Some(settings) = cx.settings(Side::Egress) {
@@ -301,6 +299,18 @@ impl Dialer {
         attempt.invite = None;
         let hops = std::mem::take(&mut attempt.hops);
         self.try_host(cx, media, hops)
+    }
+}
+
+/// Tells a new transaction what stands in the way of its INVITE. `is_inherited`: a previous owner may have sent that.
+fn prepare_sending(cx: &CallContext, invite: &mut ClientInvite, is_inherited: bool) {
+    let flow = invite.flow();
+    if is_inherited && flow.is_reliable() {
+        invite.connection_lost(cx.now());
+    }
+    // An emergency call may need no lease.
+    if !is_inherited && !cx.is_emergency() && !cx.context().status.may_send_from(flow.local) {
+        invite.withhold();
     }
 }
 

@@ -482,7 +482,7 @@ impl Dialer {
             Some(refusal) if invite.client().is_final() => {
                 invite.acknowledge(cx, &refusal, invite.flow())
             }
-            _ if invite.client().is_terminated() => return None,
+            _ if invite.client().is_terminated() || invite.is_withheld() => return None,
             _ => invite.handle(cx.now(), ClientInput::Cancel),
         }
         Some(AbandonedInvite {

@@ -70,6 +70,14 @@ impl HomeStatus for HeldHome {
         }
     }
 
+    fn has_lease(&self) -> bool {
+        self.cluster.may_send()
+    }
+
+    fn may_send_from(&self, local: SocketAddr) -> bool {
+        self.sockets.may_send_from(local)
+    }
+
     fn is_open(&self, connection: u64) -> bool {
         self.streams.is_open(connection)
     }
