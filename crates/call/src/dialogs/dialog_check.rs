@@ -60,7 +60,8 @@ impl Dialogs {
 
     /// A leg's timer has fired. `is_suspended`: the peers may not know where to send yet.
     pub fn dialog_check_due(&mut self, cx: &mut CallContext, side: Side, is_suspended: bool) {
-        if is_suspended {
+        // Without a lease, a successor may have used higher CSeqs.
+        if is_suspended || !cx.context().status.has_lease() {
             self.postpone_dialog_check(cx, side);
         } else if let Some(leg) = self.legs.get_mut(side) {
             leg.check.is_due = true;

@@ -82,6 +82,18 @@ impl Liveness {
         }
     }
 
+    /// Postpones the probes of a call that is kept without a lease. A successor may have used higher CSeqs.
+    fn await_lease(&mut self, cx: &CallContext) {
+        self.postpone(cx);
+        for side in Side::BOTH {
+            if let Some(check) = self.checks.of_mut(side)
+                && let Some(at) = &mut check.probe_at
+            {
+                *at = (*at).max(cx.now() + PROBE_POSTPONED);
+            }
+        }
+    }
+
     pub fn poll_timeout(&self) -> Instant {
         let probes = Side::BOTH
             .into_iter()
@@ -185,6 +197,10 @@ impl Dialogs {
             return;
         };
         liveness.next_check = cx.now() + CHECK_INTERVAL;
+        // An emergency call may have no record, and so no other owner.
+        if !cx.context().status.has_lease() && !cx.is_emergency() {
+            return liveness.await_lease(cx);
+        }
         let mut due = Vec::new();
         for side in Side::BOTH {
             let Some(check) = liveness.checks.of_mut(side) else {
