@@ -191,6 +191,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Reinvite(_) => "reinvite",
         Change::Event(_) => "event",
         Change::Foreign(_) => "foreign",
+        Change::Dismissals(_) => "dismissals",
         Change::Moved(..) => "moved",
         Change::Latched(..) => "latched",
         Change::Warned(_) => "warned",

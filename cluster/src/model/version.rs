@@ -178,6 +178,8 @@ gates! {
         checks_dialogs,
         /// Whether a pending re-INVITE has the CSeq with which it is passed on.
         records_far_cseq,
+        /// Whether a call records the messages that it owes, also beyond its end.
+        records_owed,
         /// Whether a tariff can keep separate options for amendments, and the sources of copied rates.
         keeps_amendment_options_and_copies,
         /// Whether the calendar notes the terms that ended before their report.
@@ -212,6 +214,7 @@ impl Version {
             restricts_targets: self.restricts_targets(),
             separates_tenants: self.separates_tenants(),
             records_events: self.records_events(),
+            records_owed: self.records_owed(),
             passes_channels: self.passes_channels(),
             records_foreign_streams: self.records_foreign_streams(),
             names_dropped_media: self.names_dropped_media(),

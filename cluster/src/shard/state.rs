@@ -547,6 +547,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Transfers(_)
         | Change::Event(_)
         | Change::Foreign(_)
+        | Change::Dismissals(_)
         | Change::Warned(_) => true,
     }
 }

@@ -177,6 +177,7 @@ impl<'a> Counter<'a> {
             ingress_quality: None,
             egress_quality: None,
             events: Vec::new(),
+            owed: None,
         };
         let cdr = Cdr::ended(record, &end, None, (node, node));
         for attempt in cdr.gateway_attempts() {

@@ -109,13 +109,13 @@ frozen! { IvrState = record::IvrState {
 frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
     egress_quality: Option<LegQuality>, events: Vec<String>
-} }
+} + owed }
 
 frozen! { CallRecord = record::CallRecord {
     id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
     session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
     phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<record::IvrState>>>
-} + transfers, replaced_call_id, services, reinvite, events, order, queues, foreign }
+} + transfers, replaced_call_id, services, reinvite, events, order, queues, foreign, dismissals }
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>

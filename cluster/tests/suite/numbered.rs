@@ -108,6 +108,7 @@ fn an_optional_field_may_be_absent_and_an_unknown_number_is_an_error() {
         ingress_quality: None,
         egress_quality: None,
         events: Vec::new(),
+        owed: None,
     };
     // Call 5, home 6, epoch 7, change 7, with four of its seven fields.
     let stored = [1, 5, 6, 7, 2, 7, 4, 1, 200, 2, 1, b'r', 3, 1, 4, 16];

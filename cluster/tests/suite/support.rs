@@ -389,6 +389,7 @@ pub fn end(status: u16, at: i64) -> CallCommand {
         ingress_quality: None,
         egress_quality: None,
         events: Vec::new(),
+        owed: None,
     })))
 }
 

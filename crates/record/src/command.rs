@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use crate::{
-    Admit, Attempt, CallId, Confirm, End, ForeignStream, Identified, IvrState, Mark, PendingInvite,
-    Progress, Refuse, Rehome, Replacement, ServiceRecord, Side, TransferRecord, Update,
+    Admit, Attempt, CallId, Confirm, Dismissal, End, ForeignStream, Identified, IvrState, Mark,
+    PendingInvite, Progress, Refuse, Rehome, Replacement, ServiceRecord, Side, TransferRecord,
+    Update,
 };
 
 /// A change to an admitted call.
@@ -62,6 +63,8 @@ pub enum Change {
     Event(String),
     /// The relay drops a stream of an earlier call. Since version 17.
     Foreign(ForeignStream),
+    /// The requests that are owed to callees without a leg. Since version 17.
+    Dismissals(Vec<Dismissal>),
 }
 
 impl Change {
@@ -132,6 +135,7 @@ impl CallCommand {
                 Change::Transfers(_) | Change::Replace(_) | Change::Proof(_) => true,
                 Change::Progress(progress) => progress.rseq.is_some(),
                 Change::Acked(sdp) => sdp.is_some(),
+                Change::Dismissals(all) => all.iter().any(|dismissal| dismissal.ack.is_some()),
                 Change::Reinvite(pending) => pending.is_some(),
                 Change::Moved(..)
                 | Change::Latched(..)

@@ -4,6 +4,8 @@ use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
+use crate::Owed;
+
 /// The call is over. Slots go, the CDR is made.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
 pub struct End {
@@ -28,6 +30,9 @@ pub struct End {
     /// Events for the CDR (`one-way-audio`, `no-audio-from-callee`, `private-address-from-caller`).
     #[serde(index = 7, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
+    /// If present, the record stays as a [`Closing`](crate::Closing) row. Since version 17.
+    #[serde(index = 8, skip_serializing_if = "Option::is_none")]
+    pub owed: Option<Owed>,
 }
 
 /// The initiator of a hangup.

@@ -16,8 +16,8 @@ use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, ForeignStream, IvrState, LegState,
-    Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, ForeignStream, IvrState,
+    LegState, Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
 };
 
 /// The phase of a call.
@@ -156,6 +156,9 @@ pub struct CallRecord {
     /// The streams of earlier calls that arrive at its ports. Since version 17.
     #[serde(index = 22, skip_serializing_if = "Vec::is_empty")]
     pub foreign: Vec<ForeignStream>,
+    /// The requests that are owed to callees without a leg. Since version 17.
+    #[serde(index = 23, skip_serializing_if = "Vec::is_empty")]
+    pub dismissals: Vec<Dismissal>,
 }
 
 impl CallRecord {
@@ -196,6 +199,7 @@ impl CallRecord {
             order: None,
             queues: QueueVisits::default(),
             foreign: Vec::new(),
+            dismissals: Vec::new(),
             admit,
         };
         record.start_attempt(target, record.admit.started_at);
@@ -279,6 +283,7 @@ impl CallRecord {
             Change::Event(event) if self.events.contains(event) => {}
             Change::Event(event) => self.events.push(event.clone()),
             Change::Foreign(stream) => self.foreign.push(*stream),
+            Change::Dismissals(all) => self.dismissals.clone_from(all),
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
             Change::Moved(side, remote) => {
@@ -291,7 +296,7 @@ impl CallRecord {
                     leg.latched = *latched;
                 }
             }
-            // The record goes away with the End; the CDR is made from it beforehand.
+            // The CDR and the closing row are made from the record as it is.
             Change::End(_) => {}
         }
     }

@@ -437,6 +437,7 @@ fn merged_end(record: &CallRecord) -> End {
         ingress_quality: None,
         egress_quality: None,
         events: Vec::new(),
+        owed: None,
     }
 }
 

@@ -729,6 +729,7 @@ impl Call {
             ingress_quality: None,
             egress_quality: None,
             events: Vec::new(),
+            owed: None,
         });
         if self.media.release(&mut self.cx) {
             self.cx.set_timer(CallTimer::Unmeasured, MEASURED_WITHIN);

@@ -507,6 +507,7 @@ impl Calls {
                 ingress_quality: None,
                 egress_quality: None,
                 events: Vec::new(),
+                owed: None,
             };
             let end = CallCommand::Change(Change::End(Box::new(end)));
             self.propose(&self.common.emergencies.committer(id), id, &home, end);

@@ -19,6 +19,8 @@ pub struct Features {
     pub records_reinvites: bool,
     /// So is the CSeq with which it is passed on.
     pub records_far_cseq: bool,
+    /// Whether a call records the messages that it owes, also beyond its end.
+    pub records_owed: bool,
     /// A target that a tenant has named is marked as such.
     pub restricts_targets: bool,
     /// A call records for which tenants it is paused, and whose its events and orders are.
@@ -49,6 +51,7 @@ impl Features {
         has_ratings: true,
         records_reinvites: true,
         records_far_cseq: true,
+        records_owed: true,
         restricts_targets: true,
         separates_tenants: true,
         records_events: true,

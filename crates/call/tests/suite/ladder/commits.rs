@@ -138,6 +138,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Warned(_) => "Warned",
             Change::Event(_) => "Event",
             Change::Foreign(_) => "Foreign",
+            Change::Dismissals(_) => "Dismissals",
             Change::Transfers(_) => "Transfers",
             Change::Replace(_) => "Replace",
             Change::Proof(_) => "Proof",
