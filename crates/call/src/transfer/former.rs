@@ -15,7 +15,7 @@ use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::{Leg, LegId, Legs};
 use crate::dialogs::message::Request;
-use crate::media::Described;
+use crate::media::{Described, Media};
 
 #[derive(Debug)]
 pub(super) struct Former {
@@ -138,7 +138,8 @@ impl Former {
             .min()
     }
 
-    pub fn drive(&mut self, cx: &mut CallContext, legs: &mut Legs) {
+    /// Sends what is due. With direct media the BYE does not wait, because only it stops the transferor's audio.
+    pub fn drive(&mut self, cx: &mut CallContext, legs: &mut Legs, media: &Media) {
         let Some(leg) = legs.by_id_mut(self.leg) else {
             return;
         };
@@ -152,9 +153,10 @@ impl Former {
             State::Closed(_) => return,
             State::Reporting if !self.notifiers.is_empty() => return,
             _ if leg.dialog().is_ended() => closed,
-            State::Reporting => State::Waiting(now + BYE_TIMEOUT),
+            State::Reporting if media.is_anchored() => State::Waiting(now + BYE_TIMEOUT),
             State::Waiting(until) if now < *until => return,
-            State::Waiting(_) | State::Due => match leg.dialog_mut().take_cseq() {
+            State::Reporting | State::Waiting(_) | State::Due => match leg.dialog_mut().take_cseq()
+            {
                 Ok(cseq) => {
                     let bye = Request {
                         method: Method::Bye,

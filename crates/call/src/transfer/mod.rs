@@ -169,7 +169,11 @@ impl Transferring<'_> {
     /// Sends the NOTIFYs and BYEs that are due. Gives whether a subscription or a former leg has ended.
     fn drive_reports(&mut self) -> bool {
         let Transferring {
-            state, cx, dialogs, ..
+            state,
+            cx,
+            media,
+            dialogs,
+            ..
         } = self;
         let open = |state: &Transfers| {
             state.notifiers.len()
@@ -194,7 +198,7 @@ impl Transferring<'_> {
             .notifiers
             .retain(|notifier| !notifier.is_over() && (cx.is_answered() || notifier.is_sending()));
         for former in &mut state.former {
-            former.drive(cx, dialogs.legs_mut());
+            former.drive(cx, dialogs.legs_mut(), media);
         }
         for former in state
             .former
