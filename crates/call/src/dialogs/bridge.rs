@@ -17,7 +17,9 @@ use crate::dialogs::message::{Request, reason_lines, sdp_body};
 use crate::dialogs::{Dialogs, Queued, connected, pending_invite};
 use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
-use crate::wire::description::{described, description, keeps_codec, only_moves};
+use crate::wire::description::{
+    described, description, keeps_codec, lacks_common_codec, only_moves,
+};
 use crate::wire::reject::LocalResponse;
 
 /// A request that the dialogs leave to the call, with its exchange.
@@ -126,6 +128,10 @@ impl Dialogs {
             .legs
             .get(side)
             .is_some_and(|leg| leg.flow.is_internal());
+        // While an offer of ours waits for its retry, our SDP is that offer. With other codecs it is no answer (RFC 3264 §6.1).
+        if self.reinvite_deadline(side).is_some() && lacks_common_codec(&media.ours(side), body) {
+            return false;
+        }
         // Our present SDP is the answer, so a move that also changes the codec is relayed.
         let is_move = || only_moves(known, body) && keeps_codec(&media.ours(side), known, body);
         if known == body || (is_internal && media.is_anchored() && is_move()) {

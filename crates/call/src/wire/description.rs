@@ -91,6 +91,19 @@ pub(crate) fn keeps_codec(ours: &[u8], theirs: &[u8], offer: &[u8]) -> bool {
     })
 }
 
+/// Whether two descriptions both have audio, but no codec in common.
+pub(crate) fn lacks_common_codec(ours: &[u8], theirs: &[u8]) -> bool {
+    let (Ok(ours), Ok(theirs)) = (Session::parse(ours), Session::parse(theirs)) else {
+        return false;
+    };
+    let (Some(ours), Some(theirs)) = (ours.audio(), theirs.audio()) else {
+        return false;
+    };
+    !theirs
+        .codecs()
+        .any(|codec| codec.is_primary() && ours.codecs().any(|known| known.is(codec.name)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
