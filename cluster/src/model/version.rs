@@ -176,6 +176,8 @@ gates! {
         assumes_emergency_numbers,
         /// Whether peers without session timers are checked by OPTIONS.
         checks_dialogs,
+        /// Whether the replacement of a leg can give ports to a call with direct media.
+        anchors_on_demand,
         /// Whether a pending re-INVITE has the CSeq with which it is passed on.
         records_far_cseq,
         /// Whether a call records the messages that it owes, also beyond its end.
@@ -219,6 +221,7 @@ impl Version {
             records_foreign_streams: self.records_foreign_streams(),
             names_dropped_media: self.names_dropped_media(),
             checks_dialogs: self.checks_dialogs(),
+            anchors_on_demand: self.anchors_on_demand(),
             carries_tenant_ids: self.carries_tenant_ids(),
             matching: self.matching(),
         }

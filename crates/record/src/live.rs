@@ -17,7 +17,7 @@ use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
     Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, ForeignStream, IvrState,
-    LegState, Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Side, Update,
+    LegState, Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Rehome, Side, Update,
 };
 
 /// The phase of a call.
@@ -254,11 +254,7 @@ impl CallRecord {
             Change::Update(_) if planted("update-forgotten") => {}
             Change::Update(update) => self.apply_update(update, at),
             Change::Advance(side, reserved_to) => self.apply_advance(*side, *reserved_to),
-            Change::Rehome(rehome) => {
-                let admit = Arc::make_mut(&mut self.admit);
-                admit.ingress.local = rehome.local;
-                admit.ports.clone_from(&rehome.ports);
-            }
+            Change::Rehome(rehome) => self.apply_rehome(rehome),
             Change::Mark(mark) => mark.note(&mut self.marks),
             Change::Ivr(ivr) => self.apply_ivr(ivr, at),
             Change::Services(services) => {
@@ -565,12 +561,19 @@ impl CallRecord {
         }
     }
 
+    fn apply_rehome(&mut self, rehome: &Rehome) {
+        let admit = Arc::make_mut(&mut self.admit);
+        admit.ingress.local = rehome.local;
+        admit.ports.clone_from(&rehome.ports);
+    }
+
     fn apply_replacement(&mut self, replacement: &Replacement, at: ClusterTime) {
         let Replacement {
             side,
             leg,
             transfers,
             link,
+            anchor,
         } = replacement;
         let released = self.slots_released_by(*side, transfers);
         let Some(current) = self.leg(*side) else {
@@ -587,6 +590,9 @@ impl CallRecord {
         self.transfers = Some(Box::new(transfers.clone()));
         if link.is_some() && self.admit.facts.link.is_none() {
             Arc::make_mut(&mut self.admit).facts.link = *link;
+        }
+        if let Some(anchor) = anchor {
+            self.apply_rehome(anchor);
         }
     }
 

@@ -6,7 +6,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Party;
 
 use crate::id::CallId;
-use crate::{LegState, Side};
+use crate::{LegState, Rehome, Side};
 
 /// All that a successor needs to continue the transfers of a call.
 #[derive(Clone, Debug, Default, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -140,6 +140,9 @@ pub struct Replacement {
     /// The call whose transfer this is, if that is another one.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub link: Option<Link>,
+    /// The ports that a call with direct media has taken for the new leg. Since version 17.
+    #[serde(index = 5, skip_serializing_if = "Option::is_none")]
+    pub anchor: Option<Rehome>,
 }
 
 /// The call that was transferred to this one.

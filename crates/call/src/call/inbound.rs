@@ -90,6 +90,9 @@ impl Call {
 
     /// More ports were drawn, or none are free: then the streams that want them are refused.
     pub(super) fn ports_drawn(&mut self, more: Option<Ports>) {
+        if !self.media.is_anchored() {
+            return self.transferring().ports_drawn(more);
+        }
         let caller = self.flow_mut(Side::Ingress).copied();
         let local = caller.map(|flow| self.cx.home_address(flow));
         let awaits_commit = match (more, local) {

@@ -1,11 +1,12 @@
 //! Decides whether a call's media goes through the relay, and how many streams it has.
 
-use record::Side;
+use record::{Flow, Ports, Side};
 use sip::Message;
 use trunk::settings::{Media, MediaMode, Reinvite};
 use trunk::{Party, Plan, Resources};
 
-use crate::base::io::Arrival;
+use crate::base::call_context::CallContext;
+use crate::base::io::{Arrival, RelayChange};
 use crate::base::profile::CallProfile;
 use crate::media::security::{check_late_offer, refused, srtp_policy};
 use crate::wire::context::{Context, settings};
@@ -13,13 +14,70 @@ use crate::wire::description::description;
 use crate::wire::ports::STREAMS_MAX;
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
-use crate::wire::sdp_lines::c_address;
+use crate::wire::sdp_lines::{c_address, media_line_count};
 
 impl super::Media {
     /// Whether media is direct, and one of its ends has been replaced by a transfer.
     pub(super) fn is_spliced(&self, profile: &CallProfile) -> bool {
-        self.ports.is_none() && Side::BOTH.iter().any(|side| profile.added(*side).is_some())
+        self.ports.is_none() && has_added_leg(profile)
     }
+
+    /// Whether media is direct, and the relay could take over the session of the side that remains in a transfer.
+    pub fn may_anchor(&self, profile: &CallProfile, remaining: Side) -> bool {
+        let context = profile.context();
+        if self.is_anchored() || !context.features().anchors_on_demand {
+            return false;
+        }
+        let theirs = self.theirs(remaining);
+        let Ok(session) = sdp::Session::parse(&theirs) else {
+            return false;
+        };
+        self.forbidden_streams(profile, remaining, &session).is_ok()
+            && c_address(&theirs).is_none_or(|address| context.can_relay(address))
+            && !Side::BOTH
+                .into_iter()
+                .any(|side| profile.is_outside_region(side, true))
+    }
+
+    /// Asks for ports for the streams of the remaining side and of a new leg's offer.
+    pub fn request_ports(&self, cx: &mut CallContext, remaining: Side, offer: &[u8]) {
+        let streams = media_line_count(offer).max(media_line_count(&self.ours(remaining)));
+        // An actor that has failed at this point may have left ports that are in no record.
+        cx.relay(RelayChange::Remove);
+        let ranges = cx.ranges();
+        cx.relay(RelayChange::Add(streams.clamp(1, STREAMS_MAX), ranges));
+    }
+
+    /// Anchors direct media. `flow` is that of the remaining side.
+    pub fn anchor_at(&mut self, profile: &CallProfile, ports: Ports, remaining: Side, flow: Flow) {
+        self.ports = Some(ports);
+        let theirs = self.theirs(remaining);
+        self.choose_interface(profile, remaining, flow, &theirs);
+    }
+
+    /// Gives back the requested ports, which no peer has been sent.
+    pub fn stay_direct(&mut self, cx: &mut CallContext) {
+        self.ports = None;
+        cx.relay(RelayChange::Remove);
+    }
+
+    /// Rebuilds our SDP for a side that still sends directly to a party which has left. Gives whether it did.
+    pub fn move_to_relay(&mut self, profile: &CallProfile, side: Side) -> bool {
+        if !self.was_direct(profile, side) || self.is_described(profile, side) {
+            return false;
+        }
+        self.redescribe(profile, side);
+        self.is_described(profile, side)
+    }
+
+    /// Whether a side's session began before a transfer anchored the call. It then has the `o=` line of a peer.
+    pub(super) fn was_direct(&self, profile: &CallProfile, side: Side) -> bool {
+        has_added_leg(profile) && self.is_anchored() && self.has_foreign_origin(profile.id(), side)
+    }
+}
+
+fn has_added_leg(profile: &CallProfile) -> bool {
+    Side::BOTH.iter().any(|side| profile.added(*side).is_some())
 }
 
 /// The number of `m=` lines of an offer that get ports; 0 for direct media.

@@ -23,7 +23,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use record::{Admit, CallRecord, Flow, ForeignStream, LegState, Mark, Phase, Ports, Side};
-use sdp::{Codecs, Rewrite, Session};
+use sdp::{Codecs, Rewrite, Session, Streams};
 use sip::OwnedMessage;
 use smallvec::SmallVec;
 
@@ -510,6 +510,15 @@ impl Media {
         let known = self.ours(side);
         let ours = Session::parse(&known).ok()?;
         let payloads = negotiated(&ours, &self.theirs(side));
+        // SDP from the time of direct media has a peer's keys, and may have streams that the relay can't carry.
+        let (security, refused) = if self.was_direct(profile, side) {
+            (
+                self.securities(profile, side, &ours, SdpRole::Offer).ok()?,
+                self.refused_by(profile, side, &ours).ok()?,
+            )
+        } else {
+            (SmallVec::new(), Streams::default())
+        };
         let mut write = |codecs| {
             self.write(
                 profile,
@@ -517,6 +526,8 @@ impl Media {
                 &ours,
                 Rewrite {
                     codecs,
+                    security: &security,
+                    refused,
                     ..Rewrite::default()
                 },
             )

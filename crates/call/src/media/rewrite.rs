@@ -240,7 +240,7 @@ impl Media {
         *self.has_written.of_mut(to) = true;
         let version = self.next_version(to);
         let anchor = self.anchor(profile, to);
-        match session.rewritten(&Rewrite {
+        let written = match session.rewritten(&Rewrite {
             origin: anchor.map(|_| self.origin(profile, to, version)),
             anchor,
             ..rewrite
@@ -248,7 +248,11 @@ impl Media {
             Ok(bytes) => Ok(self.indicated(to, bytes)),
             Err(RewriteError::NoCommonCodec) => Err(reject::no_common_codec(session)),
             Err(other) => Err(reject::media(format!("media.ports: {other}"))),
+        }?;
+        if self.was_direct(profile, to) {
+            return Ok(self.with_known_origin(to, &written));
         }
+        Ok(written)
     }
 
     /// The far side's SDP with its `m=` lines adjusted, if needed: an answer has no more lines than the offer (RFC 3264

@@ -251,8 +251,8 @@ impl Media {
         self.refusals = 0;
     }
 
-    /// The streams of a peer's offer that it can't have.
-    pub fn refused_by(
+    /// The streams of a peer's offer that the relay can't carry, or that its settings forbid.
+    pub(super) fn forbidden_streams(
         &self,
         profile: &CallProfile,
         from: Side,
@@ -269,13 +269,23 @@ impl Media {
             }
             srtp_policy => srtp_policy,
         };
-        let mut refused = refused(
+        refused(
             offer,
             srtp_policy,
             self.can_secure(from),
             self.is_emergency,
             profile.context().features(),
-        )?;
+        )
+    }
+
+    /// The streams of a peer's offer that it can't have.
+    pub fn refused_by(
+        &self,
+        profile: &CallProfile,
+        from: Side,
+        offer: &Session<'_>,
+    ) -> Result<Streams, LocalResponse> {
+        let mut refused = self.forbidden_streams(profile, from, offer)?;
         let ports = self.ports.as_ref().map_or(0, |ports| ports.ingress.len());
         let mut left = (0..offer.media().len()).filter(|index| !refused.contains(*index));
         let is_active = |index: usize| offer.media().get(index).is_some_and(sdp::Media::is_active);

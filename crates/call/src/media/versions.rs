@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use machine::ClusterTime;
-use record::{CallRecord, Side};
+use record::{CallId, CallRecord, Side};
 use sdp::Origin;
 
 use crate::base::profile::CallProfile;
-use crate::base::sides::Sides;
 use crate::media::Media;
-use crate::wire::sdp_lines::{o_version, with_origin_of, with_version};
+use crate::wire::sdp_lines::{o_session_id, o_version, with_origin_of, with_version};
 
 /// More SDP versions than any callee sends while it rings.
 const UNKNOWN_VERSIONS: u64 = 64;
@@ -20,10 +19,24 @@ impl Media {
     pub(super) fn origin(&self, profile: &CallProfile, to: Side, version: u64) -> Origin {
         let known = *self.origins.of(to);
         Origin {
-            id: profile.id().0 & 0x7FFF_FFFF_FFFF,
+            id: session_id(profile.id()),
             version,
             address: known.unwrap_or_else(|| self.addresses(profile, to).1),
         }
+    }
+
+    /// Whether the SDP last sent to a side has an `o=` line that this call has not written.
+    pub(super) fn has_foreign_origin(&self, call: CallId, side: Side) -> bool {
+        let ours = self.ours(side);
+        !ours.is_empty() && o_session_id(&ours) != Some(session_id(call))
+    }
+
+    /// Our newest SDP for a side that began with direct media, under the `o=` line that the side knows.
+    pub(super) fn with_known_origin(&mut self, to: Side, body: &Bytes) -> Bytes {
+        let before = self.ours(to);
+        let version = self.versions.of_mut(to);
+        *version = o_version(&before).saturating_add(1).max(*version);
+        with_version(&with_origin_of(&before, body), *version)
     }
 
     /// The next version of a side's `o=` line.
@@ -79,9 +92,12 @@ impl Media {
         let passed =
             u64::try_from(time.since(record.moments.attempt).as_millis()).unwrap_or_default();
         let before = u64::from(record.attempt) * VERSIONS_OF_AN_ATTEMPT;
-        if !self.is_anchored() && record.transfers.is_some() {
-            // These versions began with a peer's, which may be any number.
-            self.versions = Sides::from_fn(|side| self.versions.of(side).saturating_add(passed));
+        for side in Side::BOTH {
+            if record.transfers.is_some() && self.has_foreign_origin(record.id, side) {
+                // These versions began with a peer's, which may be any number.
+                let version = self.versions.of_mut(side);
+                *version = version.saturating_add(passed);
+            }
         }
         self.versions.ingress = self.versions.ingress.max(before + passed);
         if self.offers().is_none()
@@ -93,6 +109,11 @@ impl Media {
             self.versions.egress = self.versions.egress.max(passed);
         }
     }
+}
+
+/// The session id in the `o=` lines that a call writes.
+const fn session_id(call: CallId) -> u64 {
+    call.0 & 0x7FFF_FFFF_FFFF
 }
 
 #[cfg(test)]

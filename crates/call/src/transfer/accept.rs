@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use dialog::Dialog;
 use machine::{Instant, Machine};
-use record::{AddedLeg, Change, Flow, Link, Side};
+use record::{AddedLeg, Change, Flow, Link, Rehome, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::Answer2xx;
 use trunk::Transport;
 
+use super::anchor::AwaitingPorts;
 use super::replaces::Replaces;
 use super::{Transferring, is_committing, session};
 use crate::base::call_context::Waiting;
@@ -97,16 +98,18 @@ impl Transferring<'_> {
         flow: Flow,
         assertion: &PartyAssertion,
     ) {
-        if let Err(refusal) = self.try_replace(invite, flow, assertion) {
+        if let Err(refusal) = self.try_replace(invite, flow, assertion, None) {
             self.cx.refuse(invite, flow, &refusal);
         }
     }
 
-    fn try_replace(
+    /// `anchor` has the ports that the call has taken for this INVITE.
+    pub(super) fn try_replace(
         &mut self,
         invite: &OwnedMessage,
         flow: Flow,
         assertion: &PartyAssertion,
+        anchor: Option<Rehome>,
     ) -> Result<(), LocalResponse> {
         let view = invite.view();
         let side = self.replaced_side(&view, assertion)?;
@@ -133,7 +136,7 @@ impl Transferring<'_> {
         };
         let remaining = self.media.theirs(side.other());
         let is_secured = self.media.is_secured(self.cx, side.other());
-        let (ours, settings) = self.for_new_leg(
+        let answer = self.for_new_leg(
             (side, own_flow),
             added.clone(),
             flow.is_confidential(),
@@ -142,7 +145,19 @@ impl Transferring<'_> {
                     session::answer(media, profile, side, &theirs, (&remaining, is_secured));
                 answer.map(|answer| (answer, profile.dialog_settings(side)))
             },
-        )?;
+        );
+        if answer.as_ref().is_err_and(is_media_mismatch)
+            && self.media.may_anchor(self.cx, side.other())
+        {
+            self.request_ports(AwaitingPorts {
+                side,
+                invite: invite.clone(),
+                flow,
+                assertion: assertion.clone(),
+            });
+            return Ok(());
+        }
+        let (ours, settings) = answer?;
         let tag = route::tag(
             self.cx.secret(),
             self.cx.id(),
@@ -170,7 +185,13 @@ impl Transferring<'_> {
             flow,
             ok: None,
         });
-        self.swap(side, added, (leg, Described::new(ours, theirs)), link);
+        self.swap(
+            side,
+            added,
+            (leg, Described::new(ours, theirs)),
+            link,
+            anchor,
+        );
         self.media.note_record_aware(side, &view);
         Ok(())
     }
@@ -286,4 +307,9 @@ impl Transferring<'_> {
         }
         true
     }
+}
+
+/// Whether an offer was refused for its codecs or its SRTP, which the relay may be able to convert.
+const fn is_media_mismatch(refusal: &LocalResponse) -> bool {
+    refusal.status == 488
 }

@@ -296,6 +296,7 @@ impl Transferring<'_> {
             added,
             (leg, Described::new(ours, theirs)),
             None,
+            None,
         )?;
         self.state.is_swapped_for_own = super::replaced_call(&invite.view()).is_none();
         Some(())

@@ -10,6 +10,7 @@
 //! sends the same one again and the transfer happens once.
 
 mod accept;
+mod anchor;
 mod dial;
 mod former;
 mod internal_invite;
@@ -22,6 +23,7 @@ mod session;
 mod swap;
 
 use accept::Acceptance;
+use anchor::AwaitingPorts;
 use former::Former;
 use internal_invite::InternalInvite;
 use machine::Instant;
@@ -60,6 +62,7 @@ pub(crate) struct Transfers {
     /// The subscriptions of the two present legs.
     notifiers: Vec<Notifier>,
     acceptance: Option<Acceptance>,
+    awaiting_ports: Option<Box<AwaitingPorts>>,
     waiting_join: Option<WaitingJoin>,
     /// The side whose replacement is being committed.
     swapped: Option<Side>,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dialog::Role;
-use record::{AddedLeg, CallId, Change, Flow, Link, Replacement, Side};
+use record::{AddedLeg, CallId, Change, Flow, Link, Rehome, Replacement, Side};
 use sip::Method;
 use trunk::Party;
 
@@ -122,6 +122,7 @@ impl Transferring<'_> {
         added: AddedLeg,
         (mut leg, described): (Leg, Described),
         link: Option<Link>,
+        anchor: Option<Rehome>,
     ) -> Option<()> {
         self.dialogs.detach(self.cx, side);
         // A reservation in progress is applied to whichever leg has the side then.
@@ -157,6 +158,7 @@ impl Transferring<'_> {
             leg: state,
             transfers: self.record(),
             link,
+            anchor,
         };
 
         self.cx.propose(
@@ -225,6 +227,11 @@ impl Transferring<'_> {
             };
             if busy || leg.dialog().may_send(Method::Invite, true).is_err() {
                 break;
+            }
+            // The move to the relay has a re-INVITE of its own, since the peer may refuse other codecs.
+            if self.media.move_to_relay(self.cx, side) {
+                self.dialogs.renegotiate(self.cx, self.media, side);
+                continue;
             }
             let step = std::mem::take(&mut self.state.stale.first);
             let offer = match &step {

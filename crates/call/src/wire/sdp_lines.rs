@@ -6,9 +6,17 @@ use bytes::Bytes;
 
 /// The version in the `o=` line of our own SDP.
 pub(crate) fn o_version(body: &[u8]) -> u64 {
-    let field = origin(body).and_then(|line| line.split(|byte| *byte == b' ').nth(2));
-    let text = field.and_then(|field| std::str::from_utf8(field).ok());
-    text.and_then(|text| text.parse().ok()).unwrap_or(0)
+    o_number(body, 2).unwrap_or(0)
+}
+
+/// The session id in the `o=` line of an SDP.
+pub(crate) fn o_session_id(body: &[u8]) -> Option<u64> {
+    o_number(body, 1)
+}
+
+fn o_number(body: &[u8], index: usize) -> Option<u64> {
+    let field = origin(body)?.split(|byte| *byte == b' ').nth(index)?;
+    std::str::from_utf8(field).ok()?.parse().ok()
 }
 
 /// Our own SDP with another `o=` version.

@@ -35,6 +35,8 @@ pub struct Features {
     pub names_dropped_media: bool,
     /// `timers.dialog_check` can be stored, so that the check can be turned off.
     pub checks_dialogs: bool,
+    /// A call with direct media can take ports when a leg is replaced.
+    pub anchors_on_demand: bool,
     /// An attempt has the owners of the trunks that it adds.
     pub carries_tenant_ids: bool,
     /// How the rate of a call is chosen.
@@ -59,6 +61,7 @@ impl Features {
         records_foreign_streams: true,
         names_dropped_media: true,
         checks_dialogs: true,
+        anchors_on_demand: true,
         carries_tenant_ids: true,
         matching: Matching::ByForm,
     };
