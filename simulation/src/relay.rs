@@ -30,6 +30,8 @@ pub struct MemoryRelay {
     services: Arc<Services>,
     /// The RTP ports of the pairs that are bound only to be watched.
     watched: Mutex<BTreeMap<IpAddr, BTreeSet<u16>>>,
+    /// The RTP addresses of the pairs that are bound only to send to recorders, with their streams.
+    fork_ports: Mutex<BTreeSet<(RelayId, SocketAddr)>>,
 }
 
 impl MemoryRelay {
@@ -64,6 +66,7 @@ impl MemoryRelay {
             worker,
             services: world.services.clone(),
             watched: Mutex::default(),
+            fork_ports: Mutex::default(),
         }
     }
 
@@ -74,6 +77,7 @@ impl MemoryRelay {
         for local in locals {
             self.close_watched(local);
         }
+        self.close_fork_ports(id, |local| locals.contains(&local));
         self.bind(id, locals, old.as_ref())?;
         let is_costly = entry.audio.as_ref().is_some_and(|audio| audio.is_costly());
         let step = worker.step(id, locals);
@@ -99,6 +103,10 @@ impl MemoryRelay {
         };
         lock(&worker.streams).insert(id, stream);
         worker.play_if_needed(id, &session);
+        // A side may have left a recorder's interface.
+        for local in fork_ports_of(&session) {
+            self.bind_fork_port(id, local)?;
+        }
         Ok(())
     }
 
@@ -131,6 +139,33 @@ impl MemoryRelay {
         }
         self.close(left);
         Ok(())
+    }
+
+    /// Binds the pair that sends to a recorder, unless the stream has it.
+    fn bind_fork_port(&self, id: RelayId, local: SocketAddr) -> io::Result<()> {
+        let worker = &self.worker;
+        let is_of_side = worker
+            .stream(id)
+            .is_some_and(|stream| stream.locals.contains(&local));
+        if is_of_side || lock(&self.fork_ports).contains(&(id, local)) {
+            return Ok(());
+        }
+        self.close_watched(local);
+        for at in pair_at(local) {
+            let discard = |_: SocketAddr, _: &[u8]| {};
+            worker
+                .wire
+                .attach(&worker.spawn.process, at, Arc::new(discard))?;
+        }
+        lock(&self.fork_ports).insert((id, local));
+        Ok(())
+    }
+
+    fn close_fork_ports(&self, id: RelayId, is_selected: impl Fn(SocketAddr) -> bool) {
+        let mut ports = lock(&self.fork_ports);
+        for (_, local) in ports.extract_if(.., |(of, local)| *of == id && is_selected(*local)) {
+            self.close(pair_at(local));
+        }
     }
 
     fn bind_watched(&self, local: SocketAddr) -> io::Result<()> {
@@ -216,6 +251,7 @@ impl Relay for MemoryRelay {
 
     fn remove(&self, id: RelayId) -> Option<RelayFigures> {
         let stream = lock(&self.worker.streams).remove(&id)?;
+        self.close_fork_ports(id, |_| true);
         self.close(PORTS.map(|port| port.address(stream.locals)));
         let session = self.worker.step(id, stream.locals).end(&stream.session)?;
         Some(session.figures())
@@ -286,9 +322,13 @@ impl Relay for MemoryRelay {
         if let Some(session) =
             self.change(id, |session, now| session.attach(now, number, attachment))
         {
-            self.worker
-                .shared
-                .set_consumer(id, number, &session, attachment);
+            let needed = fork_ports_of(&session);
+            self.close_fork_ports(id, |local| !needed.contains(&local));
+            let shared = &self.worker.shared;
+            shared.bind_fork_ports(id, number, attachment, |local| {
+                self.bind_fork_port(id, local)
+            });
+            shared.set_consumer(id, number, &session, attachment);
         }
     }
 
@@ -338,6 +378,12 @@ impl Relay for MemoryRelay {
     fn set_paid_until(&self, ends: BTreeMap<u64, Instant>) {
         self.worker.shared.set_paid_until(ends);
     }
+}
+
+fn fork_ports_of(session: &SharedSession) -> Vec<SocketAddr> {
+    lock(session)
+        .as_ref()
+        .map_or_else(Vec::new, |session| session.fork_ports().collect())
 }
 
 /// The RTP and RTCP addresses of a pair.

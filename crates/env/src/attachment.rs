@@ -2,6 +2,7 @@
 //!
 //! Each gets two tracks of 8 kHz: the audio from the caller, and the audio sent to the caller.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,8 +24,10 @@ pub enum Attachment {
 /// One RTP stream to a recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForkTrack {
-    /// The side whose ports send it.
+    /// The side whose port numbers send it.
     pub from: RelaySide,
+    /// The RTP address that sends it. The relay binds it if the side is on another interface.
+    pub local: SocketAddr,
     /// The recorder's addresses.
     pub remote: RelayRemote,
     /// The law in which decoded audio is sent, if the recorder takes one.

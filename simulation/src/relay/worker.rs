@@ -246,7 +246,7 @@ impl Worker {
             side: transmit.side,
             component: transmit.component,
         }
-        .address(stream.locals);
+        .address(transmit.fork_port.map_or(stream.locals, |local| [local; 2]));
         self.wire.send(
             &self.spawn.process,
             from,

@@ -1,6 +1,6 @@
 //! The address and ports of each side's media: at an interface of the home, or at the node's own address.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use machine::Instant;
@@ -23,6 +23,15 @@ pub(super) struct Fallback {
     is_in_use: bool,
     /// Until when they are in use although the peer has not accepted them.
     trial: Option<Instant>,
+}
+
+/// The RTP port that sends a track to a recorder.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ForkPort {
+    /// The side that has its number.
+    pub side: Side,
+    pub bound: SocketAddr,
+    pub advertised: SocketAddr,
 }
 
 impl Media {
@@ -59,31 +68,42 @@ impl Media {
         })
     }
 
-    /// The side whose port sends a track of a stream to a recorder along `flow`, and that port's address in SDP. It is the track's
-    /// own side, unless only the other one is on the recorder's interface.
+    /// The port that sends a track of a stream to a recorder along `flow`: that of a side on the recorder's interface,
+    /// preferably the track's own.
     pub fn fork_port(
         &self,
         profile: &CallProfile,
         (track, stream): (Side, u8),
         flow: Flow,
-    ) -> (Side, std::net::SocketAddr) {
+    ) -> ForkPort {
         let context = profile.context();
-        let (bound, advertised) = context.media_addresses(context.media_interface(flow, None));
-        let fitting = [track, track.other()]
-            .into_iter()
-            .find(|side| self.addresses(profile, *side).0 == bound);
-        let side = fitting.unwrap_or(track);
-        let port = self
-            .anchor(profile, side)
-            .and_then(|anchor| anchor.ports.get(usize::from(stream)).copied());
-        (
-            side,
-            (
-                fitting.map_or(self.addresses(profile, side).1, |_| advertised),
-                port.unwrap_or(0),
-            )
-                .into(),
-        )
+        let at_home = context.media_addresses(context.media_interface(flow, None));
+        let at_node = context
+            .fallback
+            .as_ref()
+            .map(|own| own.media_addresses(own.media_interface(flow, None)));
+        let fork_port = |side: Side, (bound, advertised): (IpAddr, IpAddr), ports: &[u16]| {
+            let port = ports.get(usize::from(stream)).copied().unwrap_or(0);
+            ForkPort {
+                side,
+                bound: SocketAddr::new(bound, port),
+                advertised: SocketAddr::new(advertised, port),
+            }
+        };
+        for addresses in std::iter::once(at_home).chain(at_node) {
+            for side in [track, track.other()] {
+                if self.addresses(profile, side).0 == addresses.0
+                    && let Some(anchor) = self.anchor(profile, side)
+                {
+                    return fork_port(side, addresses, anchor.ports);
+                }
+            }
+        }
+        // A call holds its port numbers on all interfaces of its home, so a successor has these too.
+        match &self.ports {
+            Some(ports) => fork_port(track, at_home, ports.of(track)),
+            None => fork_port(track, at_home, &[]),
+        }
     }
 
     /// Chooses the interface for the new leg of a side, by its flow and its SDP.

@@ -54,8 +54,11 @@ impl Offer<'_> {
         version: u32,
         offer: Option<&[u8]>,
     ) -> String {
-        let sources =
-            Side::BOTH.map(|side| self.media.fork_port(profile, (side, self.stream), flow));
+        let sources = Side::BOTH.map(|side| {
+            self.media
+                .fork_port(profile, (side, self.stream), flow)
+                .advertised
+        });
         let address = |at: std::net::SocketAddr| {
             format!(
                 "IN {} {}",
@@ -63,7 +66,7 @@ impl Offer<'_> {
                 at.ip()
             )
         };
-        let [(_, first), _] = sources;
+        let [first, _] = sources;
         // The origin stays when the call moves (RFC 3264 §8).
         let id = profile.id().0 & 0x7FFF_FFFF_FFFF;
         let mut sdp = format!(
@@ -80,7 +83,7 @@ impl Offer<'_> {
             .map(|(payload, name)| format!("a=rtpmap:{payload} {name}/8000\r\n"))
             .collect();
         let wanted = offer.map_or([true; 2], received_tracks);
-        for (((_, at), is_wanted), (label, track)) in
+        for ((at, is_wanted), (label, track)) in
             sources.into_iter().zip(wanted).zip((1..).zip(Side::BOTH))
         {
             let is_paused = self.record.is_paused_for(self.record.tenant_of(&leg.party));
@@ -165,12 +168,10 @@ impl Offer<'_> {
             {
                 return None;
             }
+            let port = self.media.fork_port(profile, (side, self.stream), flow);
             *track = media.direction().receives().then(|| ForkTrack {
-                from: self
-                    .media
-                    .fork_port(profile, (side, self.stream), flow)
-                    .0
-                    .into(),
+                from: port.side.into(),
+                local: port.bound,
                 remote: RelayRemote {
                     rtp: endpoint.rtp,
                     rtcp: endpoint.rtcp,

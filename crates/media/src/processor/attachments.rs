@@ -1,7 +1,6 @@
 //! The attachments of one stream, and the pause that keeps audio from those that record or listen.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 
 use env::{Attachment, AttachmentOutput, BotCommand, RelaySide};
 use machine::Instant;
@@ -64,12 +63,13 @@ impl Attachments {
         self.all.iter().map(part_at).min()?
     }
 
-    /// Whether packets from this address are a recorder's.
-    pub(super) fn is_recorder(&self, from: SocketAddr) -> bool {
-        let has = |forks: &[Option<Fork>; 2]| forks.iter().flatten().any(|fork| fork.is_at(from));
-        self.all
-            .iter()
-            .any(|(_, attached)| matches!(attached, Attached::Forks(forks) if has(forks)))
+    /// The tracks of all recorders.
+    pub(super) fn forks(&self) -> impl Iterator<Item = &Fork> {
+        let recorders = self.all.iter().filter_map(|(_, attached)| match attached {
+            Attached::Forks(forks) => Some(forks.iter().flatten()),
+            Attached::Recording(_) | Attached::Stream(_) => None,
+        });
+        recorders.flatten()
     }
 
     /// Adds or removes an attachment. A fork follows its new description; a file or a stream that exists continues.

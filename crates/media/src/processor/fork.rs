@@ -13,6 +13,14 @@ use super::{Chunk, Generated};
 use crate::packet::{Component, RtpHeader, read_rtp};
 use crate::srtp::{GROWTH_MAX, Sender};
 
+/// The two ends of a packet to a recorder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ForkPath {
+    /// The RTP address of the pair of ports that sends it.
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+}
+
 #[derive(Debug)]
 pub(super) struct Fork {
     track: ForkTrack,
@@ -40,6 +48,10 @@ impl Fork {
 
     pub const fn key(&self) -> Option<SrtpKey> {
         self.track.key
+    }
+
+    pub const fn local(&self) -> SocketAddr {
+        self.track.local
     }
 
     /// Applies a new answer with the same key.
@@ -147,7 +159,10 @@ impl Fork {
         out.push_back(Generated {
             side: self.track.from,
             component,
-            to: Some(to),
+            to: Some(ForkPath {
+                local: self.track.local,
+                remote: to,
+            }),
             bytes,
         });
     }

@@ -48,8 +48,8 @@ pub(crate) struct Generated {
     /// The side whose port sends it.
     pub side: RelaySide,
     pub component: Component,
-    /// Its destination, if it is ready to be sent. Otherwise it is for the side's peer, and not encrypted yet.
-    pub to: Option<SocketAddr>,
+    /// Its path, if it is ready to be sent to a recorder. Otherwise it is for the side's peer, and not encrypted yet.
+    pub to: Option<fork::ForkPath>,
     pub bytes: Vec<u8>,
 }
 
@@ -513,7 +513,12 @@ impl Processor {
 
     /// Whether packets from this address are a recorder's.
     pub fn is_recorder(&self, from: SocketAddr) -> bool {
-        self.attachments.is_recorder(from)
+        self.attachments.forks().any(|fork| fork.is_at(from))
+    }
+
+    /// The RTP addresses that send to recorders.
+    pub fn fork_ports(&self) -> impl Iterator<Item = SocketAddr> {
+        self.attachments.forks().map(fork::Fork::local)
     }
 
     pub fn command(&mut self, number: u16, command: BotCommand) -> bool {

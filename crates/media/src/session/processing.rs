@@ -16,7 +16,9 @@ use crate::translation::Translation;
 pub struct Transmit {
     /// The side whose port sends it.
     pub side: RelaySide,
-    /// Which of that side's ports.
+    /// The RTP address of the ports that send it instead, to a recorder on another interface.
+    pub fork_port: Option<SocketAddr>,
+    /// Which of the two ports.
     pub component: Component,
     /// The destination.
     pub to: SocketAddr,
@@ -132,6 +134,12 @@ impl RelaySession {
         }
     }
 
+    /// The RTP addresses that send to recorders.
+    pub fn fork_ports(&self) -> impl Iterator<Item = SocketAddr> {
+        let processor = self.router.processor(PROCESSOR);
+        processor.into_iter().flat_map(Processor::fork_ports)
+    }
+
     /// Removes all attachments. The last parts of recordings are then in [`RelaySession::poll_attached`].
     pub fn detach_all(&mut self, now: Instant) {
         if let Some(processor) = self.router.processor_mut(PROCESSOR) {
@@ -194,12 +202,14 @@ impl RelaySession {
             };
             let packet = Packet::new(component, header, length);
             let sent = match generated.to {
-                Some(to) => Some((to, length)),
+                Some(path) => Some((path.remote, length)),
                 None => self.router.send(now, endpoint_of(side), packet, buffer),
             };
             if let Some((to, length)) = sent {
+                let local = generated.to.map(|path| path.local);
                 return Some(Transmit {
                     side,
+                    fork_port: local.filter(|local| *local != self.local(side)),
                     component,
                     to,
                     length,

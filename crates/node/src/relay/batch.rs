@@ -215,7 +215,18 @@ impl Generated {
 
     fn send<'a, 'b: 'a>(&'a mut self, ring: &mut Ring, stream_at: impl Fn(usize) -> &'a Open<'b>) {
         let bytes = &self.bytes;
-        let datagrams = self.packets.drain(..);
+        // The ring can't borrow the further pairs, which are behind a lock.
+        for (stream, transmit, range) in &self.packets {
+            if let Some(local) = transmit.fork_port {
+                stream_at(*stream)
+                    .sockets()
+                    .send_from(local, *transmit, &bytes[range.clone()]);
+            }
+        }
+        let datagrams = self
+            .packets
+            .drain(..)
+            .filter(|(_, transmit, _)| transmit.fork_port.is_none());
         ring.send(
             datagrams.map(|(stream, transmit, range)| {
                 stream_at(stream).datagram(transmit, &bytes[range])

@@ -471,6 +471,11 @@ impl Relay for SocketRelay {
             return;
         };
         self.shared
+            .bind_fork_ports(id, number, attachment, |local| {
+                let open_pair = || self.open_pair(self.clock.now(), local);
+                installed.sockets.open_fork_port(local, open_pair)
+            });
+        self.shared
             .set_consumer(id, number, &installed.session, attachment);
     }
 

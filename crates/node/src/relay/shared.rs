@@ -1,11 +1,14 @@
 //! The state that all streams of a relay share: the lease, the events, the open attachments and the kernel path.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
-use env::{Attachment, AttachmentServices, Clock, Exempt, RelayEvent, RelayId, RelayUsage};
+use env::{
+    Attachment, AttachmentEvent, AttachmentServices, Clock, Exempt, RelayEvent, RelayId, RelayUsage,
+};
 use machine::Instant;
 
 use super::attachments::Consumers;
@@ -63,6 +66,27 @@ impl Shared {
         match attachment {
             Some(attachment) => Consumers::open(self, (id, number), session, attachment),
             None => self.consumers.close(id, number..=number),
+        }
+    }
+
+    /// Binds the ports that send to a recorder. The recorder fails if one can't be bound.
+    pub fn bind_fork_ports(
+        &self,
+        id: RelayId,
+        number: u16,
+        attachment: Option<&Attachment>,
+        bind: impl Fn(SocketAddr) -> io::Result<()>,
+    ) {
+        let Some(Attachment::Fork(tracks)) = attachment else {
+            return;
+        };
+        for track in tracks.iter().flatten() {
+            if let Err(error) = bind(track.local) {
+                tracing::warn!(local = %track.local, %error, "can't bind the port for a recorder; keep other programs out of media.ports");
+                let event = AttachmentEvent::Failed("unavailable");
+                lock(&self.events).push(RelayEvent::Attachment { id, number, event });
+                return;
+            }
         }
     }
 

@@ -1,4 +1,6 @@
 //! The four sockets of a relayed stream: RTP and RTCP towards the caller, RTP and RTCP towards the callee.
+//!
+//! A recorder on the interface of neither side is served by further pairs, which only send.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,10 +10,10 @@ use std::sync::{Arc, Mutex};
 
 use env::{RelayEntry, RelayId, RelaySide};
 use machine::Instant;
-use media::Component;
+use media::{Component, RelaySession, Transmit};
 use rustix::event::epoll;
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, connect, connect_unspec, recv, recvfrom};
+use rustix::net::{RecvFlags, SendFlags, connect, connect_unspec, recv, recvfrom, sendto};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::socket_pool::Reusable;
@@ -65,6 +67,9 @@ impl SocketId {
 pub(super) struct Sockets {
     ingress: Arc<Pair>,
     egress: Arc<Pair>,
+    /// The pairs of recorders, and until the next sweep those that a side has left. They are closed under this lock,
+    /// so an address is either here or free to be bound.
+    further: Mutex<Vec<Arc<Pair>>>,
 }
 
 impl Sockets {
@@ -74,14 +79,76 @@ impl Sockets {
         old: Option<&Sockets>,
         open_pair: impl Fn(SocketAddr) -> io::Result<Pair>,
     ) -> io::Result<Sockets> {
-        let pair = |local: SocketAddr, old: Option<&Arc<Pair>>| match old {
-            Some(old) if old.local == local => Ok(Arc::clone(old)),
-            _ => open_pair(local).map(Arc::new),
+        let mut further = old.map_or_else(Vec::new, Sockets::all_pairs);
+        let mut pair = |local: SocketAddr| match further.iter().position(|pair| pair.local == local)
+        {
+            Some(index) => Ok(further.swap_remove(index)),
+            None => open_pair(local).map(Arc::new),
         };
+        let ingress = pair(entry.ingress.local)?;
+        let egress = pair(entry.egress.local)?;
         Ok(Sockets {
-            ingress: pair(entry.ingress.local, old.map(|old| &old.ingress))?,
-            egress: pair(entry.egress.local, old.map(|old| &old.egress))?,
+            ingress,
+            egress,
+            further: Mutex::new(further),
         })
+    }
+
+    fn all_pairs(&self) -> Vec<Arc<Pair>> {
+        let further = lock(&self.further);
+        self.sides().chain(further.iter()).cloned().collect()
+    }
+
+    fn sides(&self) -> impl Iterator<Item = &Arc<Pair>> {
+        [&self.ingress, &self.egress].into_iter()
+    }
+
+    /// Opens the pair that sends to a recorder, unless the stream has it.
+    pub(super) fn open_fork_port(
+        &self,
+        local: SocketAddr,
+        open_pair: impl FnOnce() -> io::Result<Pair>,
+    ) -> io::Result<()> {
+        let mut further = lock(&self.further);
+        if self
+            .sides()
+            .chain(further.iter())
+            .any(|pair| pair.local == local)
+        {
+            return Ok(());
+        }
+        let pair = open_pair()?;
+        // A pair of the pool is still polled.
+        pair.unregister();
+        further.push(Arc::new(pair));
+        Ok(())
+    }
+
+    /// Sends a packet from the pair at `local`.
+    pub(super) fn send_from(&self, local: SocketAddr, transmit: Transmit, packet: &[u8]) {
+        let further = lock(&self.further);
+        let mut pairs = self.sides().chain(further.iter());
+        if let Some(pair) = pairs.find(|pair| pair.local == local) {
+            // A packet that can't be sent is lost, as on the network.
+            let _ = sendto(
+                pair.socket(transmit.component),
+                packet,
+                SendFlags::DONTWAIT,
+                &transmit.to,
+            );
+        }
+    }
+
+    /// Closes the further pairs that no recorder needs, and discards what has arrived at the others.
+    pub(super) fn sweep(&self, session: &RelaySession) {
+        let mut further = lock(&self.further);
+        // The stream's previous thread may still hold a pair.
+        further.retain(|pair| {
+            Arc::strong_count(pair) > 1 || session.fork_ports().any(|local| local == pair.local)
+        });
+        for pair in further.iter() {
+            pair.discard();
+        }
     }
 
     /// The pairs that nothing else uses.
@@ -117,11 +184,7 @@ impl Sockets {
 
     /// One of them.
     pub(super) fn at(&self, which: SocketId) -> BorrowedFd<'_> {
-        let pair = self.pair(which.side());
-        match which.component() {
-            Component::Rtp => pair.rtp.as_fd(),
-            Component::Rtcp => pair.rtcp.as_fd(),
-        }
+        self.pair(which.side()).socket(which.component())
     }
 }
 
@@ -239,6 +302,24 @@ impl Pair {
         }
     }
 
+    /// Drops queued packets, which would hold the kernel's memory.
+    fn discard(&self) {
+        for socket in self.both() {
+            for _ in 0..DISCARDED_MAX {
+                if recv(socket, &mut [0_u8; 1], RecvFlags::DONTWAIT).is_err() {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn socket(&self, component: Component) -> BorrowedFd<'_> {
+        match component {
+            Component::Rtp => self.rtp.as_fd(),
+            Component::Rtcp => self.rtcp.as_fd(),
+        }
+    }
+
     fn both(&self) -> [BorrowedFd<'_>; 2] {
         [self.rtp.as_fd(), self.rtcp.as_fd()]
     }
@@ -275,3 +356,6 @@ fn bind(at: SocketAddr, freebind: bool, traffic_class: u8) -> io::Result<OwnedFd
     socket.bind(&at.into())?;
     Ok(socket.into())
 }
+
+/// More packets than a recorder sends between two sweeps.
+const DISCARDED_MAX: usize = 32;

@@ -114,12 +114,14 @@ impl Step<'_> {
             return None;
         };
         let side = side.other();
-        self.may_forward(session, side).then_some(Transmit {
-            side,
-            component,
-            to,
-            length,
-        })
+        self.may_forward(session, self.ip(side))
+            .then_some(Transmit {
+                side,
+                fork_port: None,
+                component,
+                to,
+                length,
+            })
     }
 
     /// Sends what a session's processor has generated, and hands over what it has for files and streams.
@@ -134,7 +136,10 @@ impl Step<'_> {
             return;
         }
         while let Some(transmit) = session.poll_transmit(self.now, buffer) {
-            if self.may_forward(session, transmit.side)
+            let local = transmit
+                .fork_port
+                .map_or(self.ip(transmit.side), |port| port.ip());
+            if self.may_forward(session, local)
                 && let Some(packet) = buffer.get(..transmit.length)
             {
                 send(transmit, packet);
@@ -160,6 +165,7 @@ impl Step<'_> {
                         send(
                             Transmit {
                                 side,
+                                fork_port: None,
                                 component: Component::Rtp,
                                 to,
                                 length,
@@ -179,12 +185,12 @@ impl Step<'_> {
     }
 
     fn deliver(&self, session: &mut RelaySession) {
-        let lacks_lease = !self.may_forward(session, RelaySide::Ingress);
+        let lacks_lease = !self.may_forward(session, self.ingress);
         self.shared.consumers.deliver(self.id, session, lacks_lease);
     }
 
-    fn may_forward(&self, session: &RelaySession, side: RelaySide) -> bool {
-        session.is_unleased() || !self.shared.lacks_lease(self.now, self.ip(side))
+    fn may_forward(&self, session: &RelaySession, local: IpAddr) -> bool {
+        session.is_unleased() || !self.shared.lacks_lease(self.now, local)
     }
 
     const fn ip(&self, side: RelaySide) -> IpAddr {

@@ -137,6 +137,10 @@ impl<'a> Open<'a> {
         &self.stream.session
     }
 
+    pub fn sockets(&self) -> &Sockets {
+        &self.sockets
+    }
+
     pub fn step<'b>(&self, now: Instant, shared: &'b Shared) -> Step<'b> {
         self.sockets.step(now, shared, self.stream.id)
     }

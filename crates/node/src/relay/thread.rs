@@ -354,6 +354,9 @@ impl Worker {
                 None => continue,
                 Some(session) => {
                     session.sweep(&self.shared, now);
+                    if let Some(open) = stream.open() {
+                        open.sockets().sweep(session);
+                    }
                     let sides = SIDES.map(|side| {
                         let peer = if is_new {
                             None
