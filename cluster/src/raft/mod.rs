@@ -25,6 +25,7 @@ mod snapshot_transfer;
 mod store;
 mod types;
 mod voters;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
