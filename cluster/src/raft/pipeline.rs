@@ -66,21 +66,23 @@ impl Schedule {
     }
 
     /// Whether the pending entries are to be sent now.
-    fn is_due(&mut self, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
+    fn is_due(&mut self, now: Instant, channel: &Channel, to: u64, cx: &mut Context<'_>) -> bool {
         self.is_signalled |= self.signal.take_raised(cx);
         self.is_signalled
-            || channel.followers().is_close(to, channel.now())
-            || Self::has_passed(&mut self.alarm, self.due, channel, cx)
+            || channel.followers().is_close(to, now)
+            || Self::has_passed(now, &mut self.alarm, self.due, channel, cx)
     }
 
     /// The deferred commit notification, once it is due.
     fn take_commit_notice(
         &mut self,
+        now: Instant,
         channel: &Channel,
         cx: &mut Context<'_>,
     ) -> Option<AppendEntriesRequest<TypeConfig>> {
         let (_, until) = self.commit_notice.as_ref()?;
-        let is_time = self.is_signalled || Self::has_passed(&mut self.alarm, *until, channel, cx);
+        let is_time =
+            self.is_signalled || Self::has_passed(now, &mut self.alarm, *until, channel, cx);
         if !is_time {
             return None;
         }
@@ -89,18 +91,20 @@ impl Schedule {
 
     /// Whether the time `at` has passed. If not, the task is woken then.
     fn has_passed(
+        mut now: Instant,
         alarm: &mut Option<Timer>,
         at: Instant,
         channel: &Channel,
         cx: &mut Context<'_>,
     ) -> bool {
-        while channel.now() < at {
+        while now < at {
             // A timer that was set for an earlier time fires early, and is only then set again.
             let timer = alarm.get_or_insert_with(|| channel.sleep_until(at));
             if timer.as_mut().poll(cx).is_pending() {
                 return false;
             }
             *alarm = None;
+            now = channel.now();
         }
         true
     }
@@ -240,14 +244,14 @@ where
     }
 
     /// Whether the oldest answer has taken too long.
-    fn is_late(&mut self, cx: &mut Context<'_>) -> bool {
+    fn is_late(&mut self, mut now: Instant, cx: &mut Context<'_>) -> bool {
         loop {
             let Some(oldest) = self.window.front() else {
                 self.alarm = None;
                 return false;
             };
             let due = oldest.at + self.response_timeout;
-            if self.channel.now() >= due {
+            if now >= due {
                 return true;
             }
             // A timer that was set for an earlier request fires early, and is only then set again.
@@ -258,6 +262,7 @@ where
                 return false;
             }
             self.alarm = None;
+            now = self.channel.now();
         }
     }
 }
@@ -282,12 +287,13 @@ where
             }
             Poll::Pending => {}
         }
+        let now = this.channel.now();
         while this.window.len() < WINDOW
             && let Some(input) = &mut this.input
             && this
                 .schedule
                 .as_mut()
-                .is_none_or(|schedule| schedule.is_due(&this.channel, this.to, cx))
+                .is_none_or(|schedule| schedule.is_due(now, &this.channel, this.to, cx))
         {
             match input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {
@@ -302,7 +308,7 @@ where
             }
         }
         if let Some(schedule) = &mut this.schedule
-            && let Some(commit_notice) = schedule.take_commit_notice(&this.channel, cx)
+            && let Some(commit_notice) = schedule.take_commit_notice(now, &this.channel, cx)
             && !this.send(commit_notice)
         {
             return Poll::Ready(Some(this.fail()));
@@ -311,7 +317,7 @@ where
             this.is_finished = true;
             return Poll::Ready(None);
         }
-        if this.is_late(cx) {
+        if this.is_late(now, cx) {
             return Poll::Ready(Some(this.fail()));
         }
         Poll::Pending
