@@ -103,9 +103,11 @@ impl Output<'_> {
 impl bincode::enc::write::Writer for Output<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), bincode::error::EncodeError> {
-        match self {
-            Output::Bytes(out) => out.extend_from_slice(bytes),
-            Output::Count(count) => **count += bytes.len(),
+        match (self, bytes) {
+            // Most writes are a tag or a small number, which needs no call of `memcpy`.
+            (Output::Bytes(out), [byte]) => out.push(*byte),
+            (Output::Bytes(out), _) => out.extend_from_slice(bytes),
+            (Output::Count(count), _) => **count += bytes.len(),
         }
         Ok(())
     }
