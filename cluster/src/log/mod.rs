@@ -86,6 +86,8 @@ enum Next {
 struct Inner {
     salt: u64,
     segment: u64,
+    /// The name of that segment's file, from the first write to it.
+    file: Option<Arc<str>>,
     /// The offset of the next group; 0 while the segment has no header.
     end: u64,
     next_group: u64,
@@ -380,6 +382,7 @@ impl Inner {
         if (self.is_closing || self.end + needed > segment_len) && self.next == Next::Ready {
             self.is_closing = false;
             self.segment += 1;
+            self.file = None;
             self.end = 0;
             self.next = Next::Missing;
             self.segments.push_back(Segment {
@@ -387,7 +390,10 @@ impl Inner {
                 last: None,
             });
         }
-        let file: Arc<str> = recover::segment_name(self.segment).into();
+        let file = self
+            .file
+            .get_or_insert_with(|| recover::segment_name(self.segment).into())
+            .clone();
         let header = (self.end == 0).then(|| {
             self.end = BLOCK as u64;
             DiskOp::Write {

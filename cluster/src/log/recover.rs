@@ -68,6 +68,7 @@ impl Log {
         let mut inner = Inner {
             salt,
             segment: 1,
+            file: None,
             end: 0,
             next_group: 1,
             next: Next::Missing,
