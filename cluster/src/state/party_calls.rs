@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use imbl::OrdSet;
 use record::{CallId, Side};
-use trunk::{Party, Scope};
+use trunk::Scope;
 
 use super::LiveCall;
 
@@ -14,30 +14,37 @@ use super::LiveCall;
 pub(super) struct PartyCalls(OrdSet<(Scope, CallId)>);
 
 impl PartyCalls {
-    /// The trunks and gateways that a call has or had a leg to, or that pay for one. They are sorted.
+    /// The trunks and gateways that a call has or had a leg to, or that pay for one. Each is listed once.
     pub(super) fn parties(call: LiveCall<'_>) -> Vec<Scope> {
         let mut parties = Vec::with_capacity(4);
+        let mut add = |party: Scope| {
+            if !parties.contains(&party) {
+                parties.push(party);
+            }
+        };
         match call {
             LiveCall::Summary(summary) => {
-                parties.extend([summary.caller.scope(), summary.callee.scope()]);
+                add(summary.caller.scope());
+                add(summary.callee.scope());
             }
             LiveCall::Full(record) => {
-                parties.push(record.admit.party.scope());
-                let legs = [Side::Ingress, Side::Egress].map(|side| record.party(side));
-                parties.extend(legs.into_iter().flatten().map(Party::scope));
+                add(record.admit.party.scope());
+                for side in [Side::Ingress, Side::Egress] {
+                    if let Some(party) = record.party(side) {
+                        add(party.scope());
+                    }
+                }
                 if let Some((payer, _)) = record.admit.billed_on() {
-                    parties.push(Scope::Trunk(payer.clone()));
+                    add(Scope::Trunk(payer.clone()));
                 }
                 for attempt in &record.attempts {
-                    parties.push(attempt.party.scope());
+                    add(attempt.party.scope());
                     if let Some(forwarded) = &attempt.forwarded {
-                        parties.push(Scope::Trunk(forwarded.trunk.clone()));
+                        add(Scope::Trunk(forwarded.trunk.clone()));
                     }
                 }
             }
         }
-        parties.sort_unstable();
-        parties.dedup();
         parties
     }
 
@@ -49,12 +56,12 @@ impl PartyCalls {
     pub(super) fn update(&mut self, call: LiveCall<'_>, before: Vec<Scope>) {
         let after = PartyCalls::parties(call);
         for party in &after {
-            if before.binary_search(party).is_err() {
+            if !before.contains(party) {
                 self.0.insert((party.clone(), call.id()));
             }
         }
         for party in before {
-            if after.binary_search(&party).is_err() {
+            if !after.contains(&party) {
                 self.0.remove(&(party, call.id()));
             }
         }
