@@ -85,10 +85,12 @@ impl Branches {
             Verdict::Fenced => return self.count("batch=fenced".to_owned()),
         };
         self.check_applied_once(&stamped.batch);
-        if let Some(Outcome::Call(call::Outcome::Limited(limited))) = outcomes.last()
-&& let Some(Command::Call { call, .. }) = stamped.batch.commands.last()
-// A retransmitted INVITE gets the first one's outcome, and leaves no CDR.
-&& self.state.cdrs().any(|(_, cdr)| cdr.id == *call)
+        let mut applied = stamped.batch.commands.iter().zip(&outcomes);
+        let last = applied.rfind(|(command, _)| !matches!(command, Command::Closed(_)));
+        // A retransmitted INVITE gets the first one's outcome, and leaves no CDR.
+        if let Some((Command::Call { call, .. }, outcome)) = last
+            && let Outcome::Call(call::Outcome::Limited(limited)) = outcome
+            && self.state.cdrs().any(|(_, cdr)| cdr.id == *call)
         {
             self.check_quota_recalled(limited);
         }
@@ -256,8 +258,10 @@ fn command_name(command: &Command) -> &'static str {
             ShardCommand::Withdraw(..) => "shard-withdraw",
             ShardCommand::WriteOff(_) => "shard-write-off",
             ShardCommand::FetchFrozen(_) => "shard-fetch-frozen",
+            ShardCommand::FetchClosing(..) => "shard-fetch-closing",
             ShardCommand::HandOver(_) => "shard-hand-over",
         },
+        Command::Closed(_) => "closed",
         Command::Orders(_) => "orders",
         Command::ForTenants(order) => command_name(&order.command.clone().into()),
     }

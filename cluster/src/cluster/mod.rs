@@ -366,6 +366,7 @@ impl Cluster {
     /// Stops sending permanently and proposes `Leave`, so that other nodes take over without waiting for failure
     /// detection. `false` if `Leave` was not committed.
     pub async fn leave(&self) -> bool {
+        self.shared.shards.closing().flush(Duration::ZERO);
         self.shared.leases.relinquish();
         let deadline = self.shared.seams.clock.now() + LEAVE_MAX;
         tokio::select! {
@@ -479,6 +480,7 @@ impl Cluster {
         let deadline = clock.now() + CLOSE_MAX;
         while clock.now() < deadline {
             shared.shards.forward_all_events();
+            shared.shards.closing().flush(Duration::ZERO);
             shared.projection.flush();
             let made = self.read(State::cdrs_made);
             // If even `Leave` was not committed, nothing else will be.

@@ -175,6 +175,8 @@ pub enum Command {
     AdoptCdrs(u64, Box<crate::Skipped>),
     /// A command with the ids of its tenants. Since version 17.
     ForTenants(Box<ForTenants>),
+    /// These ended calls owe nothing more. That stays true when their homes move, so it has no epoch. Since version 17.
+    Closed(Vec<CallId>),
 }
 
 impl Command {
@@ -215,6 +217,7 @@ impl Command {
             | Command::CdrsDurable(_)
             | Command::AdoptCdrs(..)
             | Command::Tick
+            | Command::Closed(_)
             | Command::Register(_)
             | Command::RegistrationUpdate(_)
             | Command::Health(_)

@@ -1,6 +1,7 @@
 //! A node's ordered stream of proposals. Commands are collected into batches, and one batch is in flight at a time.
 //! A batch is resent until it is applied; `apply` recognises a duplicate by its sequence number.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -94,6 +95,8 @@ struct Stream {
     incarnation: Incarnation,
     seq: u64,
     open: Vec<Command>,
+    /// The calls for a `Closed` at the end of the next batch. They start no batch.
+    closed: Vec<CallId>,
     asks: Vec<Ask>,
     urgent: bool,
     wanted_by: Instant,
@@ -171,6 +174,7 @@ impl Proposer {
             incarnation: Incarnation(0),
             seq: 0,
             open: Vec::new(),
+            closed: Vec::new(),
             asks: Vec::new(),
             urgent: false,
             wanted_by: Instant::ZERO,
@@ -255,6 +259,33 @@ impl Proposer {
     /// Proposes a command without waiting for its outcome.
     pub(crate) fn submit(&self, command: Command, urgency: Urgency) {
         self.push(command, urgency, None);
+    }
+
+    /// Reports with the next batch that a call has closed.
+    pub(crate) fn note_closed(&self, call: CallId) {
+        self.lock().closed.push(call);
+    }
+
+    /// Starts a batch for the closed calls, if there are any and no batch has started for `idle`.
+    pub(crate) fn flush_closed(&self, idle: Duration) {
+        let mut stream = self.lock();
+        if stream.closed.is_empty() || self.shared.clock.now().since(stream.sent_at) < idle {
+            return;
+        }
+        let calls = std::mem::take(&mut stream.closed);
+        drop(stream);
+        self.submit(Command::Closed(calls), Urgency::Urgent);
+    }
+
+    /// The closed calls whose report is not applied yet.
+    pub(crate) fn pending_closed(&self) -> BTreeSet<CallId> {
+        let mut calls: BTreeSet<CallId> = self.lock().closed.iter().copied().collect();
+        for command in self.pending(|command| matches!(command, Command::Closed(_))) {
+            if let Command::Closed(proposed) = command {
+                calls.extend(proposed);
+            }
+        }
+        calls
     }
 
     /// The current backlog. A node refuses new calls while it is large: the log is slow or full.
@@ -487,6 +518,10 @@ impl Stream {
         if self.incarnation.0 != 0 {
             self.seq += 1;
         }
+        if !self.closed.is_empty() {
+            let calls = std::mem::take(&mut self.closed);
+            self.open.push(Command::Closed(calls));
+        }
         let mut weight = 0;
         let fits = |command: &&Command| {
             let before = weight;
@@ -681,6 +716,27 @@ mod tests {
         // From 2,100 to 2,106 ms.
         assert!(sent(&proposer, clock.turn(5_999)).is_none());
         assert!(sent(&proposer, clock.turn(1)).is_some());
+    }
+
+    #[test]
+    fn closed_calls_share_one_command_and_start_a_batch_only_in_an_idle_stream() {
+        let (proposer, clock) = booted();
+        let idle = Duration::from_secs(2);
+        proposer.note_closed(CallId(1));
+        proposer.note_closed(CallId(2));
+        proposer.flush_closed(idle);
+        assert!(sent(&proposer, clock.turn(500_000)).is_none());
+        proposer.submit(Command::Tick, Urgency::Urgent);
+        let shared = sent(&proposer, clock.now()).expect("at once");
+        let both = Command::Closed(vec![CallId(1), CallId(2)]);
+        assert_eq!(shared.batch.commands, [Command::Tick, both]);
+        proposer.note_closed(CallId(3));
+        assert_eq!(proposer.pending_closed().len(), 3);
+        apply(&proposer, &shared);
+        assert!(sent(&proposer, clock.turn(2_000_000)).is_none());
+        proposer.flush_closed(idle);
+        let alone = sent(&proposer, clock.now()).expect("idle for 2 s");
+        assert_eq!(alone.batch.commands, [Command::Closed(vec![CallId(3)])]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ impl Command {
             Command::Shard(command) => command.weight(),
             Command::Connections(update) => 1 + ((update.opened.len() + update.closed.len()) >> 8),
             Command::Blocklist(change) => 1 + ((change.add.len() + change.remove.len()) >> 9),
+            Command::Closed(calls) => 1 + (calls.len() >> 10),
             _ => 1,
         }
     }

@@ -110,7 +110,9 @@ pub(crate) fn concurrent_batches(replica: Arc<Replica>) -> impl Fn(&Batch) -> us
         _ => false,
     };
     move |batch| {
-        if batch.commands.last().is_some_and(is_events) {
+        let mut commands = batch.commands.iter();
+        let last = commands.rfind(|command| !matches!(command, Command::Closed(_)));
+        if last.is_some_and(is_events) {
             replica.read(|state| state.shards().iter().count())
         } else {
             1

@@ -1,6 +1,6 @@
 //! A node's part in one shard: its copy, its log, and its stream of proposals.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -36,6 +36,8 @@ pub(crate) struct Member {
     copy: Arc<ShardCopy>,
     /// The number of the shard's messages that this process has proposed to the main group.
     forwarded: Mutex<u64>,
+    /// The closing calls that this process has moved to the main group, and that the shard may still have.
+    pub(super) moved_closing: Mutex<BTreeSet<CallId>>,
     running: Mutex<Running>,
 }
 
@@ -122,6 +124,7 @@ impl Member {
             main,
             copy,
             forwarded: Mutex::default(),
+            moved_closing: Mutex::default(),
             running: Mutex::default(),
         })
     }

@@ -4,6 +4,7 @@
 //! The main group's side is in `state/shards`. The messages between the two are in `model/shard`. This module has
 //! the other side: a shard's replicated state (`state`), and a node's tasks for its shards.
 
+mod closing;
 mod decider;
 mod elector;
 mod files;
@@ -24,6 +25,7 @@ pub use crate::model::shard::{
     Admitted, CallStatus, CallSummary, Candidate, Decision, FrozenCalls, FrozenRange, MessageBatch,
     Need, Nonce, Order, QueuedCaller, Request, Ruling, ShardCommand, ShardEvent, ShardId,
 };
+pub use closing::ClosingRows;
 pub(crate) use forwarder::concurrent_batches;
 pub(crate) use listeners::Listeners;
 pub use plan::next_step;

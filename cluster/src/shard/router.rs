@@ -400,13 +400,15 @@ impl Router {
             .any(|route| route.group == shard && route.sent > 0)
     }
 
-    /// Moves at most `most` calls from a shard to the main group, of one home or of any. Returns their number.
+    /// Moves the closing calls and at most `most` live ones from a shard to the main group, of one home or of any.
+    /// Returns the number of the live ones.
     pub(super) fn move_to_main(
         &mut self,
         member: &Member,
         home: Option<HomeId>,
         most: usize,
     ) -> usize {
+        super::closing::fetch(&self.main, member, home);
         let is_in_scope = |key: &Key, route: &CallRouting| {
             route.group == member.id && home.is_none_or(|home| home == key.0)
         };

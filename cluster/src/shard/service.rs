@@ -14,7 +14,8 @@ use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
 use super::{
-    FrozenCalls, FrozenRange, Listeners, ShardCommand, ShardId, ShardState, files, next_step,
+    ClosingRows, FrozenCalls, FrozenRange, Listeners, ShardCommand, ShardId, ShardState, files,
+    next_step,
 };
 use crate::command::Command;
 use crate::config::Config;
@@ -343,6 +344,14 @@ impl Shards {
         }
     }
 
+    /// The ended calls that still owe a message.
+    pub fn closing(&self) -> ClosingRows<'_> {
+        ClosingRows {
+            main: &self.main,
+            router: &self.router,
+        }
+    }
+
     /// The write statistics of all logs.
     pub(crate) fn syncs(&self) -> SyncSample {
         self.main.syncs.sample()
@@ -388,6 +397,7 @@ impl Shards {
             !before.is_empty() && !self.main.proposer.is_fenced()
         };
         self.main.wait_while(is_busy).await;
+        self.closing().flush(Duration::ZERO);
         self.forward_all_events();
         self.main.proposer.ask(Command::Tick).await.is_some()
     }

@@ -9,8 +9,8 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{
-    Admit, AdmittedOwners, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Epoch, HomeId,
-    Incarnation, Limited, NodeId, Phase, ShardCallCommand,
+    Admit, AdmittedOwners, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Closing, Epoch,
+    HomeId, Incarnation, Limited, NodeId, Phase, ShardCallCommand,
 };
 use serde::{Deserialize, Serialize};
 use trunk::Scope;
@@ -23,7 +23,7 @@ use super::{
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict};
 use crate::model::shard::{ChannelEnd, RECORDS_MAX};
 use crate::state::sections;
-use crate::state::{NonceUses, SnapshotError};
+use crate::state::{ClosingCalls, NonceUses, SnapshotError};
 use crate::v2::{self, Frozen};
 
 /// The same on every node of a shard at the same index of its log.
@@ -47,6 +47,9 @@ pub struct ShardState {
     /// The dialog keys of those calls, to recognise their INVITEs.
     #[serde(skip)]
     dialogs: OrdSet<u128>,
+    /// A snapshot has each in a section of its own.
+    #[serde(skip)]
+    closing: ClosingCalls,
     /// Whether it has applied a batch with numbered fields: then every member reads them in a snapshot.
     #[serde(skip)]
     is_numbered: bool,
@@ -68,6 +71,8 @@ enum Section {
     ShardEvent(ShardEvent),
     /// Since version 16.
     ReportsStatus,
+    /// Since version 17.
+    Closing(Arc<Closing>),
 }
 
 impl ShardState {
@@ -81,6 +86,11 @@ impl ShardState {
         self.calls.values()
     }
 
+    /// Its ended calls that still owe a message.
+    pub fn closing(&self) -> &ClosingCalls {
+        &self.closing
+    }
+
     /// The number of calls of a trunk or gateway that it may admit.
     pub fn tokens(&self, scope: &Scope) -> u32 {
         self.tokens.get(scope).copied().unwrap_or(0)
@@ -89,9 +99,12 @@ impl ShardState {
     /// The next batch of events for a main group that has read `after` messages.
     pub fn events(&self, after: u64) -> MessageBatch<ShardEvent> {
         let mut batch = self.post.batch(after);
-        let mut records = (0..)
-            .zip(&batch.messages)
-            .filter(|(_, event)| matches!(event, ShardEvent::HandedOver(_)));
+        let mut records = (0..).zip(&batch.messages).filter(|(_, event)| {
+            matches!(
+                event,
+                ShardEvent::HandedOver(_) | ShardEvent::HandedOverClosing(_)
+            )
+        });
         if let Some((first_left, _)) = records.nth(RECORDS_MAX) {
             batch.messages.truncate(first_left);
         }
@@ -128,6 +141,9 @@ impl ShardState {
     /// Applies a batch. What was known last of calls that it ends is added to `ended`.
     pub fn apply(&mut self, stamped: &Stamped, ended: &mut Vec<Arc<CallRecord>>) -> Verdict {
         let batch = &stamped.batch;
+        for call in self.closing.expired(self.time, stamped.time) {
+            self.closing.remove(call);
+        }
         self.time = self.time.max(stamped.time);
         self.spent.forget(self.time);
         self.is_numbered |= batch.encoding == Encoding::Numbered;
@@ -199,6 +215,12 @@ impl ShardState {
             Command::Orders(batch) => {
                 for order in self.post.open(batch) {
                     self.apply_order(order);
+                }
+                Outcome::Done
+            }
+            Command::Closed(calls) => {
+                for call in calls {
+                    self.closing.remove(*call);
                 }
                 Outcome::Done
             }
@@ -290,6 +312,9 @@ impl ShardState {
                     cdr.drop_new_fields();
                 }
                 self.post.write(ShardEvent::Ended(Arc::new(cdr), refused));
+                if let Some(row) = Closing::of(record.clone(), end, self.time) {
+                    self.closing.insert(Arc::new(row));
+                }
                 ended.extend(self.forget(id));
                 Outcome::Call(record::Outcome::Done)
             }
@@ -397,6 +422,7 @@ impl ShardState {
             }
             Order::Forget(call) => {
                 self.forget(*call);
+                self.closing.remove(*call);
                 return;
             }
             Order::Recall(scope) => {
@@ -437,6 +463,15 @@ impl ShardState {
             .or_insert(epoch);
         if planted("shard-unfenced") {
             self.fences.remove(&home);
+        }
+        // These go first: the main group may remove this shard as soon as it has the last live call.
+        let rows = self
+            .closing
+            .iter()
+            .filter(|row| row.record.home == home && row.record.epoch < epoch);
+        for row in rows.cloned().collect::<Vec<_>>() {
+            self.closing.remove(row.record.id);
+            self.post.write(ShardEvent::HandedOverClosing(row));
         }
         let orphans = self
             .calls
@@ -487,11 +522,20 @@ impl ShardState {
                     .flatten()
                     .map_or(Section::ShardEvent(events), Section::OldNews)
             });
+        let closing = std::mem::take(&mut self.closing)
+            .into_rows()
+            .map(Section::Closing);
         let reports_status = self.reports_status.then_some(Section::ReportsStatus);
         let head = std::iter::once(Section::Head(label, Box::new(self)))
             .chain((!is_old).then_some(Section::Numbered))
             .chain(reports_status);
-        sections::write(MAGIC, head.chain(calls).chain(events).chain([Section::End]))
+        sections::write(
+            MAGIC,
+            head.chain(calls)
+                .chain(events)
+                .chain(closing)
+                .chain([Section::End]),
+        )
     }
 
     /// Reads a snapshot and its label. Any bytes may be given.
@@ -511,6 +555,7 @@ impl ShardState {
                 }
                 (Section::Call(record), Some((_, state))) => state.keep(record),
                 (Section::ShardEvent(events), Some((_, state))) => state.post.write(events),
+                (Section::Closing(row), Some((_, state))) => state.closing.insert(row),
                 (Section::End, _) => return read.take().map(ControlFlow::Break).ok_or(damaged),
                 _ => return Err(damaged),
             }

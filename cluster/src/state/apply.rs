@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use machine::museum::planted;
-use record::{CallRecord, Cdr, NodeId};
+use record::{CallId, CallRecord, Cdr, NodeId};
 use serde::Serialize;
 use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 
@@ -31,6 +31,8 @@ use crate::v2::{self, Frozen as _};
 impl State {
     /// Applies a batch. What changed is added to `deltas`, in order.
     pub fn apply(&mut self, stamped: &Stamped, deltas: &mut Vec<Delta>) -> Verdict {
+        let expired = self.closing.expired(self.time, stamped.time);
+        self.forget_closing(&expired);
         // A new leader's clock may lag behind batches that it had not applied; cluster time never goes back.
         self.time = self.time.max(stamped.time);
         if planted("time-turned-back") {
@@ -100,6 +102,10 @@ impl State {
             }
             Command::CdrsDurable(up_to) => self.note_cdrs(batch.node, *up_to, &Skipped::default()),
             Command::AdoptCdrs(up_to, skipped) => self.note_cdrs(batch.node, *up_to, skipped),
+            Command::Closed(calls) => {
+                self.forget_closing(calls);
+                Outcome::Done
+            }
             Command::Tick => Outcome::Done,
             Command::Evict {
                 node,
@@ -172,6 +178,14 @@ impl State {
         match tenant_ids::check(self, order) {
             Ok(()) => self.command(batch, &order.command.clone().into(), deltas),
             Err(why) => Outcome::Refused(why),
+        }
+    }
+
+    fn forget_closing(&mut self, calls: &[CallId]) {
+        for call in calls {
+            if self.closing.remove(*call) {
+                self.deleted_parties.remove(*call);
+            }
         }
     }
 
@@ -310,7 +324,9 @@ impl State {
             self.balances
                 .settle(&mut cdr, &self.resources, self.version());
         }
-        self.deleted_parties.remove(cdr.id);
+        if self.closing.get(cdr.id).is_none() {
+            self.deleted_parties.remove(cdr.id);
+        }
         if !self.version().has_numbered_fields() {
             Arc::make_mut(&mut cdr).drop_new_fields();
         }
@@ -553,7 +569,7 @@ impl State {
             }
             if self.version().keeps_deleted_parties() {
                 self.deleted_parties
-                    .follow(&self.calls, before, &self.resources);
+                    .follow(&self.calls, &self.closing, before, &self.resources);
             }
             self.calls.queues_mut().follow(before, &self.resources);
             Succession { state: self }.follow(before, &trunks);

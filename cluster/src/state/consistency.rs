@@ -28,6 +28,10 @@ pub(super) fn debug_assert_call(state: &State, id: CallId) {
             return;
         }
     };
+    debug_assert!(
+        state.closing.get(id).is_none(),
+        "{id} is both live and closing"
+    );
     debug_assert_eq!(
         state.invites.call(key),
         Some(id),

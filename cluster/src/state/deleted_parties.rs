@@ -1,11 +1,11 @@
-//! The trunks and gateways of live calls that are deleted or have changed hands. A restored call continues with their former settings.
+//! The trunks and gateways of live and closing calls that are deleted or have changed hands. A restored call continues with their former settings.
 
 use imbl::OrdMap;
 use record::{CallId, Side};
 use trunk::{Party, PartyResource, Resources, Scope, changed_keys};
 
-use super::LiveCall;
 use super::calls::Calls;
+use super::{ClosingCalls, LiveCall};
 
 /// The deleted parties of each call that has any.
 #[derive(Clone, Debug, Default)]
@@ -18,25 +18,38 @@ impl DeletedParties {
     }
 
     /// Keeps the parties of live calls that a change from `before` to `after` has deleted.
-    pub(super) fn follow(&mut self, calls: &Calls, before: &Resources, after: &Resources) {
+    pub(super) fn follow(
+        &mut self,
+        calls: &Calls,
+        closing: &ClosingCalls,
+        before: &Resources,
+        after: &Resources,
+    ) {
         // One change either deletes resources or puts them.
         if after.trunks.len() >= before.trunks.len()
             && after.gateways.len() >= before.gateways.len()
         {
             return;
         }
-        self.keep(calls, before, after);
+        self.keep(calls, closing, before, after);
     }
 
     /// Keeps the parties of live calls that a change has deleted or given to another tenant.
-    pub(super) fn keep(&mut self, calls: &Calls, before: &Resources, after: &Resources) {
+    pub(super) fn keep(
+        &mut self,
+        calls: &Calls,
+        closing: &ClosingCalls,
+        before: &Resources,
+        after: &Resources,
+    ) {
         let trunks = changed_keys(&before.trunks, &after.trunks)
             .cloned()
             .map(Scope::Trunk);
         let gateways = changed_keys(&before.gateways, &after.gateways)
             .cloned()
             .map(Scope::Gateway);
-        for call in calls.of_parties(trunks.chain(gateways)) {
+        let ended = closing.iter().map(|row| LiveCall::Full(&row.record));
+        for call in ended.chain(calls.of_parties(trunks.chain(gateways))) {
             for party in parties(call) {
                 let Some(resource) = PartyResource::find(before, party) else {
                     continue;
@@ -54,7 +67,7 @@ impl DeletedParties {
         }
     }
 
-    /// Forgets those of a call that has ended.
+    /// Forgets those of a call that has ended and owes nothing.
     pub(super) fn remove(&mut self, call: CallId) {
         if self.0.contains_key(&call) {
             self.0.remove(&call);

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
 
 use machine::museum::planted;
 use record::{Epoch, HomeId, NodeId};
@@ -213,7 +214,29 @@ impl State {
         if lost.iter().any(|home| self.has_calls(*home)) {
             self.adopt(&lost, deltas);
         }
+        self.adopt_closing(deltas);
         self.forget_homes();
+    }
+
+    /// Re-homes the closing calls whose home has no holder, or is forgotten.
+    fn adopt_closing(&mut self, deltas: &mut Vec<Delta>) {
+        let is_lost = |id: HomeId| self.home(id).is_none_or(|home| home.holder.is_none());
+        let orphans = self.closing.iter().filter(|row| is_lost(row.record.home));
+        let orphans: Vec<_> = orphans.cloned().collect();
+        if orphans.is_empty() {
+            return;
+        }
+        let adopters = self.adopters();
+        for mut row in orphans {
+            let from = self.home(row.record.home);
+            let region = from.and_then(|home| self.region_of(home)).cloned();
+            let Some(to) = Adopter::choose(&adopters, row.record.id, region.as_ref()) else {
+                return;
+            };
+            Arc::make_mut(&mut Arc::make_mut(&mut row).record).adopt(to.home, to.epoch);
+            deltas.push(Delta::ClosingMoved(to.home));
+            self.closing.insert(row);
+        }
     }
 
     /// Re-homes the calls of lost homes. Their ids spread them over the surviving nodes, by weight.

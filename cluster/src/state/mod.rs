@@ -15,6 +15,7 @@ mod call_counts;
 mod calls;
 mod cdrs;
 mod certificate;
+mod closing;
 mod connections;
 mod consistency;
 mod deleted_parties;
@@ -81,6 +82,7 @@ pub(crate) use backup::Kept;
 pub use backup::Restore;
 pub use calendar::Calendar;
 pub use call_counts::LiveCallCounts;
+pub use closing::ClosingCalls;
 pub use invites::Placement;
 pub use live::{LiveCall, LiveCalls};
 pub use nodes::Node;
@@ -106,6 +108,7 @@ pub struct State {
     resources: Arc<Resources>,
     roster: roster::Roster,
     calls: calls::Calls,
+    closing: ClosingCalls,
     shards: Shards,
     slots: slots::Slots,
     windows: windows::AllWindows,
@@ -157,6 +160,8 @@ pub enum Delta {
     Shards,
     /// A call has ended; this is its last record.
     CallEnded(Arc<CallRecord>),
+    /// A closing call has come to this home, from a shard or from a lost home.
+    ClosingMoved(HomeId),
     /// A CDR was made, with its number.
     Cdr(u64, Arc<Cdr>),
     /// The resources changed.
@@ -276,6 +281,11 @@ impl State {
     /// The calls that the main group keeps, oldest first within an incarnation.
     pub fn calls(&self) -> impl ExactSizeIterator<Item = &Arc<CallRecord>> + DoubleEndedIterator {
         self.calls.records().values()
+    }
+
+    /// The ended calls of the main group that still owe a message.
+    pub fn closing(&self) -> &ClosingCalls {
+        &self.closing
     }
 
     /// The trunks to which a call from this number is up.
@@ -525,7 +535,7 @@ impl State {
         self.balances.ending(calls, now, ahead_ms, terms)
     }
 
-    /// The deleted trunks and gateways that a live call still has legs to.
+    /// The deleted trunks and gateways that a live or closing call still has legs to.
     pub fn deleted_parties(&self, call: CallId) -> &[trunk::PartyResource] {
         self.deleted_parties.of(call)
     }
@@ -579,6 +589,7 @@ impl State {
             digest::of_version(self.apply_version, self.roster.homes_made()),
             self.roster.digest(),
             self.calls.digest(),
+            self.closing.digest(),
             self.slots.digest(),
             self.emergency_callers.digest(),
             self.connections.digest(),

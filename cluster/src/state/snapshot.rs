@@ -118,6 +118,7 @@ enum Section {
     CallSummaryWithStatus(Box<CallSummary>, Box<CallStatus>),
     /// Since version 17.
     Skipped(crate::Sequence, crate::Skipped),
+    Closing(Arc<record::Closing>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -167,6 +168,7 @@ impl SectionReader {
                 *draft = Draft::of(&state.resources);
             }
             Section::Call(record) => state.take_call(record).ok_or(damaged)?,
+            Section::Closing(row) => state.closing.insert(row),
             Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
             Section::OldCall(record) => {
                 state.take_call(record.into_live().into()).ok_or(damaged)?
@@ -399,6 +401,7 @@ impl State {
             .chain(former_owners.map(|(call, former)| Section::FormerOwners(call, former)))
             .chain(calendar.map(Box::new).map(Section::Calendar))
             .chain(skipped.map(|(sequence, skipped)| Section::Skipped(sequence, skipped)))
+            .chain(take(&mut self.closing).into_rows().map(Section::Closing))
     }
 
     /// Takes out what grows with the resources, as sections of bounded size.
@@ -522,6 +525,11 @@ impl State {
         slots.digest() == self.slots.digest()
             && self.slots().count() == held
             && self.calls.is_consistent()
+            && self.closing.is_consistent()
+            && self
+                .closing
+                .iter()
+                .all(|row| self.live_call(row.record.id).is_none())
             && self.roster.is_consistent()
             && self.bindings.is_consistent()
             && self.outbound_registrations.is_consistent()

@@ -37,7 +37,7 @@ impl Succession<'_> {
         self.state.former_owners.follow(&live, before, &after);
         self.state
             .deleted_parties
-            .keep(&self.state.calls, before, &after);
+            .keep(&self.state.calls, &self.state.closing, before, &after);
         for old in trunks {
             // A trunk that gets its first tenant stays with the same customer.
             let Some(tenant) = &old.tenant else { continue };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
-use record::{AdmittedOwners, CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
+use record::{AdmittedOwners, CallId, CallRecord, Cdr, Closing, Epoch, HomeId, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::{Scope, Slot};
 
@@ -40,6 +40,8 @@ pub enum ShardCommand {
     FetchFrozen(Vec<Arc<CallRecord>>),
     /// Asks the shards to hand over the frozen calls that they still have of a home. Since version 14.
     HandOver(HomeId),
+    /// Moves closing calls from a shard to the main group. Since version 17.
+    FetchClosing(ShardId, Vec<Arc<Closing>>),
 }
 
 impl ShardCommand {
@@ -48,6 +50,7 @@ impl ShardCommand {
         match self {
             ShardCommand::Events(_, batch) => batch.messages.len().max(1),
             ShardCommand::Fetch(calls) | ShardCommand::FetchFrozen(calls) => calls.len().max(1),
+            ShardCommand::FetchClosing(_, rows) => rows.len().max(1),
             _ => 1,
         }
     }
@@ -102,6 +105,8 @@ pub enum ShardEvent {
         /// The owners that its node knew.
         owners: Box<AdmittedOwners>,
     },
+    /// It hands over a closing call whose home has changed hands. Since version 17.
+    HandedOverClosing(Arc<Closing>),
 }
 
 /// A nonce: when it was issued, and its salt.

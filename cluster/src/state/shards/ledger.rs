@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::museum::planted;
-use record::{AdmittedOwners, CallId, CallRecord, Cdr, End, HangupBy, NodeId, Phase};
+use record::{AdmittedOwners, CallId, CallRecord, Cdr, Closing, End, HangupBy, NodeId, Phase};
 use trunk::{Money, Rated, Scope};
 
 use super::quotas::{Need, Quotas};
@@ -15,6 +15,7 @@ use crate::command::Batch;
 use crate::model::shard::{
     Admitted, CallSummary, MessageBatch, Order, ShardCommand, ShardEvent, ShardId,
 };
+use crate::state::closing::has_expired;
 use crate::state::consistency::debug_assert_call;
 use crate::state::{Delta, State};
 
@@ -88,6 +89,7 @@ impl Ledger<'_> {
             }),
             ShardCommand::WriteOff(id) => self.write_off(*id),
             ShardCommand::FetchFrozen(calls) => self.fetch_frozen(calls),
+            ShardCommand::FetchClosing(id, rows) => self.fetch_closing(*id, rows),
             ShardCommand::HandOver(home) => {
                 shards.hand_over(*home);
                 self.deltas.push(Delta::Shards);
@@ -150,6 +152,7 @@ impl Ledger<'_> {
                 }
                 ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused),
                 ShardEvent::HandedOver(record) => has_orphans |= self.take_orphan(record),
+                ShardEvent::HandedOverClosing(row) => has_orphans |= self.take_closing(row),
                 ShardEvent::Cleared(home, epoch) => {
                     self.change(id, |shard| {
                         shard
@@ -314,6 +317,28 @@ impl Ledger<'_> {
         if has_no_holder {
             self.state.place_orphans(self.deltas);
         }
+    }
+
+    fn fetch_closing(&mut self, from: ShardId, rows: &[Arc<Closing>]) {
+        for row in rows {
+            self.take_closing(row);
+            // Otherwise the next fence would hand it over again, perhaps after it has closed.
+            self.change(from, |shard| shard.post.write(Order::Forget(row.record.id)));
+        }
+        self.state.place_orphans(self.deltas);
+    }
+
+    /// Takes a closing call from a shard, unless the main group has that call itself. Returns whether it was taken.
+    fn take_closing(&mut self, row: &Arc<Closing>) -> bool {
+        let call = row.record.id;
+        let is_known =
+            self.state.live_call(call).is_some() || self.state.closing.get(call).is_some();
+        if is_known || has_expired(row, self.state.time) {
+            return false;
+        }
+        self.state.closing.insert(row.clone());
+        self.deltas.push(Delta::ClosingMoved(row.record.home));
+        true
     }
 
     /// A call that its holder goes on carrying is the main group's from now on.

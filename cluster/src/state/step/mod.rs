@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use machine::museum::planted;
 use record::{
-    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, End, Epoch, HomeId, IvrState,
-    NodeId, Phase, QueueId, Refuse,
+    Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Closing, End, Epoch, HomeId,
+    IvrState, NodeId, Phase, QueueId, Refuse,
 };
 use trunk::{Direction, Forwarded, Name, Rated, Slot};
 
@@ -370,6 +370,9 @@ impl CallStep<'_> {
             cdr.facts.presented = Some(replaced_caller.number);
         }
         self.state.calls.remove(self.call);
+        if let Some(row) = Closing::of(record.clone(), end, self.state.time) {
+            self.state.closing.insert(Arc::new(row));
+        }
         self.note_emergency_call(&record.admit);
         self.state.slots.release(self.call, &record.slots);
         if planted("slot-leaked-by-cancel") && end.status == 487 {
