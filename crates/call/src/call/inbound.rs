@@ -123,6 +123,7 @@ impl Call {
             status,
             method,
         };
+        self.dialogs.dismissals().observe(&mut self.cx, &view, &of);
         let is_ok = method == Method::Invite && status / 100 == 2;
         let mut is_from_callee = is_ok
             && self

@@ -1,5 +1,6 @@
 //! The state machine of one call: its parts, the dispatch of inputs to them, and its termination.
 
+mod closing;
 mod connections;
 mod control;
 mod flow;
@@ -69,6 +70,10 @@ pub struct Call {
     postponed: Option<Box<Hangup>>,
     /// Present once a connection was lost.
     connection_checks: Option<Box<ConnectionChecks>>,
+    /// Whether its end leaves a closing row, for which this machine is responsible.
+    has_row: bool,
+    /// Until then, a restored call that is over still waits for retransmissions.
+    lingers_until: Instant,
 }
 
 impl Call {
@@ -169,6 +174,8 @@ impl Call {
             services: None,
             postponed: None,
             connection_checks: None,
+            has_row: false,
+            lingers_until: Instant::ZERO,
         }
     }
 
@@ -387,6 +394,7 @@ impl Call {
             }
         }
         self.abandoned.handle_timeout(&mut self.cx);
+        self.dialogs.dismissals().handle_timeout(&mut self.cx);
         self.settle();
     }
 
@@ -442,6 +450,7 @@ impl Call {
                 .and_then(|dialer| dialer.poll_timeout(&self.cx)),
             self.dialogs.poll_timeout(),
             self.abandoned.poll_timeout(),
+            self.is_lingering().then_some(self.lingers_until),
             self.connection_checks
                 .as_ref()
                 .and_then(|checks| checks.poll_timeout()),
@@ -536,6 +545,9 @@ impl Call {
             Waiting::Transfer(invite) => self
                 .transferring()
                 .applied(invite, outcome == Outcome::Replayed),
+            Waiting::Dismissal(dismissal) => {
+                self.dialogs.send_dismissal(&mut self.cx, *dismissal);
+            }
             Waiting::End => self.ended(),
         }
     }
@@ -616,7 +628,9 @@ impl Call {
             self.serve(request);
         }
         self.drive();
+        // A repeated CANCEL gets 200 only while its INVITE is known.
         if self.cx.is_over()
+            && !self.is_lingering()
             && self
                 .invitation
                 .as_ref()
@@ -636,6 +650,7 @@ impl Call {
         let has_invites = self.abandoned.settle();
         let is_busy = || {
             self.invitation.is_some()
+                || self.is_lingering()
                 || self.cx.waiting().next().is_some()
                 || self
                     .transfers
@@ -664,6 +679,8 @@ impl Call {
     fn end_silently(&mut self) {
         self.media.release(&mut self.cx);
         self.cx.relinquish();
+        self.has_row = false;
+        self.lingers_until = Instant::ZERO;
         self.services = None;
         self.connection_checks = None;
         self.invitation = None;
@@ -735,7 +752,7 @@ impl Call {
             self.cx.set_timer(CallTimer::Unmeasured, MEASURED_WITHIN);
             self.cx.enter(CallState::Measuring(end));
         } else {
-            self.cx.propose_end(end);
+            self.propose_end(end);
         }
     }
 
@@ -748,7 +765,7 @@ impl Call {
             end.ingress_quality = ingress;
             end.egress_quality = egress;
             self.cx.timers().clear(CallTimer::Unmeasured);
-            self.cx.propose_end(end);
+            self.propose_end(end);
         }
     }
 

@@ -81,6 +81,7 @@ impl Call {
                     dialer.restore(record);
                 }
                 call.invitation = invitation;
+                call.dialogs.restore_dismissals(&mut call.cx, record);
                 // The INVITE is resent unchanged, so it needs the same address and ports.
                 if call.cx.is_from_another_home(record) || ports != RestoredPorts::Recorded {
                     call.media.advance_versions(record, time);
@@ -93,6 +94,11 @@ impl Call {
             }
             Phase::Answered { confirm, acked } => {
                 call.dialogs = Dialogs::restore(&mut call.cx, time, record, confirm);
+                call.dialogs.restore_dismissals(&mut call.cx, record);
+                if record.reinvite.is_some() || !acked {
+                    // A 2xx may lack its ACK, also if the call ends before the next copy.
+                    call.linger(Duration::ZERO);
+                }
                 call.media.advance_versions(record, time);
                 if !acked {
                     call.invitation = invitation;

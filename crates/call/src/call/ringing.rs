@@ -279,6 +279,7 @@ impl Call {
         if is_cancelled {
             return self.end_as_cancelled();
         }
+        dialer.propose_cancel(cx, media, dialogs);
         match dialer.try_next(
             cx,
             media,
@@ -396,10 +397,9 @@ impl Call {
             .as_ref()
             .is_some_and(|application| application.is_connecting());
         if is_step && self.is_dialling() && !self.is_cancelled() {
-            self.dialer
-                .as_mut()
-                .expect("it is dialling")
-                .fail(&self.cx, None);
+            let dialer = self.dialer.as_mut().expect("it is dialling");
+            dialer.fail(&self.cx, None);
+            dialer.propose_cancel(&mut self.cx, &self.media, &mut self.dialogs);
             return self.runner().expect("it has an application").unconnected();
         }
         // The end is decided already, or the failure of a flow's step is being committed.

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use dialog::{Dialog, InviteSent, LocalCseq};
 use machine::museum::planted;
-use record::{CallRecord, Flow, Side};
+use record::{CallRecord, Dismissal, Flow, Phase, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
 
-use crate::base::call_context::CallContext;
+use crate::base::call_context::{CallContext, Waiting};
 use crate::base::outgoing::Outgoing;
 use crate::dialogs::Dialogs;
+use crate::dialogs::dismissals::branch_of;
 use crate::dialogs::exchange::{Kind, SentRequest};
 use crate::dialogs::invite::write_cancel;
 use crate::dialogs::leg::Leg;
@@ -33,6 +34,38 @@ impl Dialogs {
         if planted("late-answer-ignored") {
             return None;
         }
+        let mut dismissal = self.write_dismissal(cx, media, invite, response, flow)?;
+        if let Some(known) = self.dismissals.find(response) {
+            // A predecessor may have given the BYE another CSeq.
+            dismissal.request = known.request.clone();
+        }
+        let is_committing = cx.waiting().any(|waiting| matches!(waiting, Waiting::Dismissal(other) if other.request == dismissal.request));
+        if is_committing {
+            return Some(());
+        }
+        // After the ACK, no copy of the 2xx would tell a successor of this dialog. So the BYE is committed first.
+        let is_sent = self
+            .exchanges
+            .requests()
+            .any(|sent| sent.bytes == dismissal.request);
+        if !is_sent && self.dismissals.add(cx, dismissal.clone()) {
+            let waiting = Waiting::Dismissal(Box::new(dismissal.clone()));
+            if self.dismissals.propose(cx, waiting) {
+                return Some(());
+            }
+        }
+        self.send_dismissal(cx, dismissal)
+    }
+
+    /// Writes the ACK and the BYE that `dismiss` sends.
+    pub fn write_dismissal(
+        &self,
+        cx: &CallContext,
+        media: &Media,
+        invite: Option<&OwnedMessage>,
+        response: &Message<'_>,
+        flow: Flow,
+    ) -> Option<Dismissal> {
         let invite = invite.map(OwnedMessage::view);
         let sent = invite.as_ref().map_or_else(
             || implied(response, !media.asks_offer()),
@@ -68,10 +101,16 @@ impl Dialogs {
         let answer = offer
             .and_then(|offer| media.refuse_all(cx, offer))
             .unwrap_or_default();
-        leg.send_ack(cx, leg.flow, sent.cseq, &answer);
+        leg.detach(cx);
+        let ack = cx.write_ack(
+            Side::Egress,
+            leg.dialog.state(),
+            leg.flow,
+            sent.cseq,
+            &answer,
+        );
         let cseq = leg.dialog.take_cseq().ok()?;
         let reason = cx.reason_for(Side::Egress);
-        leg.detach(cx);
         let bye = leg.start_request(
             cx,
             &Request {
@@ -81,6 +120,22 @@ impl Dialogs {
                 body: None,
             },
         );
+        Some(Dismissal {
+            flow: bye.flow,
+            request: bye.bytes,
+            ack: Some(ack),
+        })
+    }
+
+    /// Sends such an ACK and BYE.
+    pub fn send_dismissal(&mut self, cx: &mut CallContext, dismissal: Dismissal) -> Option<()> {
+        let Dismissal { flow, request, ack } = dismissal;
+        let view = Message::parse(&request, Framing::Datagram).ok()?;
+        let (cseq, _) = view.cseq().ok()?;
+        let key = (Method::Bye, cseq, branch_of(&view)?.try_into().ok()?);
+        let to = (Side::Egress, flow);
+        let bye = SentRequest::start(cx.now(), cx.times(), to, key, request.clone(), Bytes::new());
+        cx.send(flow, ack?);
         let known = self
             .exchanges
             .all_sent()
@@ -95,6 +150,47 @@ impl Dialogs {
             None => self.exchanges.open_own(cx, Kind::Bye, bye),
         }
         Some(())
+    }
+
+    /// Sends the dismissals of a live call's record.
+    pub fn restore_dismissals(&mut self, cx: &mut CallContext, record: &CallRecord) {
+        // A CANCEL is proposed before the change that gives its attempt up, and that change may be lost.
+        let is_calling = match &record.ivr {
+            Some(ivr) => ivr.connecting,
+            None => matches!(record.phase, Phase::Ringing { .. }),
+        };
+        let mut is_changed = false;
+        for dismissal in &record.dismissals {
+            let is_current =
+                Message::parse(&dismissal.request, Framing::Datagram).is_ok_and(|request| {
+                    branch_of(&request) == Some(&cx.attempt_branch(record.attempt)[..])
+                });
+            if is_calling && is_current {
+                is_changed = true;
+            } else {
+                self.inherit_dismissal(cx, dismissal.clone());
+            }
+        }
+        if is_changed {
+            self.dismissals.propose(cx, Waiting::Lazy);
+        }
+    }
+
+    /// Sends a request that a predecessor may not have delivered.
+    pub fn inherit_dismissal(&mut self, cx: &mut CallContext, mut dismissal: Dismissal) {
+        if planted("dismissal-forgotten") {
+            return;
+        }
+        dismissal.flow = cx.flow_back(dismissal.flow).unwrap_or(dismissal.flow);
+        if dismissal.flow.connection != Flow::INBOUND {
+            // Each process numbers its connections for itself.
+            dismissal.flow.connection = 0;
+        }
+        if dismissal.ack.is_none() {
+            self.dismissals.cancel_inherited(cx, dismissal);
+        } else if self.dismissals.add(cx, dismissal.clone()) {
+            self.send_dismissal(cx, dismissal);
+        }
     }
 
     /// Cancels the INVITE that a predecessor sent from another home, with its Via and branch (RFC 3261 §9.1). If that
@@ -166,13 +262,13 @@ impl Dialogs {
         let received = Message::parse(&record.admit.invite, Framing::Datagram).ok()?;
         let invite = super::new_invite::write(cx, &record.admit, &received, &leg, &[]);
         let cancel = write_cancel(&Message::parse(&invite, Framing::Datagram).ok()?, b"");
-        let to = (Side::Egress, Flow { local, ..flow });
-        let key = (Method::Cancel, leg.cseq(), branch);
-        self.exchanges.open_own(
-            cx,
-            Kind::Cancel,
-            SentRequest::start(cx.now(), cx.times(), to, key, cancel, Bytes::new()),
-        );
+        let dismissal = Dismissal {
+            flow: Flow { local, ..flow },
+            request: cancel,
+            ack: None,
+        };
+        self.dismissals.cancel_inherited(cx, dismissal);
+        self.dismissals.propose(cx, Waiting::Lazy);
         Some(())
     }
 }

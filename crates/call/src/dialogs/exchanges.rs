@@ -273,13 +273,11 @@ impl Exchanges {
         })?;
         let exchange = self.all.get_mut(index)?;
         let sent = exchange.sent.as_mut()?;
-        match (of.method == Method::Cancel, exchange.kind == Kind::Cancel) {
-            (true, false) => return Some(None), // To the CANCEL of a re-INVITE, which is sent once.
-            (false, true) => return None, // To the INVITE of a predecessor that this CANCEL is for.
-            _ => sent
-                .client
-                .handle(cx.now(), ClientInput::Response { status: of.status }),
+        if of.method == Method::Cancel {
+            return Some(None); // To the CANCEL of a re-INVITE, which is sent once.
         }
+        sent.client
+            .handle(cx.now(), ClientInput::Response { status: of.status });
         let mut delivered = None;
         while let Some(output) = sent.client.poll_output() {
             match output {

@@ -8,6 +8,7 @@ pub(crate) mod connected;
 pub(crate) mod deferred;
 mod dialog_check;
 mod dismiss;
+mod dismissals;
 mod early;
 pub(crate) mod early_dialogs;
 pub(crate) mod exchange;
@@ -45,6 +46,7 @@ use trunk::Hop;
 use crate::base::call_context::{CallContext, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::profile::CallProfile;
+use crate::dialogs::dismissals::Dismissals;
 use crate::dialogs::early_dialogs::EarlyDialogs;
 use crate::dialogs::exchange::Exchange;
 use crate::dialogs::exchanges::Exchanges;
@@ -79,6 +81,7 @@ pub(crate) struct Dialogs {
     early: EarlyDialogs,
     legs: Legs,
     exchanges: Exchanges,
+    dismissals: Dismissals,
     /// Outgoing requests that wait for a CSeq, or for the ACK that allows a BYE.
     queued: Vec<(Side, Queued)>,
     /// Peers that do not have our new address or SDP yet.
@@ -205,6 +208,10 @@ impl Dialogs {
 
     pub fn dialog_mut(&mut self, side: Side) -> Option<&mut Dialog> {
         self.legs.get_mut(side).map(Leg::dialog_mut)
+    }
+
+    pub const fn dismissals(&mut self) -> &mut Dismissals {
+        &mut self.dismissals
     }
 
     pub const fn exchanges(&self) -> &Exchanges {
@@ -402,6 +409,7 @@ impl Dialogs {
                 .map(|liveness| liveness.poll_timeout()),
         );
         own.chain(self.exchanges.iter().filter_map(Exchange::poll_timeout))
+            .chain(self.dismissals.poll_timeout())
             .min()
     }
 
@@ -440,7 +448,7 @@ impl Dialogs {
         }
         self.drive_lost_transactions(cx);
         pending_invite::remove_completed(self, cx);
-        self.exchanges.settle() || !self.queued.is_empty()
+        self.exchanges.settle() || !self.queued.is_empty() || self.dismissals.is_cancelling()
     }
 
     /// DNS has answered for the name in a peer's Route or Contact.

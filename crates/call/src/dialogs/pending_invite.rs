@@ -12,7 +12,7 @@ use sip::{Framing, Message, Method, OwnedMessage};
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Incoming, Inherited};
+use crate::dialogs::exchange::{Incoming, Inherited, Step};
 use crate::media::Media;
 use crate::wire::description::description;
 
@@ -118,6 +118,23 @@ pub(crate) fn resume(
             .expect("it owns the request")
             .repeat_session_answer();
         dialogs.respond_ok(cx, index, None);
+    }
+}
+
+/// Whether the re-INVITE of the record has no final response, and none is being committed.
+pub(crate) fn is_undecided(dialogs: &Dialogs) -> bool {
+    dialogs.exchanges.iter().any(|exchange| {
+        Some(exchange.number) == dialogs.pending_invite
+            && exchange.is_unanswered()
+            && matches!(exchange.step, Step::Open)
+    })
+}
+
+/// Responds to that re-INVITE of a call that has ended (RFC 3261 §15.1.2).
+pub(crate) fn terminate(dialogs: &mut Dialogs, cx: &mut CallContext, pending: &PendingInvite) {
+    if let Some(request) = restore(dialogs, cx, pending) {
+        let index = dialogs.exchanges.open(cx.times(), request, true);
+        dialogs.respond_with(cx, index, 487);
     }
 }
 

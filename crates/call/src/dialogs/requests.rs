@@ -179,6 +179,13 @@ impl Dialogs {
         self.drop_queued(side);
     }
 
+    /// Whether the BYE of a side's leg waits, or has no final response.
+    pub fn owes_bye(&self, side: Side) -> bool {
+        let mut queued = self.queued.iter();
+        queued.any(|(at, queued)| *at == side && matches!(queued, Queued::Bye(_)))
+            || (self.legs.get(side).is_some() && self.is_sending(side, Method::Bye))
+    }
+
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
     pub(super) fn probe_peer(&mut self, cx: &mut CallContext, side: Side) {
         let is_reachable = self
@@ -313,10 +320,7 @@ impl Dialogs {
         response: &Message<'_>,
         account: impl FnOnce(&CallProfile, Side, bool, &[u8]) -> Option<AccountAt>,
     ) -> Option<()> {
-        let exchange = self
-            .exchanges
-            .get(index)
-            .filter(|exchange| exchange.kind != Kind::Cancel)?;
+        let exchange = self.exchanges.get(index)?;
         let number = exchange.number;
         let sent = exchange.sent.as_ref()?;
         let side = sent.side;

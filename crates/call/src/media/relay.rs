@@ -225,6 +225,12 @@ impl Media {
         self.is_anchored() && self.relay != Relay::Released
     }
 
+    /// The same session for a call that has ended at another node.
+    pub fn without_relay(mut self) -> Media {
+        self.relay = Relay::Released;
+        self
+    }
+
     /// Removes the call from the relay. Gives whether its statistics follow, as `Input::Quality`.
     pub fn release(&mut self, cx: &mut CallContext) -> bool {
         if self.holds_ports() {

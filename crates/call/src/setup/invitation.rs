@@ -168,6 +168,14 @@ impl Invitation {
         }
     }
 
+    /// The failure response, unless the caller has acknowledged it.
+    pub fn owed_failure(&self, cx: &CallContext) -> Option<Bytes> {
+        let State::Refusing(failure) = &self.state else {
+            return None;
+        };
+        Some(cx.final_response(&self.invite.view(), self.flow, failure))
+    }
+
     /// Whether the transaction of a failure response is over.
     pub const fn is_refused(&self) -> bool {
         matches!(self.state, State::Refused(_))

@@ -394,7 +394,7 @@ impl Transferring<'_> {
             leg.dialog_mut().end();
         }
         // The CSeqs of former legs are reserved before one is used.
-        if !self.state.former.is_empty() {
+        if !self.state.former.is_empty() && !self.cx.is_over() {
             self.commit();
         }
     }

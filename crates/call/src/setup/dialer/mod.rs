@@ -18,7 +18,9 @@ use std::time::Duration;
 use dialog::DialogState;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
-use record::{Admit, Attempt, CallRecord, CdrEvent, Challenged, Change, Flow, Limited, Side};
+use record::{
+    Admit, Attempt, CallRecord, CdrEvent, Challenged, Change, Dismissal, Flow, Limited, Side,
+};
 use sip::OwnedMessage;
 use smallvec::SmallVec;
 use transaction::ClientInput;
@@ -28,7 +30,7 @@ use crate::base::call_context::{CallContext, Waiting};
 use crate::base::profile::CallProfile;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
-use crate::dialogs::invite::ClientInvite;
+use crate::dialogs::invite::{ClientInvite, write_cancel};
 use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::host_failover::HostFailover;
@@ -440,6 +442,46 @@ impl Dialer {
     pub fn end_attempt(&mut self, dialogs: &mut Dialogs) {
         dialogs.clear_early();
         self.attempt = None;
+    }
+
+    /// The request by which `abandon` would release the current callee. One that has refused needs none.
+    pub fn dismissal(
+        &self,
+        cx: &CallContext,
+        media: &Media,
+        dialogs: &Dialogs,
+    ) -> Option<Dismissal> {
+        let attempt = self.attempt.as_ref()?;
+        let invite = attempt.invite.as_ref()?;
+        if let AttemptState::Held(response, _) | AttemptState::Response(response) = &attempt.state
+            && matches!(response.view().status(), Some(200..300))
+        {
+            return dialogs.write_dismissal(
+                cx,
+                media,
+                Some(invite.message()),
+                &response.view(),
+                invite.flow(),
+            );
+        }
+        if invite.client().is_final() {
+            return None;
+        }
+        Some(Dismissal {
+            flow: invite.flow(),
+            request: write_cancel(&invite.message().view(), &cx.reason_for(Side::Egress)),
+            ack: None,
+        })
+    }
+
+    /// Proposes the CANCEL of the current attempt, ahead of the change that gives that attempt up.
+    pub fn propose_cancel(&self, cx: &mut CallContext, media: &Media, dialogs: &mut Dialogs) {
+        if let Some(dismissal) = self.dismissal(cx, media, dialogs)
+            && dismissal.ack.is_none()
+            && dialogs.dismissals().add(cx, dismissal)
+        {
+            dialogs.dismissals().propose(cx, Waiting::Lazy);
+        }
     }
 
     /// Ends the current attempt: acknowledges its final response, or cancels it. `is_last`: the caller has left.

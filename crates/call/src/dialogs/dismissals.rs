@@ -1,0 +1,189 @@
+//! Keeps the CANCEL or BYE of a callee without a leg in the record, until that callee is known to be released.
+//!
+//! A successor can't know which responses its predecessor has seen. So it sends a CANCEL without the provisional response
+//! that RFC 3261 §9.1 asks for, and again if one arrives later.
+
+use machine::{Instant, Machine};
+use record::{Change, Dismissal, Flow, Side};
+use sip::{Framing, Message, Method, OwnedMessage};
+use transaction::{ClientInput, NonInviteClient, Output as Tx};
+
+use crate::base::call_context::{CallContext, Waiting};
+use crate::dialogs::exchange::Response;
+use crate::dialogs::nat::KnownPeer;
+
+/// The dismissals that a call owes.
+#[derive(Debug, Default)]
+pub(crate) struct Dismissals(Vec<Entry>);
+
+#[derive(Debug)]
+struct Entry {
+    stored: Dismissal,
+    request: OwnedMessage,
+    expires_at: Instant,
+    /// The CANCEL of a predecessor's INVITE. Every other request has its transaction elsewhere.
+    cancel: Option<NonInviteClient>,
+}
+
+impl Dismissals {
+    /// Adds a request that its caller sends. Returns whether it is new.
+    pub fn add(&mut self, cx: &CallContext, stored: Dismissal) -> bool {
+        let Ok(request) = OwnedMessage::parse(stored.request.clone(), Framing::Datagram) else {
+            return false;
+        };
+        if self.find(&request.view()).is_some() {
+            return false;
+        }
+        self.0.push(Entry {
+            stored,
+            request,
+            expires_at: cx.now() + cx.times().give_up(),
+            cancel: None,
+        });
+        true
+    }
+
+    /// Adds the CANCEL of a predecessor's INVITE, and sends it.
+    pub(super) fn cancel_inherited(&mut self, cx: &mut CallContext, stored: Dismissal) {
+        if self.add(cx, stored) {
+            self.0
+                .last_mut()
+                .expect("it was just added")
+                .start_cancel(cx);
+        }
+    }
+
+    /// The request for the INVITE or the dialog of a message.
+    pub(super) fn find(&self, message: &Message<'_>) -> Option<&Dismissal> {
+        let entry = self.0.iter().find(|entry| entry.concerns(message))?;
+        Some(&entry.stored)
+    }
+
+    pub fn stored(&self) -> Vec<Dismissal> {
+        self.0.iter().map(|entry| entry.stored.clone()).collect()
+    }
+
+    /// Proposes the list, if the call has a live record that can hold it. Returns whether it did.
+    pub fn propose(&self, cx: &mut CallContext, waiting: Waiting) -> bool {
+        let is_possible = cx.is_active() && cx.context().features().records_owed;
+        if is_possible {
+            cx.propose(Change::Dismissals(self.stored()), waiting);
+        }
+        is_possible
+    }
+
+    /// Observes a response, whichever transaction it belongs to.
+    pub fn observe(&mut self, cx: &mut CallContext, response: &Message<'_>, of: &Response<'_>) {
+        let before = self.0.len();
+        self.0
+            .retain_mut(|entry| !entry.concerns(response) || entry.receive(cx, of));
+        if self.0.len() < before {
+            self.propose(cx, Waiting::Lazy);
+        }
+    }
+
+    /// Whether an inherited CANCEL has no final response yet.
+    pub(super) fn is_cancelling(&self) -> bool {
+        let mut cancels = self.0.iter().filter_map(|entry| entry.cancel.as_ref());
+        cancels.any(|cancel| !cancel.is_final())
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let cancels = self
+            .0
+            .iter()
+            .filter_map(|entry| entry.cancel.as_ref()?.poll_timeout());
+        cancels
+            .chain(self.0.iter().map(|entry| entry.expires_at))
+            .min()
+    }
+
+    pub fn handle_timeout(&mut self, cx: &mut CallContext) {
+        let before = self.0.len();
+        self.0.retain(|entry| cx.now() < entry.expires_at);
+        if self.0.len() < before {
+            self.propose(cx, Waiting::Lazy);
+        }
+        for entry in &mut self.0 {
+            entry.drive_cancel(cx);
+        }
+    }
+}
+
+impl Entry {
+    const fn is_bye(&self) -> bool {
+        self.stored.ack.is_some()
+    }
+
+    fn concerns(&self, message: &Message<'_>) -> bool {
+        let own = self.request.view();
+        if self.is_bye() {
+            // A challenge gives the BYE another branch.
+            own.call_id().ok() == message.call_id().ok()
+                && own.to_tag().ok() == message.to_tag().ok()
+        } else {
+            branch_of(&own) == branch_of(message)
+        }
+    }
+
+    /// Returns whether the request is still owed after a response.
+    fn receive(&mut self, cx: &mut CallContext, of: &Response<'_>) -> bool {
+        if self.is_bye() {
+            return of.method != Method::Bye || matches!(of.status, ..200 | 401 | 407);
+        }
+        match (of.method, &mut self.cancel) {
+            (Method::Invite, _) if of.status >= 200 => return false,
+            // The CANCEL may have overtaken the INVITE.
+            (Method::Invite, Some(cancel)) if cancel.is_final() => self.start_cancel(cx),
+            (Method::Cancel, Some(cancel)) => {
+                cancel.handle(cx.now(), ClientInput::Response { status: of.status });
+            }
+            _ => {} // A transaction is running, here or elsewhere.
+        }
+        true
+    }
+
+    fn start_cancel(&mut self, cx: &mut CallContext) {
+        // It is retransmitted on a stream too, whose peer may not have reconnected yet.
+        let request = self.stored.request.clone();
+        self.cancel = Some(NonInviteClient::start(cx.now(), cx.times(), false, request));
+        self.drive_cancel(cx);
+    }
+
+    fn drive_cancel(&mut self, cx: &mut CallContext) {
+        if let Some(cancel) = &mut self.cancel {
+            cancel.handle_timeout(cx.now());
+        }
+        while let Some(output) = self.cancel.as_mut().and_then(Machine::poll_output) {
+            if let Tx::Send(bytes) = output {
+                cx.send(self.registered_flow(cx).unwrap_or(self.stored.flow), bytes);
+            }
+        }
+    }
+
+    /// The present connection of a callee that has registered on a stream.
+    fn registered_flow(&self, cx: &CallContext) -> Option<Flow> {
+        let flow = self.stored.flow;
+        if !flow.is_reliable() {
+            return None;
+        }
+        let request = self.request.view();
+        let peer = KnownPeer {
+            side: Side::Egress,
+            flow,
+            binding: None,
+            contact: std::str::from_utf8(request.uri()?).ok()?,
+        };
+        let (_, remote) = peer.binding(cx, true)?;
+        Some(Flow {
+            remote,
+            connection: Flow::INBOUND,
+            ..flow
+        })
+    }
+}
+
+/// The branch of a message's transaction.
+pub(super) fn branch_of<'a>(message: &Message<'a>) -> Option<&'a [u8]> {
+    message.top_via().ok()?.branch
+}
