@@ -380,6 +380,13 @@ impl Parts {
             "live calls of the whole cluster",
             calls as u64,
         );
+        let closing = self.site.cluster.read(|state| state.closing().iter().len());
+        gauge(
+            out,
+            "cluster_closing_calls",
+            "ended calls of the main group that may still owe a message",
+            closing as u64,
+        );
         gauge(
             out,
             "cluster_slots",

@@ -214,6 +214,7 @@ impl Base {
             lease: lease.clone(),
             locator: locator.clone(),
             emergencies: emergencies.clone(),
+            closed: Default::default(),
             kept_ends: Default::default(),
             responses: responses.clone(),
             sessions: MediaSessions::default(),

@@ -54,7 +54,7 @@ impl Inquiries {
         let (mut arrival, findings) = match about_caller {
             Begin::Arrival(arrival) => (arrival, None),
             Begin::Inquiry(arrival, findings) => (arrival, Some(findings)),
-            record @ Begin::Record(_) => return record,
+            record @ (Begin::Record(_) | Begin::Closing(_)) => return record,
         };
         let numbers = match self.numbers.start(home, queries) {
             Either::Left(numbers) => {

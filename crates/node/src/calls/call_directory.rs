@@ -11,44 +11,52 @@ pub(crate) struct CallDirectory {
     by_id: BTreeMap<CallId, Entry>,
     by_key: BTreeMap<InviteKey, CallId>,
     in_setup: usize,
+    closing: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     thread: usize,
-    is_in_setup: bool,
+    stage: Stage,
+}
+
+/// How a call counts in the load of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// It is unanswered.
+    Setup,
+    /// It is answered, or has ended here.
+    AfterSetup,
+    /// It came to this node after its end, and does not count.
+    Closing,
 }
 
 impl CallDirectory {
     /// Adds a call; `key` finds it for a retransmitted INVITE and for CANCEL.
-    pub(crate) fn insert(&mut self, id: CallId, key: InviteKey, thread: usize, is_in_setup: bool) {
+    pub(crate) fn insert(&mut self, id: CallId, key: InviteKey, thread: usize, stage: Stage) {
         self.by_key.insert(key, id);
-        let replaced = self.by_id.insert(
-            id,
-            Entry {
-                thread,
-                is_in_setup,
-            },
-        );
+        let replaced = self.by_id.insert(id, Entry { thread, stage });
         debug_assert!(replaced.is_none(), "{id} runs twice on this node");
-        self.in_setup += usize::from(is_in_setup);
+        self.in_setup += usize::from(stage == Stage::Setup);
+        self.closing += usize::from(stage == Stage::Closing);
     }
 
     /// A call was answered, or is over.
     pub(crate) fn end_setup(&mut self, id: CallId) {
-        if let Some(entry) = self.by_id.get_mut(&id) {
-            self.in_setup -= usize::from(std::mem::take(&mut entry.is_in_setup));
+        if let Some(entry) = self.by_id.get_mut(&id)
+            && entry.stage == Stage::Setup
+        {
+            entry.stage = Stage::AfterSetup;
+            self.in_setup -= 1;
         }
     }
 
     /// Forgets a call.
     pub(crate) fn remove(&mut self, id: CallId, key: &InviteKey) {
-        if self
-            .by_id
-            .remove(&id)
-            .is_some_and(|entry| entry.is_in_setup)
-        {
-            self.in_setup -= 1;
+        match self.by_id.remove(&id).map(|entry| entry.stage) {
+            Some(Stage::Setup) => self.in_setup -= 1,
+            Some(Stage::Closing) => self.closing -= 1,
+            Some(Stage::AfterSetup) | None => {}
         }
         if self.by_key.get(key) == Some(&id) {
             self.by_key.remove(key);
@@ -65,7 +73,9 @@ impl CallDirectory {
 
     /// Whether a call is unanswered.
     pub(crate) fn is_in_setup(&self, id: CallId) -> bool {
-        self.by_id.get(&id).is_some_and(|entry| entry.is_in_setup)
+        self.by_id
+            .get(&id)
+            .is_some_and(|entry| entry.stage == Stage::Setup)
     }
 
     /// The thread that carries a call.
@@ -85,6 +95,6 @@ impl CallDirectory {
 
     /// The number of calls, and of those that are unanswered.
     pub(crate) fn load(&self) -> (usize, usize) {
-        (self.by_id.len(), self.in_setup)
+        (self.by_id.len() - self.closing, self.in_setup)
     }
 }

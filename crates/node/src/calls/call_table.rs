@@ -25,6 +25,8 @@ pub(crate) struct Live {
     pub(crate) key: InviteKey,
     /// Whether its end is committed; only retransmissions may still arrive.
     pub(crate) is_over: bool,
+    /// Whether the gauge of calls counts it: not if it came to this node after its end.
+    pub(crate) is_counted: bool,
     /// The authority that commits its changes.
     pub(crate) committer: Committer,
     /// The home that its peers see.

@@ -181,7 +181,7 @@ impl Dispatcher {
             thread <= self.workers.len(),
             "a call is assigned to an existing thread"
         );
-        lock(&self.common.directory).insert(call.id, call.key, thread, call.is_in_setup());
+        lock(&self.common.directory).insert(call.id, call.key, thread, call.stage());
         self.threads()
             .nth(thread)
             .unwrap_or(&self.main)

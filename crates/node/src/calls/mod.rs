@@ -3,6 +3,7 @@
 pub(crate) mod actor;
 pub(crate) mod call_directory;
 pub(crate) mod call_table;
+pub(crate) mod closed_calls;
 pub(crate) mod dispatcher;
 pub(crate) mod emergency;
 mod events;
@@ -18,8 +19,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{
-    CachedResponse, CallCommand, CallId, CallRecord, Change, Context, Event, HomeId, Input,
-    InviteKey, Phase,
+    CachedResponse, CallCommand, CallId, CallRecord, Change, Closing, Context, Event, HomeId,
+    Input, InviteKey, Phase,
 };
 use env::Spawn;
 use machine::museum::planted;
@@ -30,7 +31,7 @@ use crate::calls::actor::call::{Begin, Msg, State};
 use crate::calls::actor::media::{self, MediaSessions};
 use crate::calls::actor::passivation::Runner;
 use crate::calls::actor::supervisor::Supervisors;
-use crate::calls::call_directory::CallDirectory;
+use crate::calls::call_directory::{CallDirectory, Stage};
 use crate::calls::call_table::{CallTable, Live};
 use crate::calls::emergency::{Committer, EmergencyCalls};
 use crate::lock;
@@ -55,6 +56,7 @@ pub(crate) struct Common {
     pub(crate) locator: Arc<Locator>,
     pub(crate) emergencies: Arc<EmergencyCalls>,
     pub(crate) kept_ends: kept_ends::KeptEnds,
+    pub(crate) closed: closed_calls::ClosedCalls,
     pub(crate) responses: Arc<ResponseCache>,
     pub(crate) sessions: MediaSessions,
     pub(crate) directory: Mutex<CallDirectory>,
@@ -94,9 +96,22 @@ impl NewCall {
         }
     }
 
-    /// Whether the call is still unanswered.
-    pub(crate) fn is_in_setup(&self) -> bool {
-        !matches!(&self.begin, Begin::Record(record) if matches!(record.phase, Phase::Answered { .. }))
+    /// An ended call of a home, to be rebuilt for the messages that it owes.
+    pub(crate) fn closing(home: Arc<Home>, row: Arc<Closing>) -> NewCall {
+        let mut call = NewCall::recorded(home, row.record.clone());
+        call.begin = Begin::Closing(row);
+        call
+    }
+
+    /// The stage in which it begins.
+    pub(crate) fn stage(&self) -> Stage {
+        match &self.begin {
+            Begin::Closing(_) => Stage::Closing,
+            Begin::Record(record) if matches!(record.phase, Phase::Answered { .. }) => {
+                Stage::AfterSetup
+            }
+            Begin::Record(_) | Begin::Arrival(_) | Begin::Inquiry(..) => Stage::Setup,
+        }
     }
 }
 
@@ -224,6 +239,7 @@ impl Calls {
 
     /// Gives a call an actor under the thread's supervisor. While the node stops there is none, and the call is forgotten.
     pub(crate) fn begin(self: &Arc<Calls>, call: NewCall) {
+        let is_counted = call.stage() != Stage::Closing;
         let NewCall {
             id,
             key,
@@ -260,6 +276,7 @@ impl Calls {
                     media: None,
                     key,
                     is_over: false,
+                    is_counted,
                     committer,
                     home,
                     party,
@@ -269,7 +286,9 @@ impl Calls {
                     permits: None,
                 };
                 table.insert(id, live);
-                add(&self.site.metrics.calls);
+                if is_counted {
+                    add(&self.site.metrics.calls);
+                }
             }
         }
     }
@@ -280,10 +299,14 @@ impl Calls {
         by: &Committer,
         id: CallId,
         home: &Home,
-        command: CallCommand,
+        mut command: CallCommand,
     ) {
-        if matches!(command, CallCommand::Change(Change::End(_))) {
-            // No successor sends the BYE of a call whose end is committed.
+        if let CallCommand::Change(Change::End(end)) = &mut command {
+            if by.is_node() {
+                // A majority may get this end long after the call has closed.
+                end.owed = None;
+            }
+            // Before version 17, no successor sends the BYE of a call whose end is committed.
             self.outlet.flush_before_proposal();
         }
         let known = if by.is_node() {
@@ -304,7 +327,9 @@ impl Calls {
         let Some(live) = lock(&self.table).remove(id) else {
             return;
         };
-        sub(&self.site.metrics.calls);
+        if live.is_counted {
+            sub(&self.site.metrics.calls);
+        }
         if let Runner::Passivated(state) = &live.runner {
             self.wheel.set(id, state.deadline(), None);
         }
@@ -378,6 +403,7 @@ impl Calls {
                 // The evicted call's peer never sent its ACK, and newer calls need the room.
                 if let Some(evicted) = evicted {
                     self.abandon(evicted);
+                    self.give_up_closing(evicted);
                 }
             }
             Event::HostFailed(host, failure) => self.common.failed_hosts.report(host, failure),
@@ -475,7 +501,7 @@ impl Calls {
     /// Starts a new actor from the call's record. False if there is no record.
     fn restart_from_record(self: &Arc<Calls>, id: CallId) -> bool {
         let Some(record) = self.site.cluster.record(id) else {
-            return false;
+            return self.restart_closing(id);
         };
         let Some(home) = self.common.homes.get(record.home) else {
             return false;
@@ -493,9 +519,35 @@ impl Calls {
         true
     }
 
+    /// Starts a new actor for a call whose end is committed. False if it owes nothing.
+    fn restart_closing(self: &Arc<Calls>, id: CallId) -> bool {
+        let Some(row) = self.site.cluster.closing().get(id) else {
+            return false;
+        };
+        let Some(home) = self.common.homes.get(row.record.home) else {
+            return false;
+        };
+        // The former actor may not have seen the outcome of the end.
+        tenant_shares::end_setup(self, id);
+        if let Some(media) = self.release_media(id) {
+            media.send(media::Msg::Remove(None));
+        }
+        self.begin(NewCall::closing(home, row));
+        true
+    }
+
+    /// Deletes the row of an ended call that must not be restored, if it has one.
+    fn give_up_closing(&self, id: CallId) {
+        let rows = self.site.cluster.closing();
+        if rows.get(id).is_some() {
+            rows.note_closed(id);
+        }
+    }
+
     /// Ends a call that can't be restored, which frees its slots and writes its CDR.
     fn release(self: &Arc<Calls>, id: CallId) {
         tracing::error!(call = %id, "call ended because it could not be restored after its actor failed");
+        self.give_up_closing(id);
         if let Some(record) = self.site.cluster.record(id)
             && let Some(home) = self.common.homes.get(record.home)
         {

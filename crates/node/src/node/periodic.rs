@@ -112,6 +112,7 @@ async fn housekeeping(parts: Arc<Parts>) {
         paid_calls::enforce(site, &parts.calls);
         suspended_calls.tick(site, &parts.calls);
         parts.calls.common.kept_ends.report(site, &parts.calls);
+        parts.calls.common.closed.report(site);
         site.readiness.set_drained(site.cluster.is_drained());
         if site.cluster.cluster().is_removed() && !site.cluster.may_send() {
             parts.leave();

@@ -80,9 +80,17 @@ impl Forwarding {
         self.forward_to(holder, incoming)
     }
 
-    /// Forwards a message of a call without a record, if that has recently sent from here.
+    /// Forwards a message of a call that is not live, if it is closing or has recently sent from here.
     pub(crate) fn forward_unrecorded(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
-        self.recent_node_of(call)
+        // A node rejects no forwarded request of another call, so that gets its 481 here.
+        let needs_response = !matches!(incoming.message.method(), None | Some(sip::Method::Ack));
+        let holder = if incoming.flow.is_internal() && needs_response {
+            None
+        } else {
+            self.site.cluster.holder_of_closing(call)
+        };
+        holder
+            .or_else(|| self.recent_node_of(call))
             .is_some_and(|node| self.forward_to(node, incoming))
     }
 
@@ -133,6 +141,7 @@ impl Forwarding {
         self.site
             .cluster
             .holder_of(call)
+            .or_else(|| self.site.cluster.holder_of_closing(call))
             .or_else(|| self.recent_node_of(call))
     }
 

@@ -7,6 +7,7 @@ use call::{
     CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Incarnation, InviteKey, NodeId, Phase,
     Secret, Side,
 };
+use cluster::shard::ClosingRows;
 use cluster::{
     Cluster, Command, DrainedUntil, FloatingHome, Health, Held, Outcome, Seams, State, Urgency,
 };
@@ -230,6 +231,19 @@ impl Replica {
         let holder = self
             .cluster
             .read(|state| state.home(state.live_call(call)?.home())?.holder);
+        holder.filter(|holder| *holder != self.cluster.node())
+    }
+
+    /// The ended calls that still owe a message.
+    pub(crate) fn closing(&self) -> ClosingRows<'_> {
+        self.cluster.shards().closing()
+    }
+
+    /// The other node that holds the home of a closing call of the main group.
+    pub(crate) fn holder_of_closing(&self, call: CallId) -> Option<NodeId> {
+        let holder = self
+            .cluster
+            .read(|state| state.home(state.closing().get(call)?.record.home)?.holder);
         holder.filter(|holder| *holder != self.cluster.node())
     }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::call::{
-    Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Context, Findings,
-    Input, Output, RelayChange,
+    Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Closing, Context,
+    Findings, Input, Output, RelayChange,
 };
 use env::{BoxFuture, RelayEntry, RtpSource};
 use futures::future::{Either, select};
@@ -60,6 +60,8 @@ pub(crate) enum Begin {
     Inquiry(Box<Arrival>, BoxFuture<'static, Findings>),
     /// The call is rebuilt from its committed record.
     Record(Arc<CallRecord>),
+    /// The call has ended, and is rebuilt for the messages that it owes.
+    Closing(Arc<Closing>),
 }
 
 /// The actor.
@@ -90,6 +92,8 @@ pub(crate) struct State {
     deadline: Option<Instant>,
     /// Whether a deadline passed while this node had no lease.
     has_missed_deadline: bool,
+    /// Whether the call has been noted as closed.
+    is_closed: bool,
     open_end: Option<OpenEnd>,
     waiting: Option<Box<WaitingCaller>>,
     unadvertised: UnadvertisedSides,
@@ -122,6 +126,7 @@ impl State {
                     (is_answered || !record.admit.emergency) && site.awaits_outage();
                 (wall, awaits_outage.then(|| record.clone()))
             }
+            Begin::Closing(row) => (site.time_of_call(&row.record), None),
             Begin::Arrival(_) | Begin::Inquiry(..) => (site.wall(), None),
         };
         Box::new(State {
@@ -135,6 +140,7 @@ impl State {
             call: None,
             deadline: None,
             has_missed_deadline: false,
+            is_closed: false,
             open_end: None,
             waiting: None,
             unadvertised: UnadvertisedSides::default(),
@@ -460,6 +466,10 @@ impl CallActor {
                 state.withheld = (is_frozen && call.is_idle()).then(Vec::new);
                 call
             }
+            Begin::Closing(row) => {
+                let time = self.calls.site.cluster.time();
+                Call::restore_closing(now, wall, time, context, &row)
+            }
         };
         state.call = Some(Box::new(call));
         self.pump(me, state);
@@ -655,6 +665,11 @@ impl CallActor {
             ended.is_none() && state.call.as_ref().is_some_and(|call| call.has_open_end());
         if is_open != state.open_end.is_some() {
             state.open_end = is_open.then(|| OpenEnd::at(&state.home));
+        }
+        if !state.is_closed && state.call.as_ref().is_some_and(|call| call.has_closed()) {
+            state.is_closed = true;
+            let closed = &self.calls.common.closed;
+            closed.note(&self.calls.site, state.id, &state.home);
         }
         if let Some(cached) = ended {
             state.call = None;

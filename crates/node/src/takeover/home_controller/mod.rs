@@ -72,6 +72,8 @@ pub(crate) struct Moves {
     changed: Notify,
     /// Calls of lost homes that belong to homes of this node now.
     adopted: Mutex<Vec<CallId>>,
+    /// Homes of this node that may have closing calls without an actor.
+    with_closing: Mutex<BTreeSet<HomeId>>,
     /// The home for which this node has stopped sending, so that another node can take it.
     yielding: Mutex<Option<HomeId>>,
     /// Held while a home is being given away.
@@ -127,9 +129,12 @@ impl HomeController {
                     tracing::warn!(error = message, "cannot acquire a home yet; retrying");
                     logged = Some(message);
                 }
+                self.rebuild_adopted_closing().await;
                 self.site.sleep(BIND_RETRY).await;
                 self.rebuild_adopted().await;
             }
+            // Only now, since a lost home may have had an actor for such a call.
+            self.rebuild_adopted_closing().await;
             self.trunks.reconcile();
         }
     }
@@ -254,6 +259,7 @@ impl HomeController {
             return Err(error);
         }
         count += self.rebuild_all(direct).await;
+        self.rebuild_closing(&home).await;
         if count > 0 {
             tracing::info!(home = %home.name, calls = count, "calls taken over");
         }

@@ -6,7 +6,9 @@ use call::{CallRecord, HomeId, Phase};
 use machine::museum::planted;
 
 use super::HomeController;
+use crate::calls::NewCall;
 use crate::lock;
+use crate::site::home::Home;
 
 /// The number of calls rebuilt before yielding to other tasks.
 const RESTORE_BURST: usize = 32;
@@ -24,8 +26,17 @@ impl HomeController {
     pub(crate) fn adopt_all(&self) {
         for home in self.homes.all() {
             self.adopt_calls_of(home.id);
+            self.adopt_closing(home.id);
         }
         self.wake();
+    }
+
+    /// Queues the closing calls of a home for rebuilding, if this node holds it.
+    pub(crate) fn adopt_closing(&self, home: HomeId) {
+        if self.homes.get(home).is_some() {
+            lock(&self.moves.with_closing).insert(home);
+            self.wake();
+        }
     }
 
     /// Queues the calls of homes that were acquired before their frozen calls were read.
@@ -56,6 +67,35 @@ impl HomeController {
         let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
         if count > 0 {
             tracing::info!(calls = count, "calls of a lost home adopted");
+        }
+    }
+
+    /// Rebuilds the closing calls that have come to homes which this node holds already.
+    pub(super) async fn rebuild_adopted_closing(&self) {
+        let homes = std::mem::take(&mut *lock(&self.moves.with_closing));
+        for id in homes {
+            if let Some(home) = self.homes.get(id) {
+                self.rebuild_closing(&home).await;
+            }
+        }
+    }
+
+    /// Rebuilds the closing calls of a home that have no actor, in bursts.
+    pub(super) async fn rebuild_closing(&self, home: &Arc<Home>) {
+        let mut rows = self.site.cluster.closing().of_home(home.id);
+        // A call that runs now may close between two bursts.
+        rows.retain(|row| !self.calls.has(row.record.id));
+        for (index, row) in rows.into_iter().enumerate() {
+            if home.is_left() {
+                return;
+            }
+            if !self.calls.has(row.record.id) {
+                tracing::debug!(call = %row.record.id, "closing call restored");
+                self.calls.begin(NewCall::closing(home.clone(), row));
+            }
+            if index % RESTORE_BURST == RESTORE_BURST - 1 {
+                tokio::task::yield_now().await;
+            }
         }
     }
 
