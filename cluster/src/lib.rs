@@ -27,8 +27,8 @@ pub use cluster::billing_watch::BillingWatch;
 pub use cluster::dispatch::FrameSink;
 pub use cluster::{Cluster, Health, Status};
 pub use command::{
-    Batch, Boot, Booted, Command, DrainedUntil, Encoding, ForTenants, Held, NodePlacement, Outcome,
-    Refused, Stamped, TenantCommand, Verdict,
+    Batch, Boot, Booted, Command, DrainOptions, DrainedUntil, Encoding, ForTenants, Held,
+    NodePlacement, Outcome, Refused, Stamped, TenantCommand, Verdict,
 };
 pub use config::Config;
 pub use liveness::{detector, fence, lease};

@@ -225,7 +225,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Leave => "leave",
         Command::Return => "return",
         Command::Yield { .. } => "yield",
-        Command::Drain { .. } => "drain",
+        Command::Drain { .. } | Command::DrainWith(..) => "drain",
         Command::Resume(_) => "resume",
         Command::Remove(_) => "remove",
         Command::RaiseVersion(_) => "raise-version",

@@ -177,6 +177,8 @@ pub enum Command {
     ForTenants(Box<ForTenants>),
     /// These ended calls owe nothing more. That stays true when their homes move, so it has no epoch. Since version 17.
     Closed(Vec<CallId>),
+    /// Drains a node until it is resumed, with options for its ringing calls. Since version 17.
+    DrainWith(NodeId, DrainOptions),
 }
 
 impl Command {
@@ -191,6 +193,7 @@ impl Command {
             | Command::Return
             | Command::Yield { .. }
             | Command::Drain { .. }
+            | Command::DrainWith(..)
             | Command::Resume(_)
             | Command::Remove(_)
             | Command::RaiseVersion(_)
@@ -237,6 +240,16 @@ pub enum DrainedUntil {
     Boot,
     /// Until an operator resumes the node.
     Resume,
+}
+
+/// How a drained node waits for calls that ring over TCP or TLS. The state does not keep this: it concerns the
+/// connections of one process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DrainOptions {
+    /// The longest wait for each floating home, if it is not the default.
+    pub ringing_wait_s: Option<u16>,
+    /// Whether new calls on a home's connections get 503 during its wait.
+    pub divert: bool,
 }
 
 /// A process has started.

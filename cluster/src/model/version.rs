@@ -188,6 +188,8 @@ gates! {
         notes_unreported_terms,
         /// Whether a refusal prefers a limit that calls have reached to one whose rest is lent to shards.
         names_reached_limits,
+        /// Whether a drain can have options.
+        has_drain_options,
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }

@@ -118,6 +118,7 @@ impl State {
                 outcome(self.yield_home(batch.node, *home, *epoch, deltas))
             }
             Command::Drain { node, until } => outcome(self.drain(*node, *until, deltas)),
+            Command::DrainWith(node, options) => outcome(self.drain_with(*node, *options, deltas)),
             Command::Resume(node) => outcome(self.resume(*node, deltas)),
             Command::Remove(node) => outcome(self.remove(*node, deltas)),
             Command::RaiseVersion(to) => outcome(self.upgrade(*to, deltas)),

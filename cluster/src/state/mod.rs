@@ -174,6 +174,8 @@ pub enum Delta {
     Evicted(NodeId),
     /// A node was drained or resumed, or returned.
     Availability(NodeId),
+    /// A drained node was given options.
+    DrainOptions(NodeId, crate::command::DrainOptions),
     /// A node was removed from the cluster.
     Removed(NodeId),
     /// A home changed hands, with all its calls.

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use super::{APPLY_VERSION, Delta, State, Version};
-use crate::command::{Batch, Boot, Booted, Command, DrainedUntil, NodePlacement, Refused, Verdict};
+use crate::command::{
+    Batch, Boot, Booted, Command, DrainOptions, DrainedUntil, NodePlacement, Refused, Verdict,
+};
 use crate::model::version::SECOND;
 
 /// A node of the cluster.
@@ -308,6 +310,18 @@ impl State {
             self.roster.set_node(id, Some(node));
             deltas.push(Delta::Availability(id));
         }
+        Ok(())
+    }
+
+    /// Drains a node until it is resumed, and passes it the options.
+    pub(super) fn drain_with(
+        &mut self,
+        id: NodeId,
+        options: DrainOptions,
+        deltas: &mut Vec<Delta>,
+    ) -> Result<(), Refused> {
+        self.drain(id, DrainedUntil::Resume, deltas)?;
+        deltas.push(Delta::DrainOptions(id, options));
         Ok(())
     }
 

@@ -81,6 +81,12 @@ impl Applied for ApplyListener {
                     }
                     parts.home_controller.wake();
                 }
+                Delta::Availability(node) if *node == parts.site.cluster.node() => {
+                    parts.site.drain_wait.clear();
+                }
+                Delta::DrainOptions(node, options) if *node == parts.site.cluster.node() => {
+                    parts.site.drain_wait.set(*options);
+                }
                 Delta::Evicted(_) => add(&parts.site.metrics.evictions),
                 Delta::CallEnded(record) => ended = Some(record),
                 Delta::Cdr(_, cdr) if cdr.node_end == parts.site.cluster.node() => {
@@ -117,6 +123,8 @@ impl Applied for ApplyListener {
     fn replaced(&mut self, _: u64) {
         let Some(parts) = self.parts() else { return };
         parts.source_names.publish_replaced();
+        // The snapshot may have skipped the end of the drain.
+        parts.site.drain_wait.clear();
         let resources = parts.site.cluster.resources();
         if let Some(archive) = parts.site.archive() {
             archive.reconfigure(&resources);

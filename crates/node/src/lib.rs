@@ -40,6 +40,7 @@ pub use observe::metrics::{Drop, Metrics};
 pub use observe::refused_sources::Refusal;
 pub use runtime::pool::{Permit, Pool};
 pub use site::config::{ClusterConfig, NodeConfig};
+pub use site::drain_wait::RINGING_WAIT;
 pub use site::health::{Aspect, Problem, Severity};
 pub use site::networks::{HomeConfig, HomeNetwork, InterfaceConfig, Published};
 pub use site::overload_limits::OverloadLimits;

@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use call::NodeId;
-use cluster::{ChangeError, Command, DrainedUntil, Member, Outcome, Refused, Removal};
+use cluster::{
+    ChangeError, Command, DrainOptions, DrainedUntil, Member, Outcome, Refused, Removal,
+};
 use machine::museum::planted;
 use thiserror::Error;
 
@@ -61,6 +63,14 @@ pub enum MemberError {
     /// The node has calls and still accepts new ones.
     #[error("node {0} is not drained: run `banyan node drain {0}` first")]
     NotDrained(NodeId),
+    /// The cluster's version has no options of a drain.
+    #[error("the options of a drain need every node to be upgraded; drain without them")]
+    NoDrainOptions,
+    /// Diverted calls would have nowhere to go.
+    #[error(
+        "calls can be diverted only to a second floating home; add one, or drain without --divert"
+    )]
+    NoSecondHome,
     /// The node is still being drained.
     #[error(
         "node {node} still holds {homes} floating home(s) and {calls} call(s); wait until it holds none"
@@ -170,6 +180,31 @@ impl NodeHandle {
             until: DrainedUntil::Resume,
         })
         .await
+    }
+
+    /// Like [`NodeHandle::drain_node`], with options for calls that ring over TCP or TLS.
+    ///
+    /// # Errors
+    /// Also if a node is too old for the options, or there is no home to divert calls to.
+    pub async fn drain_node_with(
+        &self,
+        node: NodeId,
+        options: DrainOptions,
+    ) -> Result<(), MemberError> {
+        if options == DrainOptions::default() {
+            return self.drain_node(node).await;
+        }
+        self.cluster().read(|state| {
+            let floating = state.homes().filter(|(_, home)| home.floating().is_some());
+            if !state.version().has_drain_options() {
+                Err(MemberError::NoDrainOptions)
+            } else if options.divert && floating.count() < 2 {
+                Err(MemberError::NoSecondHome)
+            } else {
+                Ok(())
+            }
+        })?;
+        self.commit_command(Command::DrainWith(node, options)).await
     }
 
     /// Lets a drained node take homes again.

@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
 use call::NodeId;
-use cluster::ChangeError;
+use cluster::{ChangeError, DrainOptions};
 use node::{MemberError, NodeHandle};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -57,14 +57,38 @@ pub(crate) async fn join(
     }))
 }
 
+/// Options for draining a node.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Drain {
+    /// The longest time in seconds that each floating home waits for calls that ring over TCP or TLS; at most 600
+    ringing_wait_s: Option<u16>,
+    /// While a home waits, new calls over TCP or TLS get 503 there, so that callers use another floating home
+    #[serde(default)]
+    divert: bool,
+}
+
 /// POST /v1/nodes/{name}/drain.
 pub(crate) async fn drain(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
+    Query(query): Query<Drain>,
 ) -> Result<Json<NodeRow>, Problem> {
+    if query.ringing_wait_s > Some(600) {
+        return Err(Problem::field(
+            "ringing_wait_s",
+            "the wait for ringing calls must be at most 600 s",
+        ));
+    }
     let id = id_of(&node, &name)?;
-    node.drain_node(id).await.map_err(to_problem)?;
+    let options = DrainOptions {
+        ringing_wait_s: query.ringing_wait_s,
+        divert: query.divert,
+    };
+    node.drain_node_with(id, options)
+        .await
+        .map_err(to_problem)?;
     client
         .audit(&node, "drained", "node", &id.0.to_string(), None)
         .await;

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
 
 use crate::admin::record_backup::RestoreArgs;
@@ -55,6 +56,8 @@ pub enum NodeCommand {
         /// The time to wait, in seconds; 0: do not wait
         #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_S)]
         timeout: u64,
+        #[command(flatten)]
+        ringing: RingingArgs,
         #[command(flatten)]
         report: Report,
     },
@@ -135,6 +138,36 @@ pub enum NodeCommand {
     },
 }
 
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct RingingArgs {
+    /// Let each floating home wait this long for calls that ring over TCP or TLS, in addition to --timeout
+    #[arg(long, value_name = "SECONDS")]
+    ringing_wait: Option<u16>,
+    /// While a home waits, answer its new calls over TCP or TLS with 503, so that callers use another floating home
+    #[arg(long)]
+    divert: bool,
+}
+
+impl RingingArgs {
+    /// The query of the request. It is empty without options, as an older node requires.
+    fn query(self) -> String {
+        match (self.ringing_wait, self.divert) {
+            (None, false) => String::new(),
+            (None, true) => "?divert=true".to_owned(),
+            (Some(seconds), divert) => format!("?ringing_wait_s={seconds}&divert={divert}"),
+        }
+    }
+
+    /// The time that the options may add for each floating home.
+    fn wait_s(self) -> u64 {
+        match self.ringing_wait {
+            Some(seconds) => u64::from(seconds),
+            None if self.divert => node::RINGING_WAIT.as_secs(),
+            None => 0,
+        }
+    }
+}
+
 /// The default time to wait until a node is drained, in seconds.
 pub const DRAIN_S: u64 = 60;
 
@@ -153,9 +186,10 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
         NodeCommand::Drain {
             node,
             timeout,
+            ringing,
             report,
         } => {
-            let (text, row) = drain(client, node, *timeout)?;
+            let (text, row) = drain(client, node, *timeout, *ringing)?;
             report.print(&text, &row);
             Ok(())
         }
@@ -171,7 +205,7 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
             report,
         } => {
             if *drains {
-                let (text, _) = drain(client, node, DRAIN_S)?;
+                let (text, _) = drain(client, node, DRAIN_S, RingingArgs::default())?;
                 if !report.is_json() {
                     print_text(&text);
                 }
@@ -363,9 +397,16 @@ fn resolve(address: &str) -> Option<String> {
 }
 
 /// Gives the result as a sentence, and the node's status.
-fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)> {
-    let mut row = client.post_empty(&path(node, "/drain"))?;
+fn drain(
+    client: &Client,
+    node: &str,
+    timeout_s: u64,
+    ringing: RingingArgs,
+) -> Result<(String, Value)> {
+    let mut row = client.post_empty(&path(node, &format!("/drain{}", ringing.query())))?;
     let count = |row: &Value, name: &str| row.get(name).and_then(Value::as_u64).unwrap_or(0);
+    let limit_s = timeout_s.saturating_add(ringing.wait_s() * count(&row, "floating_homes"));
+    let progress = ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
     let mut polls = 0;
     loop {
         let homes = count(&row, "floating_homes");
@@ -382,17 +423,22 @@ fn drain(client: &Client, node: &str, timeout_s: u64) -> Result<(String, Value)>
                 row,
             ));
         }
-        if polls >= timeout_s * POLLS_PER_S && is_empty {
+        let waited_s = polls / POLLS_PER_S;
+        if waited_s >= limit_s && is_empty {
             return Err(Failure::General(format!(
-                "node {node} has no call, but still keeps a shard after {timeout_s} s: `banyan node status` shows why"
+                "node {node} has no call, but still keeps a shard after {limit_s} s: `banyan node status` shows why"
             )));
         }
-        if polls >= timeout_s * POLLS_PER_S {
+        if waited_s >= limit_s {
             return Err(Failure::General(format!(
-                "node {node} still has {homes} floating home(s) and {calls} call(s) after {timeout_s} s. It takes no \
+                "node {node} still has {homes} floating home(s) and {calls} call(s) after {limit_s} s. It takes no \
                  new ones; those that ring, or have a party with media.reinvite = \"never\", end by themselves"
             )));
         }
+        progress.set_message(format!(
+            "node {node} drains: {homes} floating home(s) and {calls} call(s) are left ({waited_s} of {limit_s} s)"
+        ));
+        progress.tick();
         polls += 1;
         sleep(POLL);
         row = client.find(&path(node, ""))?.ok_or_else(|| unknown(node))?;

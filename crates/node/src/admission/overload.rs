@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use call::reject::LocalResponse;
 use call::{InviteKey, route};
 use machine::Instant;
 use trunk::Name;
@@ -118,6 +119,16 @@ impl Overload {
         let bytes = self.answer(incoming, why.exhausted_resource());
         self.note(incoming);
         self.responder.refuse(incoming, 503, bytes);
+    }
+
+    /// Sends a call to another home, by a 503 (RFC 3263 §4.3). With Retry-After, a peer would send this address no
+    /// request at all, not even an emergency call, and would still avoid it after its move (RFC 3261 §21.5.4).
+    pub(crate) fn divert(&self, incoming: &Incoming<'_>) {
+        let why = ShedReason::Stopping;
+        self.site.metrics.shed(why);
+        refusals::note(&self.site, incoming, Rule::Shed, why.label());
+        let answer = LocalResponse::new(503, "this address is about to move; use another one");
+        self.responder.refuse_with(incoming, &answer);
     }
 
     /// Sends 503 to a new call while there is no majority, from the node's own address or a kept one. It commits to

@@ -21,6 +21,7 @@ use crate::observe::shed_reason::ShedReason;
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::parts::Parts;
 use crate::site::Site;
+use crate::site::drain_wait::DrainWait;
 use crate::site::home::Sockets;
 use crate::site::networks::Published;
 use crate::site::random::Random;
@@ -94,6 +95,7 @@ impl Node {
             metrics,
             random,
             readiness,
+            drain_wait: DrainWait::default(),
             health: Arc::default(),
             time: Mutex::default(),
             refused,

@@ -53,6 +53,8 @@ impl NodeHandle {
         self.within(MOVE_MAX, cluster.drain()).await?;
         home_controller.limit_ringing_wait(limit);
         while let Some(home) = cluster.to_yield().filter(|home| !home.is_own) {
+            // The options of an operator's drain must not outlast the process's own limit.
+            self.parts.site.drain_wait.clear();
             if home_controller.waits_for_ringing(home.id) {
                 self.parts.site.sleep(DRAIN_POLL).await;
             } else if !self

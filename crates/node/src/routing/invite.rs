@@ -21,6 +21,7 @@ use crate::sip::forwarding::Forwarding;
 use crate::sip::incoming::Incoming;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
+use crate::site::drain_wait::has_other_home;
 use crate::site::home::{Home, Homes};
 use crate::site::lease::Lease;
 
@@ -97,6 +98,9 @@ impl Invites {
             return self.refuse(incoming, &key, why);
         }
         match caller {
+            Identification::Admitted(admission) if self.is_diverted(incoming, &key, &admission) => {
+                self.overload.divert(incoming)
+            }
             Identification::Admitted(admission) => self.begin(incoming, key, admission, false),
             Identification::Challenged(challenges) => {
                 self.responder.send_challenge(incoming, &challenges)
@@ -222,6 +226,19 @@ impl Invites {
         self.overload
             .shed_reason()
             .or_else(|| self.overload.has_refused(key).then_some(ShedReason::Busy))
+    }
+
+    /// Whether a drain sends this INVITE to another home, because its connection is about to end.
+    fn is_diverted(&self, incoming: &Incoming<'_>, key: &InviteKey, admission: &Admission) -> bool {
+        let home = incoming.home.id;
+        if !incoming.flow.is_reliable() || !self.site.drain_wait.diverts(home) {
+            return false;
+        }
+        let cluster = &self.site.cluster;
+        !is_emergency(incoming, admission)
+            && incoming.message.find(b"Replaces").is_none()
+            && cluster.call_of(key).is_none()
+            && cluster.read(|state| has_other_home(state, cluster.node(), home))
     }
 
     /// The reason to shed this INVITE so that other tenants can still call.

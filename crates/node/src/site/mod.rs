@@ -2,6 +2,7 @@
 //! readiness. It depends on none of those parts.
 
 pub(crate) mod config;
+pub(crate) mod drain_wait;
 pub(crate) mod health;
 pub(crate) mod home;
 pub(crate) mod home_ports;
@@ -32,6 +33,7 @@ use crate::observe::metrics::Metrics;
 use crate::observe::refused_sources::RefusedSources;
 use crate::observe::system_resources::{Level, SystemResource};
 use crate::observe::trace_buffer::TraceBuffer;
+use crate::site::drain_wait::DrainWait;
 use crate::site::health::{Aspect, Health, Problem, Severity};
 use crate::site::random::Random;
 use crate::site::readiness::Readiness;
@@ -49,6 +51,7 @@ pub(crate) struct Site {
     pub(crate) metrics: Metrics,
     pub(crate) random: Random,
     pub(crate) readiness: Readiness,
+    pub(crate) drain_wait: DrainWait,
     pub(crate) health: Arc<Health>,
     pub(crate) time: Mutex<Timekeeper>,
     /// The rejected sources.

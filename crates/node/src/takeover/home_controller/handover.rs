@@ -10,6 +10,7 @@ use machine::museum::planted;
 
 use super::{HomeController, Release};
 use crate::lock;
+use crate::site::drain_wait::RINGING_WAIT;
 use crate::site::replica::Leaving;
 
 /// Before a home is released, the time to wait for abandoned INVITEs whose callee may still ring.
@@ -20,8 +21,6 @@ const LAST_ROUNDS: usize = 2;
 /// The time for which an unacknowledged rejection delays releasing an address: it has been sent three times by then
 /// (RFC 3261 §17.2.1).
 const REFUSALS_MAX: Duration = Duration::from_secs(2);
-/// How long a planned move waits for calls that ring over TCP or TLS. Many PBXs give these up with their connection.
-const RINGING_MAX: Duration = Duration::from_secs(15);
 /// The time in which other nodes commit that the same failure of a network has hit them too. Calls at a node's own address
 /// stay until then, since a move can lose those that ring.
 const OTHERS_REPORT_WITHIN: Duration = Duration::from_millis(200);
@@ -41,9 +40,11 @@ impl HomeController {
         let Some(Leaving { id, epoch, is_own }) = leaving else {
             *lock(&self.moves.movable_since) = None;
             *lock(&self.moves.ringing_until) = None;
+            self.site.drain_wait.end();
             return false;
         };
         let must_wait = if is_own {
+            self.site.drain_wait.end();
             !self.may_close(id) || self.waits_for_remote_ringing()
         } else {
             self.waits_for_ringing(id)
@@ -66,6 +67,7 @@ impl HomeController {
         self.leave(id, Release::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
+        self.site.drain_wait.end();
         if !moved {
             tracing::info!("no other node can take the home, so it stays here");
         }
@@ -94,10 +96,12 @@ impl HomeController {
             return false;
         };
         // A node that refuses new calls must not keep the address.
-        if self.site.is_impaired()
-            || self.site.readiness.is_draining()
-            || self.site.now() >= self.limit_ringing_wait(RINGING_MAX)
-        {
+        if self.site.is_impaired() || self.site.readiness.is_draining() {
+            return false;
+        }
+        let now = self.site.now();
+        let ordered = self.site.drain_wait.begin(now, id);
+        if now >= ordered.unwrap_or_else(|| self.limit_ringing_wait(RINGING_WAIT)) {
             return false;
         }
         let forwarding = &self.switch.forwarding;
@@ -118,12 +122,12 @@ impl HomeController {
                 .switch
                 .forwarding
                 .has_ringing(|flow| self.site.config.is_own(flow.local.ip()))
-            && self.site.now() < self.limit_ringing_wait(RINGING_MAX)
+            && self.site.now() < self.limit_ringing_wait(RINGING_WAIT)
     }
 
     /// Limits the wait for ringing calls to `limit` from now. Returns its deadline.
     pub(crate) fn limit_ringing_wait(&self, limit: Duration) -> Instant {
-        let latest = self.site.now() + limit.min(RINGING_MAX);
+        let latest = self.site.now() + limit.min(RINGING_WAIT);
         let mut until = lock(&self.moves.ringing_until);
         let end = until.map_or(latest, |until| until.min(latest));
         *until = Some(end);
