@@ -8,6 +8,7 @@ mod balances;
 mod callees;
 mod cdr_files;
 mod certificate;
+mod closing;
 mod compaction;
 mod connections;
 mod crash;

@@ -16,7 +16,7 @@ use crate::nodes::Nodes;
 use crate::support::{admit, confirm, end, gateway, name, pause, trunk, virtually};
 
 /// `count` nodes in shards of three, with a trunk `t` and gateways `g` and `h`, which `set` may override.
-async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
+pub async fn sharded(count: u64, set: Vec<Resource>) -> Nodes {
     let nodes = Nodes::found_with(7, count, |config| {
         config.shard_size = 3;
         config.snapshot_every = 256 << 10;
@@ -123,7 +123,7 @@ async fn call(
 }
 
 /// Places calls of these numbers, 5 ms apart, at these nodes in turn. Admitted calls are answered.
-async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<CallOutcome> {
+pub async fn calls(nodes: &Nodes, at: &[u64], numbers: std::ops::Range<u64>) -> Vec<CallOutcome> {
     let first = numbers.start;
     let one = async |(number, node): (u64, &u64)| {
         pause((number - first) * 5).await;
