@@ -96,6 +96,21 @@ pub fn leaked_call(node: &NodeHandle) -> Option<String> {
     Some(format!("node {} keeps call {call}", cluster.node()))
 }
 
+/// A call that still has its closing row: in the main group, or in a shard if this node admitted it.
+pub fn closing_call(node: &NodeHandle) -> Option<call::CallId> {
+    let cluster = node.cluster();
+    let mut in_shards = Vec::new();
+    cluster.shards().read(|_, _, shard| {
+        in_shards.extend(shard.closing().iter().map(|row| row.record.id));
+    });
+    cluster.read(|state| {
+        // Other replicas of an idle shard may not know its last commit.
+        in_shards.retain(|call| state.node_of(*call) == Some(cluster.node()));
+        let in_main = state.closing().iter().map(|row| row.record.id);
+        in_main.chain(in_shards).next()
+    })
+}
+
 /// A node without a vote whose zone has two votes fewer than another.
 fn unbalanced_voters(nodes: &[NodeHandle]) -> Option<String> {
     let knows_zones =

@@ -13,7 +13,7 @@ use crate::backup::{self, Backup};
 use crate::cuts;
 use crate::fault::{Injector, perform};
 use crate::invariants::{live_number, media};
-use crate::liveness::{Progress, find_problem, leaked_call};
+use crate::liveness::{Progress, closing_call, find_problem, leaked_call};
 use crate::peers::{Instruction, PeerState};
 use crate::plan;
 use crate::variety::Homes;
@@ -233,7 +233,7 @@ async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option
             .members
             .alive()
             .iter()
-            .all(|node| node.leftovers() == [0; 3])
+            .all(|node| node.leftovers() == [0; 3] && closing_call(node).is_none())
     };
     while !is_clean(injector) && injector.world.clock.now() < deadline {
         injector
@@ -251,6 +251,9 @@ async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option
     injector.members.alive().iter().find_map(|node| {
         let [timers, pairs, sessions] = node.leftovers();
         let id = node.cluster().node();
+        if let Some(call) = closing_call(node) {
+            return Some(format!("node {id} keeps the closing row of call {call}"));
+        }
         (timers + pairs + sessions > 0).then(|| {
             format!(
                 "node {id} keeps {timers} deadlines, {pairs} pairs of ports and {sessions} media sessions"
