@@ -20,6 +20,7 @@ mod t30_next_hop;
 mod t30_redirect;
 mod t30_special;
 mod t30_srtp;
+mod t50_closing;
 mod t50_faults;
 mod t50_networks;
 mod t50_no_quorum;

@@ -87,6 +87,7 @@ impl World {
                     let forwarding = Cdr::forwarding(record, &cdr, true);
                     self.cdrs.push(cdr);
                     self.cdrs.extend(forwarding);
+                    self.closing = call::Closing::of(record.clone().into(), end, self.time);
                     self.record = None;
                     return Outcome::Done;
                 }

@@ -74,6 +74,8 @@ pub struct World {
     pub ports: HomePorts,
     pub call: Call,
     pub record: Option<CallRecord>,
+    /// The row that the end has left.
+    pub closing: Option<call::Closing>,
     pub cdrs: Vec<Cdr>,
     pub sent: VecDeque<Sent>,
     pub events: Vec<Event>,
@@ -261,6 +263,7 @@ impl World {
             ports,
             call,
             record: None,
+            closing: None,
             cdrs: Vec::new(),
             sent: VecDeque::new(),
             events: Vec::new(),
@@ -495,6 +498,22 @@ impl World {
             self.context.clone(),
             &record,
             &mut self.ports,
+        );
+        self.pump();
+    }
+
+    /// The node dies when its end is committed, before it has acted on that.
+    pub fn take_over_closing(&mut self) {
+        self.apply_first(self.proposed.len());
+        self.sent.clear();
+        self.ended = false;
+        let closing = self.closing.as_ref().expect("an ended call");
+        self.call = Call::restore_closing(
+            self.now,
+            self.wall,
+            self.time,
+            self.context.clone(),
+            closing,
         );
         self.pump();
     }
