@@ -7,26 +7,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use call::CallId;
-use machine::Instant;
-
-use super::{Invariant, Sent, View, Violation, records};
+use super::{Invariant, Sent, View, Violation};
 use crate::cuts;
 use crate::fault::{Effects, storm_start};
 use crate::known_failures;
 use crate::plan::{Plan, node_at};
-use crate::sip_text::{SipText, Start, number_in};
+use crate::sip_text::{SipText, Start};
 use crate::world::World;
 
 struct NothingLeftOpen {
     /// The legs of all peers, by address and Call-ID.
     legs: BTreeMap<(IpAddr, String), Leg>,
-    /// The number and the last holder of each live call.
-    holders: BTreeMap<CallId, (u32, u64)>,
-    /// For each number, the last holders of its calls that have ended, with the times.
-    ends: BTreeMap<u32, Vec<(u64, Instant)>>,
     effects: Arc<Effects>,
 }
 
@@ -39,8 +31,6 @@ struct Leg {
     items: BTreeMap<Item, bool>,
     /// The items of re-INVITEs that the peer retransmits while they are open.
     retransmitted: BTreeSet<Item>,
-    /// Whether one of them was open when the dialog ended in a takeover.
-    has_ended_in_reinvite: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,42 +60,9 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
     }
     Some(Box::new(NothingLeftOpen {
         legs: BTreeMap::new(),
-        holders: BTreeMap::new(),
-        ends: BTreeMap::new(),
+
         effects: world.effects.clone(),
     }))
-}
-
-impl NothingLeftOpen {
-    /// Describes each item that a peer's leg has left open, with its circumstances.
-    fn describe(&self, peer: IpAddr, leg: &Leg) -> Vec<String> {
-        let Some(number) = leg.number else {
-            return Vec::new();
-        };
-        let mut tags = vec![if leg.uses_connection {
-            "tcp-or-tls"
-        } else {
-            "udp"
-        }];
-        tags.extend(
-            self.has_ended_in_takeover(number)
-                .then_some("ended-in-takeover"),
-        );
-        tags.extend(leg.has_ended_in_reinvite.then_some("ended-in-reinvite"));
-        leg.left()
-            .map(|left| format!("call #{number}: {peer} {left} [{}]", tags.join(" ")))
-            .collect()
-    }
-
-    /// Whether the node that has ended a call was lost at once, so that no successor has had its record.
-    fn has_ended_in_takeover(&self, number: u32) -> bool {
-        let mut ends = self.ends.get(&number).into_iter().flatten();
-        ends.any(|(holder, at)| {
-            [*at, *at + NOTICED_WITHIN]
-                .into_iter()
-                .any(|at| self.effects.was_unavailable_at(*holder, at))
-        })
-    }
 }
 
 impl Invariant for NothingLeftOpen {
@@ -143,43 +100,10 @@ impl Invariant for NothingLeftOpen {
         None
     }
 
-    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        if view.changed.is_empty() {
-            return None;
-        }
-        let mut live = BTreeSet::new();
-        for node in view.nodes {
-            let cluster = node.cluster();
-            for record in records(node) {
-                live.insert(record.id);
-                let holder = cluster.read(|state| state.home(record.home)?.holder);
-                let facts = &record.admit.facts;
-                let number = number_in(facts.to.as_bytes()).or(number_in(facts.from.as_bytes()));
-                if let Some(number) = number
-                    && holder == Some(cluster.node())
-                    && cluster.may_send()
-                {
-                    self.holders.insert(record.id, (number, cluster.node().0));
-                }
-            }
-            cluster.read(|state| {
-                live.extend(
-                    self.holders
-                        .keys()
-                        .filter(|id| state.summary(**id).is_some()),
-                )
-            });
-        }
-        for (_, (number, holder)) in self.holders.extract_if(.., |id, _| !live.contains(id)) {
-            self.ends.entry(number).or_default().push((holder, view.at));
-        }
-        None
-    }
-
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
         let violations = legs
-            .flat_map(|((peer, _), leg)| self.describe(*peer, leg))
+            .flat_map(|((peer, _), leg)| leg.describe(*peer))
             .map(|found| Violation {
                 at: view.at,
                 step: 0,
@@ -281,7 +205,6 @@ impl Leg {
         for item in std::mem::take(&mut self.retransmitted) {
             if self.items.get(&item) == Some(&true) {
                 self.items.remove(&item);
-                self.has_ended_in_reinvite = true;
             }
         }
     }
@@ -292,6 +215,21 @@ impl Leg {
 
     fn close(&mut self, item: Item) {
         self.items.insert(item, false);
+    }
+
+    /// The violations of this leg.
+    fn describe(&self, peer: IpAddr) -> Vec<String> {
+        let Some(number) = self.number else {
+            return Vec::new();
+        };
+        let transport = if self.uses_connection {
+            "tcp-or-tls"
+        } else {
+            "udp"
+        };
+        self.left()
+            .map(|left| format!("call #{number}: {peer} {left} [{transport}]"))
+            .collect()
     }
 
     /// Describes the items that are still open.
@@ -309,9 +247,6 @@ impl Leg {
         })
     }
 }
-
-/// By then a node that was cut off has lost its lease.
-const NOTICED_WITHIN: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {

@@ -291,6 +291,8 @@ pub static PLANTS: &[Plant] = &[
         .within(CONVERSATIONS),
     plant("queue-in-any-order", "a freed channel goes to whichever caller asks first", "I-65")
         .within(CONVERSATIONS),
+    plant("record-deleted-at-end", "a call's record is deleted while it still owes a response", "I-83"),
+    plant("dismissal-forgotten", "a successor does not release a callee that its predecessor has given up", "I-83"),
     plant("reinvite-forgotten", "a successor does not respond to a re-INVITE that has got its 100", "I-8")
         .within(CONVERSATIONS),
     plant("other-law-dropped", "no audio passes between PCMA and PCMU", "I-66").within(CONVERSATIONS),

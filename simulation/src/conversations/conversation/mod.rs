@@ -28,7 +28,6 @@ use super::oracle::{
     AUDIO, Copies, Deadlines, Digits, ENDS, Endpoint, Expectation, REQUESTS, SERVED, Verdict,
 };
 use super::parties::{Device, Devices, Hosts, Stream};
-use super::resources::RING;
 use super::script::{Feature, Script};
 use crate::fault::Effects;
 use crate::invariants::{Exception, note_shed_transfer};
@@ -405,7 +404,6 @@ impl Conversation {
             (self.orders.is_sending_digit(), "beside-api-digit"),
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
             (self.has_ended_in_takeover(cx), "ended-in-takeover"),
-            (self.has_rung_out_in_takeover(cx), "rung-out-in-takeover"),
             (
                 self.has_sent_replaces_in_takeover(cx),
                 "replaces-in-takeover",
@@ -415,10 +413,6 @@ impl Conversation {
                 "second-connection-lost",
             ),
             (self.was_transferred_in_pause, "transferred-in-pause"),
-            (
-                self.orders.has_ended_ringing_call,
-                "ended-by-order-while-ringing",
-            ),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
             (
@@ -512,19 +506,6 @@ impl Conversation {
             .filter_map(|leg| Some(leg.phone.ended.as_ref()?.0));
         ends.chain(self.ending_at)
             .any(|at| cx.effects.was_node_lost_near(at))
-    }
-
-    /// Whether a node was lost just as the ring timeout of an absent agent was being committed.
-    fn has_rung_out_in_takeover(&self, cx: &Context<'_>) -> bool {
-        let mut absent = self
-            .legs
-            .iter()
-            .filter(|leg| matches!(leg.role, Role::Absent(_)));
-        absent.any(|leg| {
-            let timeout = leg.phone.began + RING;
-            let loss = cx.effects.unavailability_at(timeout + REPLICATION);
-            !loss.is_empty() && timeout.since(loss.start) < REPLICATION
-        })
     }
 
     /// Whether an INVITE with Replaces has no response, and was sent on a connection just as a node was lost.

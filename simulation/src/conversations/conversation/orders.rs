@@ -30,8 +30,6 @@ pub(super) struct Orders {
     prompt: Option<(Instant, Option<usize>)>,
     /// Whether the API was asked to end the call.
     pub has_ended_call: bool,
-    /// Whether that was before the customer's leg was answered.
-    pub has_ended_ringing_call: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,7 +200,6 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
         }
         Feature::ApiHangUp => {
             conversation.orders.has_ended_call = true;
-            conversation.orders.has_ended_ringing_call = conversation.customer().is_none();
             send(
                 conversation,
                 cx,
