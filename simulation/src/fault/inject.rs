@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Command, DrainedUntil};
+use cluster::{Command, DrainOptions, DrainedUntil};
 use env::Clock as _;
 use machine::Instant;
 use node::NodeHandle;
@@ -175,10 +175,7 @@ fn begin(injector: &mut Injector<'_>, index: usize, fault: &Fault) {
         Kind::SlowDisk | Kind::DiskFull => break_disk(injector, index, fault, victims),
         Kind::DrainAndResume => {
             if let Some(node) = victim {
-                injector.propose(Command::Drain {
-                    node: call::NodeId(node),
-                    until: DrainedUntil::Resume,
-                });
+                drain(injector, call::NodeId(node), fault.amount);
                 injector.affected.insert(index, vec![node]);
                 injector.world.effects.count(fault.kind);
             }
@@ -242,6 +239,25 @@ fn lower_limit(injector: &mut Injector<'_>, fault: &Fault) {
     injector.put(Some((used.saturating_sub(1)).min(fault.amount as u32)));
     if used > 0 {
         injector.world.effects.count(fault.kind);
+    }
+}
+
+/// Drains a node. With a wait, it diverts calls, if the cluster's version has that option.
+fn drain(injector: &mut Injector<'_>, node: call::NodeId, wait_s: i64) {
+    let has_options = |handle: &NodeHandle| {
+        handle
+            .cluster()
+            .read(|state| state.version().has_drain_options())
+    };
+    if wait_s > 0 && injector.members.alive().first().is_some_and(has_options) {
+        let options = DrainOptions {
+            ringing_wait_s: u16::try_from(wait_s).ok(),
+            divert: true,
+        };
+        injector.propose(Command::DrainWith(node, options));
+    } else {
+        let until = DrainedUntil::Resume;
+        injector.propose(Command::Drain { node, until });
     }
 }
 

@@ -75,7 +75,7 @@ pub enum Kind {
     LongPause,
     /// A process is stopped gracefully, hands over, and is started again.
     Restart,
-    /// A node is drained, and takes homes again later.
+    /// A node is drained, and takes homes again later. With an amount, it diverts calls for up to so many seconds.
     DrainAndResume,
     /// Writes take 5 to 80 ms.
     SlowDisk,

@@ -317,8 +317,20 @@ fn fault(rng: &mut Rng, plan: &Plan, kind: Kind, from: Instant) -> Fault {
         from,
         until,
         who: who(kind, rng, plan),
-        amount: amount(kind, rng, plan),
+        amount: match kind {
+            Kind::DrainAndResume => diverting_wait_s(plan, from),
+            _ => amount(kind, rng, plan),
+        },
     }
+}
+
+/// Lets half of the drains divert calls, if the world uses TCP. It draws from a separate random stream.
+fn diverting_wait_s(plan: &Plan, from: Instant) -> i64 {
+    let mut rng = Rng::from_u64(plan.seed ^ DRAINS ^ from.as_nanos());
+    if !plan.has_streams() {
+        return 0;
+    }
+    [0, 0, 2, 15][rng.below(4) as usize]
 }
 
 /// The minimum and maximum duration of a fault.
@@ -434,6 +446,8 @@ const MISTAKES: u64 = 0x0095_1A4E_0095_1A4E;
 const SHARDS: u64 = 0x05A4_D505_A4D5_05A4;
 /// Separates the random stream for dead links and long outages.
 const SITES: u64 = 0x0051_7E50_0051_7E50;
+/// Separates the random stream for the options of drains.
+const DRAINS: u64 = 0x0D4A_1250_0D4A_1250;
 /// The maximum number of fault series in a run.
 const SERIES_MAX: u64 = 34;
 const LIGHT_SERIES_MAX: u64 = 2;

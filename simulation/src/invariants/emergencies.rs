@@ -1,6 +1,7 @@
 //! I-27: an emergency call is refused for no limit and by no rule, however full its trunk, its carriers and the
 //! node's disk are.
 
+use super::lost_messages::DIVERTED;
 use super::{Invariant, Sent};
 use crate::plan::is_caller;
 use crate::sip_text::headers;
@@ -19,7 +20,7 @@ impl EmergencyCallsPass {
     }
 }
 
-/// The Warning text of a refusal, if it names a rule or the disk as the cause.
+/// The Warning text of a refusal, if it names a rule, a drain or the disk as the cause.
 fn rule(bytes: &[u8]) -> Option<&str> {
     let text = headers(bytes, "Warning").find_map(|warning| warning.split('"').nth(1))?;
     (RULES.iter().any(|rule| text.starts_with(rule)) || text.contains("disk")).then_some(text)
@@ -48,7 +49,7 @@ impl Invariant for EmergencyCallsPass {
     }
 }
 
-const RULES: [&str; 4] = ["limits.", "destinations.", "identity.", "access."];
+const RULES: [&str; 5] = ["limits.", "destinations.", "identity.", "access.", DIVERTED];
 
 #[cfg(test)]
 mod tests {

@@ -1,5 +1,5 @@
-//! Finds the messages that were lost with a node's own address, or refused by a node that could not commit. Only their calls
-//! have an excuse.
+//! Finds the messages that were lost with a node's own address, or refused by a node that could not commit or that
+//! diverts calls. Only their calls have an excuse.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use node::NodeHandle;
 use super::{Exception, Invariant, Sent, View};
 use crate::fault::Effects;
 use crate::plan::node_at;
-use crate::sip_text::{SipText, Start, number_in};
+use crate::sip_text::{SipText, Start, headers, number_in};
 
 /// Records those messages in the effects. It reports no violation itself.
 #[derive(Debug)]
@@ -57,6 +57,10 @@ impl Invariant for LostMessages {
                 .node(sent.process.node())
                 .is_some_and(is_unable_to_commit)
         {
+            self.effects
+                .lose(sent.at, number, method, Exception::Unavailable);
+        }
+        if is_diverted(sent, &message) {
             self.effects
                 .lose(sent.at, number, method, Exception::Unavailable);
         }
@@ -129,14 +133,34 @@ fn completes(message: &SipText<'_>) -> bool {
 
 /// Whether a node is not ready for another reason than a drain, during which its floating homes must go on serving.
 fn is_unable_to_commit(node: &NodeHandle) -> bool {
-    let cluster = node.cluster();
-    let is_drained = cluster.read(|state| {
-        state
-            .nodes()
-            .any(|(id, entry)| id == cluster.node() && entry.drained.is_some())
-    });
-    !node.is_ready() && !is_drained
+    !node.is_ready() && !is_drained(node)
 }
+
+fn is_drained(node: &NodeHandle) -> bool {
+    let cluster = node.cluster();
+    cluster.read(|state| {
+        state
+            .node(cluster.node())
+            .is_some_and(|entry| entry.drained.is_some())
+    })
+}
+
+/// Whether a drained node sends a caller to another floating home, as `node drain --divert` may.
+fn is_diverted(sent: &Sent<'_>, message: &SipText<'_>) -> bool {
+    if message.is_final_to_invite() != Some(503)
+        || sent.connection.is_none()
+        || !headers(sent.bytes, "Warning").any(|warning| warning.contains(DIVERTED))
+    {
+        return false;
+    }
+    let Some(node) = sent.node(sent.process.node()) else {
+        return false;
+    };
+    is_drained(node) && node.config().floating.len() > 1
+}
+
+/// The beginning of such a refusal's Warning text.
+pub(super) const DIVERTED: &str = "this address is about to move";
 
 /// Whether the node of a machine keeps the calls at its own address. It does so during another node's election too.
 fn serves(view: &View<'_>, machine: u64) -> bool {
