@@ -13,6 +13,7 @@ mod customers;
 mod dead_link;
 mod dialling;
 mod dns;
+mod drain_options;
 mod emergency_callbacks;
 mod emergency_codecs;
 mod forgotten_calls;

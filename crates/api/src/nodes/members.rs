@@ -76,7 +76,7 @@ pub(crate) async fn drain(
     Query(query): Query<Drain>,
 ) -> Result<Json<NodeRow>, Problem> {
     if query.ringing_wait_s > Some(600) {
-        return Err(Problem::field(
+        return Err(Problem::parameter(
             "ringing_wait_s",
             "the wait for ringing calls must be at most 600 s",
         ));

@@ -235,7 +235,10 @@ impl Invites {
             return false;
         }
         let cluster = &self.site.cluster;
+        // A false claim to be an emergency service's callback (RFC 7090) only risks the caller's own call.
+        let priority = incoming.message.find(b"Priority").unwrap_or_default();
         !is_emergency(incoming, admission)
+            && !priority.eq_ignore_ascii_case(b"psap-callback")
             && incoming.message.find(b"Replaces").is_none()
             && cluster.call_of(key).is_none()
             && cluster.read(|state| has_other_home(state, cluster.node(), home))
