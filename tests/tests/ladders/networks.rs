@@ -1,5 +1,6 @@
 //! A home with several interfaces: each leg uses the one that reaches its peer, and the relay bridges them.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use node::{HomeNetwork, InterfaceConfig, NodeConfig};
@@ -71,6 +72,42 @@ fn an_ipv6_pbx_talks_to_an_ipv4_carrier() {
     a.talks_with(b).receives_nothing(0);
     b.hangs_up_on(a);
     ladder.all_is_over_and_recorded(1);
+}
+
+#[test]
+fn an_ipv6_recorder_gets_an_ipv4_call_from_the_same_ports_after_a_takeover() {
+    let resources = resources(
+        "192.0.2.0/24",
+        "recording.siprec = ['sip:[2001:db8:1::40];transport=udp']",
+    );
+    let ladder = Ladder::configured(1, &resources, |config| add_interface(config, "six", HOME_6));
+    let recorder = ladder.udp("2001:db8:1::40").to(at(HOME_6));
+    let carrier = ladder.udp("198.51.100.1");
+    let a = ladder.udp("192.0.2.1").calls(NUMBER);
+    let b = carrier.answers(a);
+    let session = recorder.is_called().with("c=IN IP6 2001:db8::100");
+    let invite = session.last();
+    let offered: BTreeSet<SocketAddr> = invite
+        .body()
+        .lines()
+        .filter_map(|line| line.strip_prefix("m=audio ")?.split(' ').next())
+        .map(|port| at(&format!("[2001:db8::100]:{port}")))
+        .collect();
+    assert_eq!(offered.len(), 2);
+    let streams = "m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2);
+    session.response(200).media(&streams).send().receives("ACK");
+    let sources = || -> BTreeSet<SocketAddr> {
+        session.packets();
+        a.talks_with(b);
+        session
+            .packets()
+            .iter()
+            .map(|packet| packet.source)
+            .collect()
+    };
+    assert_eq!(sources(), offered);
+    ladder.take_over();
+    assert_eq!(sources(), offered);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use media::{Receiver, Sender};
 
 use super::SocketRelay;
 
+mod forks;
 mod pool;
 mod rules;
 
