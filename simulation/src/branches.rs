@@ -194,6 +194,7 @@ fn name(command: &Command, phase: &str) -> String {
         Change::Event(_) => "event",
         Change::Foreign(_) => "foreign",
         Change::Dismissals(_) => "dismissals",
+        Change::OwnInvite(..) => "own-invite",
         Change::Moved(..) => "moved",
         Change::Latched(..) => "latched",
         Change::Warned(_) => "warned",

@@ -178,8 +178,8 @@ gates! {
         checks_dialogs,
         /// Whether the replacement of a leg can give ports to a call with direct media.
         anchors_on_demand,
-        /// Whether a pending re-INVITE has the CSeq with which it is passed on.
-        records_far_cseq,
+        /// Whether the refusal of a pending re-INVITE is recorded, and the CSeq of one that is sent on a stream.
+        records_reinvite_details,
         /// Whether a call records the messages that it owes, also beyond its end.
         records_owed,
         /// Whether a tariff can keep separate options for amendments, and the sources of copied rates.
@@ -214,7 +214,7 @@ impl Version {
             records_moves: self.records_moves(),
             has_ratings: self.has_ratings(),
             records_reinvites: self.records_reinvites(),
-            records_far_cseq: self.records_far_cseq(),
+            records_reinvite_details: self.records_reinvite_details(),
             restricts_targets: self.restricts_targets(),
             separates_tenants: self.separates_tenants(),
             records_events: self.records_events(),

@@ -587,6 +587,7 @@ fn may_apply_alone(record: &CallRecord, change: &Change) -> bool {
         | Change::Tagged(_)
         | Change::Identified(_)
         | Change::Reinvite(_)
+        | Change::OwnInvite(..)
         | Change::Moved(..)
         | Change::Latched(..)
         | Change::Transfers(_)

@@ -65,6 +65,8 @@ pub enum Change {
     Foreign(ForeignStream),
     /// The requests that are owed to callees without a leg. Since version 17.
     Dismissals(Vec<Dismissal>),
+    /// The call is about to send a re-INVITE with this CSeq on a stream. Since version 17.
+    OwnInvite(Side, u32),
 }
 
 impl Change {
@@ -130,7 +132,7 @@ impl CallCommand {
             CallCommand::Admit(_) | CallCommand::Refuse(_) | CallCommand::InShard(_) => true,
             CallCommand::Change(change) => match change {
                 Change::Attempt(_) | Change::Cancel(_) | Change::Confirm(_) => true,
-                Change::Advance(..) | Change::Rehome(_) => true,
+                Change::Advance(..) | Change::OwnInvite(..) | Change::Rehome(_) => true,
                 Change::Identified(_) | Change::Services(_) => true,
                 Change::Transfers(_) | Change::Replace(_) | Change::Proof(_) => true,
                 Change::Progress(progress) => progress.rseq.is_some(),

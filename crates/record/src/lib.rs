@@ -62,7 +62,7 @@ pub use crate::services::{
     DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession,
     ServiceRecord, recording_name,
 };
-pub use crate::session::{Confirm, PendingInvite, Rehome, Update};
+pub use crate::session::{Confirm, OwnInvite, PendingInvite, Rehome, Update};
 pub use crate::transfers::{
     AddedLeg, Dialling, FormerLeg, Link, PassedRefer, Replacement, Subscription, TransferRecord,
 };

@@ -17,7 +17,8 @@ use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
     Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, ForeignStream, IvrState,
-    LegState, Mark, PendingInvite, Progress, QueueOutcome, QueueVisits, Rehome, Side, Update,
+    LegState, Mark, OwnInvite, PendingInvite, Progress, QueueOutcome, QueueVisits, Rehome, Side,
+    Update,
 };
 
 /// The phase of a call.
@@ -159,6 +160,9 @@ pub struct CallRecord {
     /// The requests that are owed to callees without a leg. Since version 17.
     #[serde(index = 23, skip_serializing_if = "Vec::is_empty")]
     pub dismissals: Vec<Dismissal>,
+    /// At most one for each side. Since version 17.
+    #[serde(index = 24, skip_serializing_if = "Vec::is_empty")]
+    pub own_invites: Vec<OwnInvite>,
 }
 
 impl CallRecord {
@@ -199,6 +203,7 @@ impl CallRecord {
             order: None,
             queues: QueueVisits::default(),
             foreign: Vec::new(),
+            own_invites: Vec::new(),
             dismissals: Vec::new(),
             admit,
         };
@@ -280,6 +285,10 @@ impl CallRecord {
             Change::Event(event) => self.events.push(event.clone()),
             Change::Foreign(stream) => self.foreign.push(*stream),
             Change::Dismissals(all) => self.dismissals.clone_from(all),
+            &Change::OwnInvite(side, cseq) => {
+                self.own_invites.retain(|invite| invite.side != side);
+                self.own_invites.push(OwnInvite { side, cseq, at });
+            }
             Change::Proof(_) => {}
             Change::Identified(identified) => identified.apply(Arc::make_mut(&mut self.admit)),
             Change::Moved(side, remote) => {
@@ -586,6 +595,7 @@ impl CallRecord {
         }
         *self.moments.leg(*side) = at;
         self.marks.retain(|mark| mark.side != *side);
+        self.own_invites.retain(|invite| invite.side != *side);
         self.slots.retain(|slot| !released.contains(slot));
         self.transfers = Some(Box::new(transfers.clone()));
         if link.is_some() && self.admit.facts.link.is_none() {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use machine::WallTime;
+use machine::{ClusterTime, WallTime};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::{Flow, LegState, Ports, Side};
@@ -81,4 +81,18 @@ pub struct PendingInvite {
     /// The CSeq with which it is passed on, if the other leg is on a stream. Since version 17.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub far_cseq: Option<u32>,
+}
+
+/// The last re-INVITE that a call has originated on a stream, whose 2xx may not reach a successor.
+#[derive(Clone, Copy, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct OwnInvite {
+    /// The leg on which it is sent.
+    #[serde(index = 1)]
+    pub side: Side,
+    /// Its CSeq.
+    #[serde(index = 2)]
+    pub cseq: u32,
+    /// When it was committed.
+    #[serde(index = 3)]
+    pub at: ClusterTime,
 }

@@ -75,6 +75,8 @@ pub(crate) enum Waiting {
     Exchange(u32),
     /// The re-INVITE of an exchange gets its 100.
     Reinvite(u32),
+    /// A re-INVITE of our own is sent to a side, with this CSeq.
+    OwnInvite(Side, u32),
     /// CSeqs of a side.
     Advance(Side, u32),
     /// The SDP to send to the peers from a new home; the caller's 200 is then resent.
@@ -115,6 +117,8 @@ pub(crate) enum CallTimer {
     Digits,
     /// The re-INVITE that moves a peer to the new home may be retried.
     Rehome(Side),
+    /// A previous owner's re-INVITE to a side is acknowledged once more.
+    InheritedAck(Side),
     /// The home's address may still be on its way: legs are offered the node's own.
     Fallback,
 }

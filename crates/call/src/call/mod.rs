@@ -32,7 +32,7 @@ use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::deferred::Deferred;
 use crate::dialogs::exchange::Kind;
 use crate::dialogs::failure_response::FailureResponse;
-use crate::dialogs::{pending_invite, request_order};
+use crate::dialogs::{lost_acks, pending_invite, request_order};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
@@ -380,6 +380,9 @@ impl Call {
                 CallTimer::Uncommitted => self.commit_overdue(),
                 CallTimer::Fallback => self.dialogs.offer_fallbacks(&mut self.cx, &mut self.media),
                 CallTimer::Digits => self.run(|runner| runner.receive(IvrEvent::Silence)),
+                CallTimer::InheritedAck(side) => {
+                    lost_acks::acknowledge(&self.dialogs, &mut self.cx, side)
+                }
                 CallTimer::Rehome(side) => self.dialogs.rehome_due(&mut self.cx, &self.media, side),
             }
         }
@@ -529,6 +532,9 @@ impl Call {
             Waiting::Exchange(number) => self.exchange_committed(number),
             Waiting::Reinvite(number) => {
                 pending_invite::committed(&mut self.dialogs, &mut self.cx, number)
+            }
+            Waiting::OwnInvite(side, cseq) => {
+                lost_acks::committed(&mut self.dialogs, &mut self.cx, &mut self.media, side, cseq)
             }
             Waiting::Advance(side, to) => {
                 self.dialogs

@@ -19,7 +19,7 @@ use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::failure_response::FailureResponse;
-use crate::dialogs::{Dialogs, pending_invite};
+use crate::dialogs::{Dialogs, lost_acks, pending_invite};
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
@@ -103,6 +103,7 @@ impl Call {
                 if !acked {
                     call.invitation = invitation;
                 }
+                lost_acks::resume(&mut call.dialogs, &mut call.cx, record, time);
                 call.restore_answered(
                     record,
                     confirm,

@@ -14,7 +14,7 @@ use crate::dialogs::any_transaction::Client;
 use crate::dialogs::exchange::{Exchange, Incoming, Kind, ReceivedRequest, SentRequest, Step};
 use crate::dialogs::invite::start_cancel;
 use crate::dialogs::message::{Request, reason_lines, sdp_body};
-use crate::dialogs::{Dialogs, Queued, connected, pending_invite};
+use crate::dialogs::{Dialogs, Queued, connected, lost_acks, pending_invite};
 use crate::media::security::SdpRole;
 use crate::media::{Media, digits};
 use crate::wire::description::{
@@ -198,12 +198,18 @@ impl Dialogs {
         let Some((method, dialog)) = view.method().zip(self.dialog(far)) else {
             return;
         };
-        if dialog.may_send(method, !offer.is_empty()).is_err() {
+        let is_session = matches!(method, Method::Invite | Method::Update);
+        // A restored dialog does not know that the offer in the callee's 2xx is still open.
+        let lacks_answer = is_session && far == Side::Egress && self.owes_ack();
+        if lacks_answer || dialog.may_send(method, !offer.is_empty()).is_err() {
             // The far side has an exchange of its own in progress: glare (RFC 3261 §14.2).
             return self.respond_with(cx, index, 491);
         }
         if self.queue_if_blocked(cx, far, || Queued::SendOn(number)) {
             return;
+        }
+        if is_session {
+            lost_acks::repeat_answer(self, cx, media, far);
         }
         let body = match method {
             Method::Invite if offer.is_empty() && media.needs_offer(cx, far) => {

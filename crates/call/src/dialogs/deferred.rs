@@ -8,7 +8,7 @@ use machine::Instant;
 use record::Side;
 use sip::Method;
 
-use crate::base::call_context::CallContext;
+use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Step};
 
@@ -73,6 +73,13 @@ fn is_early(cx: &CallContext, request: &Incoming, dialogs: &Dialogs) -> bool {
     }
     if !cx.is_answered() || !matches!(method, Some(Method::Invite | Method::Update)) {
         return cx.is_confirming();
+    }
+    // Our own offer is decided, and only waits for its commit.
+    if cx
+        .waiting()
+        .any(|waiting| matches!(waiting, Waiting::OwnInvite(..)))
+    {
+        return true;
     }
     // The answer in the caller's ACK is being committed, and must reach the callee before any new offer.
     if dialogs.owes_ack() && !dialogs.awaits_ack() {

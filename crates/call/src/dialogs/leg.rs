@@ -17,6 +17,7 @@ use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::dialogs::dialog_check::LegCheck;
 use crate::dialogs::exchange::SentRequest;
+use crate::dialogs::lost_acks::LostAcks;
 use crate::dialogs::message::Request;
 use crate::media::Described;
 use crate::wire::next_hop::{NextHopName, follow_connection, next_hop_name};
@@ -82,6 +83,7 @@ pub(crate) struct Leg {
     /// Whether the peer has refused our last offer of another session or address.
     pub(super) has_refused_offer: bool,
     pub(super) check: LegCheck,
+    pub(super) lost_acks: Option<Box<LostAcks>>,
     next_hop_name: NextHopName,
 }
 
@@ -102,6 +104,7 @@ impl Leg {
             fallback: Fallback::Untried,
             has_refused_offer: false,
             check: LegCheck::default(),
+            lost_acks: None,
             next_hop_name,
         }
     }

@@ -18,6 +18,7 @@ mod fallback;
 pub(crate) mod invite;
 pub(crate) mod leg;
 pub(crate) mod liveness;
+pub(crate) mod lost_acks;
 pub(crate) mod lost_connection;
 pub(crate) mod message;
 pub(crate) mod nat;

@@ -27,7 +27,7 @@ pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut CallContext, index: usize)
         .as_ref()
         .expect("only a received request is passed on");
     let far_cseq = match dialogs.legs.get(received.side.other()) {
-        Some(far) if far.flow.is_reliable() && cx.context().features().records_far_cseq => {
+        Some(far) if far.flow.is_reliable() && cx.context().features().records_reinvite_details => {
             let mut numbers = far.dialog.state().cseq;
             numbers.take().ok()
         }

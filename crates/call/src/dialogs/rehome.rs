@@ -19,7 +19,7 @@ use crate::base::io::Event;
 use crate::base::sides::Sides;
 use crate::dialogs::exchange::{Exchange, Kind};
 use crate::dialogs::leg::Fallback;
-use crate::dialogs::{Dialogs, Queued};
+use crate::dialogs::{Dialogs, Queued, lost_acks};
 use crate::media::Media;
 
 /// The re-INVITEs that give peers our new address or SDP.
@@ -187,7 +187,13 @@ impl Dialogs {
                 self.finish_rehoming(cx);
             }
             Ok(()) if self.queue_if_blocked(cx, side, || Queued::Rehome) => {}
-            Ok(()) => self.send_session(cx, side, method, &sdp),
+            Ok(())
+                if method == Method::Invite
+                    && lost_acks::queue_until_committed(self, cx, side, Queued::Rehome) => {}
+            Ok(()) => {
+                lost_acks::repeat_answer(self, cx, media, side);
+                self.send_session(cx, side, method, &sdp);
+            }
             Err(NotNow::Ended) => {}
             // Wait for the peer's pending request or ACK first.
             Err(_) => self.rehome_later(cx, side, PENDING_WAIT),

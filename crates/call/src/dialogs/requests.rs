@@ -14,7 +14,7 @@ use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::{Kind, SentRequest};
 use crate::dialogs::leg::{Ack, Leg};
 use crate::dialogs::message::{Request, quoted, sdp_body};
-use crate::dialogs::{BYE, Dialogs, Queued};
+use crate::dialogs::{BYE, Dialogs, Queued, lost_acks};
 use crate::media::{Media, digits};
 use crate::wire::challenge::AccountAt;
 use crate::wire::route;
@@ -61,6 +61,9 @@ impl Dialogs {
         body: Option<dialog::Body<'_>>,
     ) {
         if let Some(sent) = self.start_request(cx, side, method, extra, body) {
+            if method == Method::Invite {
+                lost_acks::note_sent(self, cx, side, sent.cseq);
+            }
             self.exchanges.open_own(cx, Kind::of(method), sent);
         }
     }
@@ -253,7 +256,12 @@ impl Dialogs {
         let may = self
             .dialog(side)
             .is_some_and(|dialog| dialog.may_send(method, !sdp.is_empty()).is_ok());
-        if may && !self.queue_if_blocked(cx, side, || Queued::Refresh(by)) {
+        if !may || self.queue_if_blocked(cx, side, || Queued::Refresh(by)) {
+            return;
+        }
+        if method == Method::Update
+            || !lost_acks::queue_until_committed(self, cx, side, Queued::Refresh(by))
+        {
             self.send_session(cx, side, method, &sdp);
         }
     }
@@ -386,6 +394,9 @@ impl Dialogs {
             bytes,
             sent.body.clone(),
         );
+        if is_of_leg && method == Method::Invite && !again.body.is_empty() {
+            lost_acks::note_sent(self, cx, side, cseq);
+        }
         self.exchanges.send(cx, index, again);
         self.replenish_cseqs(cx, side);
         Some(())

@@ -17,8 +17,8 @@ pub struct Features {
     pub has_ratings: bool,
     /// A pending re-INVITE is recorded.
     pub records_reinvites: bool,
-    /// So is the CSeq with which it is passed on.
-    pub records_far_cseq: bool,
+    /// So are its refusal, and the CSeq of one that is sent on a stream.
+    pub records_reinvite_details: bool,
     /// Whether a call records the messages that it owes, also beyond its end.
     pub records_owed: bool,
     /// A target that a tenant has named is marked as such.
@@ -52,7 +52,7 @@ impl Features {
         records_moves: true,
         has_ratings: true,
         records_reinvites: true,
-        records_far_cseq: true,
+        records_reinvite_details: true,
         records_owed: true,
         restricts_targets: true,
         separates_tenants: true,

@@ -134,6 +134,7 @@ pub fn name_of(command: &CallCommand) -> &'static str {
             Change::Identified(_) => "Identified",
             Change::Reinvite(Some(_)) => "Reinvite",
             Change::Reinvite(None) => "ReinviteDone",
+            Change::OwnInvite(..) => "OwnInvite",
             Change::Moved(..) => "Moved",
             Change::Latched(..) => "Latched",
             Change::Warned(_) => "Warned",
