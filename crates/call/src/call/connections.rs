@@ -65,6 +65,9 @@ impl Call {
             egress: self.has_lost(Side::Egress, lost),
         };
         self.dialogs.connection_lost(&self.cx, lost);
+        if self.transfers.is_some() {
+            self.transferring().connection_lost(lost);
+        }
         self.abandoned.connection_lost(&self.cx, lost);
         if let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
             && (sides.egress || invite.flow().has_same_ends(lost))
@@ -416,7 +419,8 @@ impl Call {
             return false;
         };
         let Some((_, remote)) = KnownPeer {
-            side,
+            party: self.cx.party_of(side),
+            has_called: side == Side::Ingress,
             flow,
             binding: None,
             contact,

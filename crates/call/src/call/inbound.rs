@@ -295,6 +295,9 @@ impl Call {
         if let Some(services) = &mut self.services {
             services.unreachable(self.cx.now(), flow);
         }
+        if self.transfers.is_some() {
+            self.transferring().unreachable(flow);
+        }
         let callee_waits = self.ringing_peer_unreachable(flow);
         if !callee_waits
             && let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())

@@ -169,7 +169,8 @@ impl Entry {
         }
         let request = self.request.view();
         let peer = KnownPeer {
-            side: Side::Egress,
+            party: cx.party_of(Side::Egress),
+            has_called: false,
             flow,
             binding: None,
             contact: std::str::from_utf8(request.uri()?).ok()?,

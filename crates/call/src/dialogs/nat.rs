@@ -18,8 +18,9 @@ use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::any_transaction::Client;
 use crate::dialogs::exchange::SentRequest;
-use crate::dialogs::leg::Role;
+use crate::dialogs::leg::{Leg, Role};
 use crate::media::Media;
+use crate::wire::next_hop::PeerSource;
 
 /// The retry interval for a request whose peer has lost its connection.
 pub(crate) const RECONNECT: Duration = Duration::from_millis(500);
@@ -73,28 +74,7 @@ impl Dialogs {
             let Some(leg) = self.legs.get_mut(side) else {
                 return;
             };
-            let is_lost = leg.flow.is_reliable()
-                && (*disconnected.of(side) || leg.flow.connection == Flow::INBOUND);
-            let peer = KnownPeer {
-                side,
-                flow: leg.flow,
-                binding: leg.binding,
-                contact: &leg.dialog.state().remote_target,
-            };
-            let Some((id, remote)) = peer.binding(cx, is_lost) else {
-                continue;
-            };
-            leg.binding = Some(id);
-            if is_lost || remote != leg.flow.remote {
-                let flow = Flow {
-                    remote,
-                    connection: if leg.flow.is_reliable() {
-                        Flow::INBOUND
-                    } else {
-                        0
-                    },
-                    ..leg.flow
-                };
+            if let Some(flow) = leg.find_binding(cx, cx.party_of(side), *disconnected.of(side)) {
                 self.move_to(cx, media, side, flow);
             }
         }
@@ -151,18 +131,8 @@ impl Dialogs {
                 .legs
                 .get(sent.side)
                 .is_some_and(|leg| leg.binding.is_some());
-            if is_registered && sent.fails_with(cx, flow) && !sent.client.is_final() {
-                if sent.waits_since.is_none() {
-                    try_contact(cx, sent);
-                }
-                sent.again_at.get_or_insert(cx.now() + RECONNECT);
-                let since = *sent.waits_since.get_or_insert(cx.now());
-                if sent.bytes.starts_with(b"BYE ") && cx.now().since(since) < CONNECTION_WAIT_MAX {
-                    let mut client =
-                        NonInviteClient::start(cx.now(), cx.times(), true, sent.bytes.clone());
-                    let _sent_by_reconnect = client.poll_output();
-                    sent.client = Client::Other(client);
-                }
+            if is_registered {
+                sent.await_connection(cx, flow);
             }
         }
     }
@@ -176,10 +146,8 @@ impl Dialogs {
             .collect();
         waiting.sort_by_key(|sent| sent.cseq);
         for sent in waiting {
-            if sent.again_at.take_if(|at| *at <= cx.now()).is_some() && !sent.client.is_final() {
-                sent.flow = self.legs.get(sent.side).map_or(sent.flow, |leg| leg.flow);
-                cx.send(sent.flow, sent.bytes.clone());
-            }
+            let flow = self.legs.get(sent.side).map_or(sent.flow, Leg::flow);
+            sent.reconnect(cx, flow);
         }
     }
 
@@ -217,6 +185,78 @@ impl Dialogs {
     }
 }
 
+impl Leg {
+    /// Notes the binding of `party` at which its peer is. Returns the flow of that binding, if the leg must take it.
+    fn find_binding(
+        &mut self,
+        profile: &CallProfile,
+        party: Option<&Party>,
+        is_disconnected: bool,
+    ) -> Option<Flow> {
+        let is_stream = self.flow.is_reliable();
+        let is_lost = is_stream && (is_disconnected || self.flow.connection == Flow::INBOUND);
+        let state = self.dialog.state();
+        let peer = KnownPeer {
+            party,
+            has_called: state.role == dialog::Role::Uas,
+            flow: self.flow,
+            binding: self.binding,
+            contact: &state.remote_target,
+        };
+        let (id, remote) = peer.binding(profile, is_lost)?;
+        self.binding = Some(id);
+        if !is_lost && remote == self.flow.remote {
+            return None;
+        }
+        Some(Flow {
+            remote,
+            connection: if is_stream { Flow::INBOUND } else { 0 },
+            ..self.flow
+        })
+    }
+
+    /// Moves a replaced leg on a stream to the connection over which its peer has registered.
+    pub fn follow_binding(
+        &mut self,
+        profile: &CallProfile,
+        party: Option<&Party>,
+        is_disconnected: bool,
+    ) {
+        if self.flow.is_reliable()
+            && let Some(flow) = self.find_binding(profile, party, is_disconnected)
+        {
+            self.flow = flow;
+        }
+    }
+}
+
+impl SentRequest {
+    /// Lets it wait for its peer's next connection, if it could not be sent along `flow`.
+    pub(super) fn await_connection(&mut self, cx: &mut CallContext, flow: Flow) {
+        if !self.fails_with(cx, flow) || self.client.is_final() {
+            return;
+        }
+        if self.waits_since.is_none() {
+            try_contact(cx, self);
+        }
+        self.again_at.get_or_insert(cx.now() + RECONNECT);
+        let since = *self.waits_since.get_or_insert(cx.now());
+        if self.bytes.starts_with(b"BYE ") && cx.now().since(since) < CONNECTION_WAIT_MAX {
+            let mut client = NonInviteClient::start(cx.now(), cx.times(), true, self.bytes.clone());
+            let _sent_by_reconnect = client.poll_output();
+            self.client = Client::Other(client);
+        }
+    }
+
+    /// Sends it along the present flow of its leg, if its wait is over.
+    pub(super) fn reconnect(&mut self, cx: &mut CallContext, flow: Flow) {
+        if self.again_at.take_if(|at| *at <= cx.now()).is_some() && !self.client.is_final() {
+            self.flow = flow;
+            cx.send(flow, self.bytes.clone());
+        }
+    }
+}
+
 /// Sends a request to the Contact of a peer that has registered over TLS without NAT. A PBX listens there and has a
 /// certificate; a telephone may have neither, so this is tried once.
 fn try_contact(cx: &mut CallContext, sent: &SentRequest) {
@@ -241,7 +281,9 @@ fn try_contact(cx: &mut CallContext, sent: &SentRequest) {
 
 /// What a call knows of a peer, to find its registration.
 pub(crate) struct KnownPeer<'a> {
-    pub side: Side,
+    pub party: Option<&'a Party>,
+    /// Whether it has sent the INVITE of the dialog, with or without Replaces.
+    pub has_called: bool,
     pub flow: Flow,
     /// The id of the binding at which it was last found.
     pub binding: Option<u32>,
@@ -276,7 +318,8 @@ impl KnownPeer<'_> {
 
     /// The bindings of its account.
     fn candidates(&self, profile: &CallProfile) -> Option<Vec<(u32, Registered)>> {
-        let Party::Trunk { name, account } = profile.party_of(self.side)? else {
+        let party = self.party?;
+        let Party::Trunk { name, account } = party else {
             return None;
         };
         let registrations = &profile.context().registrations;
@@ -284,16 +327,13 @@ impl KnownPeer<'_> {
             return Some(registrations.bindings(name, *account));
         }
         // A caller may register, although it is admitted by its address. Behind NAT, no other connection reaches it.
-        if self.side != Side::Ingress || !self.flow.is_reliable() {
+        if !self.has_called || !self.flow.is_reliable() {
             return None;
         }
         let contact = Uri::parse(self.contact.as_bytes())
             .ok()?
             .socket_address(0)?;
-        if !profile
-            .source(self.side, self.flow)
-            .is_behind_nat(contact.ip())
-        {
+        if !PeerSource::with(profile.settings_of(party), self.flow).is_behind_nat(contact.ip()) {
             return None;
         }
         let accounts = profile.resources().trunks.get(name)?.accounts.len();

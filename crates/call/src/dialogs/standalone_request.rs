@@ -1,11 +1,13 @@
 //! A request outside the exchanges of a call.
 
 use machine::Instant;
+use record::Flow;
 use sip::Message;
 use transaction::{ClientInput, Output as Tx};
 
 use crate::base::call_context::CallContext;
 use crate::dialogs::exchange::SentRequest;
+use crate::dialogs::leg::Leg;
 
 /// A non-INVITE client transaction whose responses do not concern the session.
 #[derive(Debug)]
@@ -42,6 +44,19 @@ impl StandaloneRequest {
         true
     }
 
+    /// A message could not be sent along a flow. A request to a registered peer waits for that peer's next connection.
+    pub fn unreachable(&mut self, cx: &mut CallContext, leg: &Leg, flow: Flow) {
+        if leg.binding.is_some() {
+            self.sent.await_connection(cx, flow);
+        }
+    }
+
+    /// As `drive`, for a request that may wait for a connection of its leg.
+    pub fn drive_on(&mut self, cx: &mut CallContext, leg: &Leg) -> Option<u16> {
+        self.sent.reconnect(cx, leg.flow);
+        self.drive(cx)
+    }
+
     /// Sends what is due. Gives the final status once there is one; 408 for a timeout.
     pub fn drive(&mut self, cx: &mut CallContext) -> Option<u16> {
         self.sent.client.handle_timeout(cx.now());
@@ -56,6 +71,11 @@ impl StandaloneRequest {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.sent.client.poll_timeout()
+        self.sent
+            .client
+            .poll_timeout()
+            .into_iter()
+            .chain(self.sent.again_at)
+            .min()
     }
 }

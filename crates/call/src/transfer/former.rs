@@ -14,6 +14,7 @@ use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::{Leg, LegId, Legs};
+use crate::dialogs::lost_connection::is_lost;
 use crate::dialogs::message::Request;
 use crate::media::{Described, Media};
 
@@ -73,6 +74,7 @@ impl Former {
 
     pub fn restore(cx: &CallContext, legs: &mut Legs, record: &FormerLeg) -> Former {
         let mut leg = Leg::restore_replaced(cx, record.side, &record.leg);
+        leg.follow_binding(cx, record.party.as_ref(), true);
         if record.has_left {
             leg.dialog_mut().end();
         }
@@ -143,6 +145,7 @@ impl Former {
         let Some(leg) = legs.by_id_mut(self.leg) else {
             return;
         };
+        leg.follow_binding(cx, self.party.as_ref(), false);
         let now = cx.now();
         for notifier in &mut self.notifiers {
             notifier.drive(cx, leg);
@@ -170,11 +173,35 @@ impl Former {
                 }
                 Err(_) => closed,
             },
-            State::Closing(bye) => match bye.drive(cx) {
+            State::Closing(bye) => match bye.drive_on(cx, leg) {
                 Some(_) => closed,
                 None => return,
             },
         };
+    }
+
+    /// Moves the leg to its peer's registration, if it was on this connection.
+    pub fn connection_lost(&self, cx: &CallContext, legs: &mut Legs, lost: Flow) {
+        if let Some(leg) = legs.by_id_mut(self.leg)
+            && is_lost(cx, leg.flow(), lost)
+        {
+            leg.follow_binding(cx, self.party.as_ref(), true);
+        }
+    }
+
+    /// A message could not be sent along a flow.
+    pub fn unreachable(&mut self, cx: &mut CallContext, legs: &mut Legs, flow: Flow) {
+        // The end of a connection is not reported if its node has died.
+        self.connection_lost(cx, legs, flow);
+        let Some(leg) = legs.by_id(self.leg) else {
+            return;
+        };
+        for notifier in &mut self.notifiers {
+            notifier.unreachable(cx, leg, flow);
+        }
+        if let State::Closing(bye) = &mut self.state {
+            bye.unreachable(cx, leg, flow);
+        }
     }
 
     pub fn receive_response(&mut self, now: Instant, response: &Message<'_>) -> bool {

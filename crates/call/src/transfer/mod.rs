@@ -212,6 +212,25 @@ impl Transferring<'_> {
         open(state) != before
     }
 
+    /// A connection that the call has used has ended.
+    pub fn connection_lost(&mut self, lost: Flow) {
+        for former in &self.state.former {
+            former.connection_lost(self.cx, self.dialogs.legs_mut(), lost);
+        }
+    }
+
+    /// A message could not be sent along a flow.
+    pub fn unreachable(&mut self, flow: Flow) {
+        for notifier in &mut self.state.notifiers {
+            if let Some(leg) = self.dialogs.legs().get(notifier.side()) {
+                notifier.unreachable(self.cx, leg, flow);
+            }
+        }
+        for former in &mut self.state.former {
+            former.unreachable(self.cx, self.dialogs.legs_mut(), flow);
+        }
+    }
+
     /// Takes a message that belongs to a transfer, and gives any other back.
     pub fn receive(&mut self, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
         let view = message.view();

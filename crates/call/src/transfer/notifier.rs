@@ -2,7 +2,7 @@
 
 use dialog::Body;
 use machine::Instant;
-use record::{Side, Subscription};
+use record::{Flow, Side, Subscription};
 use sip::{Message, Method};
 
 use super::internal_invite::RINGS_MAX;
@@ -76,6 +76,13 @@ impl Notifier {
         request.receive(now, response)
     }
 
+    /// A message could not be sent along a flow.
+    pub fn unreachable(&mut self, cx: &mut CallContext, leg: &Leg, flow: Flow) {
+        if let State::Reporting(_, request) = &mut self.state {
+            request.unreachable(cx, leg, flow);
+        }
+    }
+
     pub fn poll_timeout(&self) -> Option<Instant> {
         let State::Reporting(_, request) = &self.state else {
             return None;
@@ -86,7 +93,7 @@ impl Notifier {
     /// Sends what is due. A refused NOTIFY ends the subscription, but not the dialog (RFC 5057 §5.1).
     pub fn drive(&mut self, cx: &mut CallContext, leg: &mut Leg) {
         if let State::Reporting(reported, request) = &mut self.state {
-            self.state = match request.drive(cx) {
+            self.state = match request.drive_on(cx, leg) {
                 None => return,
                 Some(200..300) if *reported < 200 => State::Reported(*reported),
                 // A later request of the dialog may have overtaken it (RFC 3261 §12.2.2).

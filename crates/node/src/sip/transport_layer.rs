@@ -120,7 +120,9 @@ impl TransportLayer {
             {
                 lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
-            Transport::Tcp | Transport::Tls if self.homes.at(flow.local).is_none() => {
+            Transport::Tcp | Transport::Tls
+                if self.homes.at(flow.local).is_none() && !self.is_registered_elsewhere(flow) =>
+            {
                 self.note_forwarded(flow, &bytes);
                 self.send_via_holder(flow, bytes);
             }
@@ -377,6 +379,15 @@ impl TransportLayer {
         {
             self.streams.protect(peer(flow));
         }
+    }
+
+    /// Whether a flow stands for the connection of a registration that ends at another address of ours.
+    fn is_registered_elsewhere(&self, flow: Flow) -> bool {
+        flow.connection == Flow::INBOUND
+            && self
+                .forwarding
+                .registered_connection(&flow)
+                .is_some_and(|(_, registered)| registered.local != flow.local)
     }
 
     /// The connection to use for a peer that has registered at another home, and the node that has it.
