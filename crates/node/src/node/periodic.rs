@@ -59,6 +59,7 @@ async fn tick(parts: Arc<Parts>) {
         parts.overload.tick(due);
         parts.calls.tick();
         moved_sources.check(&parts.switch);
+        parts.switch.repeat_stream_requests();
         parts
             .transport
             .repeat_forwarded(|call| parts.calls.has(call));

@@ -35,6 +35,17 @@ impl Switch {
         }
     }
 
+    /// Hands the unanswered requests from streams to the calls that have been restored since, here or on another node.
+    pub(crate) fn repeat_stream_requests(&self) {
+        let local = self.forwarding.repeat_requests(
+            |call| self.calls.has(call),
+            |connection| self.transport.streams.is_open(connection),
+        );
+        for (flow, bytes) in local {
+            self.receive_forwarded(flow, &bytes);
+        }
+    }
+
     fn send_for_node(&self, node: NodeId, mut flow: Flow, bytes: &Bytes) {
         // If the home has moved, the sender's next copy goes to its new holder.
         if self.homes.at(flow.local).is_none() {
@@ -48,6 +59,9 @@ impl Switch {
                 flow.connection = self.connection_used_by(call, flow).unwrap_or(0);
             }
             self.forwarding.note_sender(call, node, flow, &message);
+        }
+        if flow.is_reliable() && !message.is_request() {
+            self.forwarding.note_response(&message);
         }
         self.transport.send_forwarded(flow, &message, bytes.clone());
     }
@@ -76,7 +90,9 @@ impl Switch {
             .or_else(|| {
                 self.calls
                     .by_key(&route::invite_key(&self.site.secret, &message)?)
-            });
+            })
+            // That call may be about to be restored.
+            .or_else(|| call::replaced_call(&message));
         let Some(call) = call else { return };
         let is_in_dialog = named.is_some() && message.is_request();
         let incoming = Incoming {
@@ -91,10 +107,11 @@ impl Switch {
             }
             return;
         }
-        // A live call is about to be restored, and gets the retransmission.
-        if self.site.cluster.is_live(call)
-            || self.responder.replay(&incoming) == SourceStatus::Known
-        {
+        // A live call is about to be restored, and gets the retransmission or the kept request.
+        if self.site.cluster.is_live(call) {
+            return self.forwarding.keep_request(call, &incoming, None);
+        }
+        if self.responder.replay(&incoming) == SourceStatus::Known {
             return;
         }
         if is_in_dialog && incoming.message.method() != Some(Method::Ack) && !flow.is_internal() {

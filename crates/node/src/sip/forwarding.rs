@@ -3,16 +3,17 @@
 //!
 //! A frame is a kind, the flow and the message:
 //! `kind(1) transport(1) local(19) remote(19) message`, an address being `family(1) ip(16) port(2)`.
-//! Transactions and the transport layer retransmit a lost message, so nothing here waits or retries.
+//! Transactions and the transport layer retransmit a lost message, except a peer's request on a stream: that is
+//! forwarded again when its call moves (`stream_requests`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use call::{CallId, Flow, InviteKey, NodeId, Side};
+use call::{CallId, Flow, Incarnation, InviteKey, NodeId, Side};
 use machine::WallTime;
-use sip::Message;
+use sip::{Message, Method};
 use trace::{ADDRESS, push_address, read_address};
 use trunk::Transport;
 
@@ -21,6 +22,7 @@ use crate::observe::metrics::add;
 use crate::sip::incoming::Incoming;
 use crate::sip::remote_calls::RemoteCalls;
 use crate::sip::socket_directory::SocketDirectory;
+use crate::sip::stream_requests::StreamRequests;
 use crate::site::Site;
 
 /// The sending node received a message for a call of the receiving node.
@@ -42,6 +44,7 @@ pub(crate) struct Forwarding {
     site: Arc<Site>,
     pub(crate) sockets: Arc<SocketDirectory>,
     remote_calls: Mutex<RemoteCalls>,
+    stream_requests: Mutex<StreamRequests>,
     /// For each address at which a forwarded message was received, the node that has it.
     nodes_by_address: Mutex<BTreeMap<SocketAddr, NodeId>>,
 }
@@ -67,17 +70,81 @@ impl Forwarding {
             site,
             sockets,
             remote_calls: Mutex::default(),
+            stream_requests: Mutex::default(),
             nodes_by_address: Mutex::default(),
         }
     }
 
     /// Forwards a message to the node that holds its call. False if no other node does. A message for a call that a
-    /// shard has yet to hand over is dropped, and its sender retransmits it.
+    /// shard has yet to hand over is left to its retransmission, or kept if it will have none.
     pub(crate) fn forward(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
         let Some(holder) = self.site.cluster.holder_of(call) else {
+            if self.site.cluster.is_live(call) {
+                self.keep_request(call, incoming, None);
+            }
             return self.site.cluster.is_in_transit(call);
         };
-        self.forward_to(holder, incoming)
+        let is_forwarded = self.forward_to(holder, incoming);
+        self.keep_request(call, incoming, is_forwarded.then_some(holder));
+        is_forwarded
+    }
+
+    /// Keeps a request that has come over a stream, and that at most the node `sent_to` has got.
+    pub(crate) fn keep_request(
+        &self,
+        call: CallId,
+        incoming: &Incoming<'_>,
+        sent_to: Option<NodeId>,
+    ) {
+        let message = &incoming.message;
+        if incoming.flow.is_reliable() && !matches!(message.method(), None | Some(Method::Ack)) {
+            let sent_to = sent_to.and_then(|node| self.process_of(node));
+            let expires = self.site.now() + self.site.config.times.give_up();
+            lock(&self.stream_requests).insert(call, incoming.flow, message, sent_to, expires);
+        }
+    }
+
+    /// Forgets the request of a response that another node sends through this one.
+    pub(crate) fn note_response(&self, response: &Message<'_>) {
+        lock(&self.stream_requests).remove(response);
+    }
+
+    /// Forwards each kept request whose call has a new holder. Returns those whose call runs here now.
+    pub(crate) fn repeat_requests(
+        &self,
+        runs_here: impl Fn(CallId) -> bool,
+        is_open: impl Fn(u64) -> bool,
+    ) -> Vec<(Flow, Bytes)> {
+        let cluster = &self.site.cluster;
+        let mut local = Vec::new();
+        lock(&self.stream_requests).retain(|request| {
+            // A frame names no connection. The node that has it repeats the request for other holders.
+            let is_from_node = matches!(request.flow.connection, 0 | Flow::INBOUND);
+            // Without its connection, the response may have taken another way.
+            let is_connected = is_from_node || is_open(request.flow.connection);
+            if !is_connected || self.site.now() >= request.expires {
+                return false;
+            }
+            if runs_here(request.call) {
+                local.push((request.flow, request.bytes.clone()));
+                return false;
+            }
+            if !is_from_node
+                && let Some(holder) = cluster.holder_of(request.call)
+                && self.process_of(holder) != request.sent_to
+                && cluster.forward(holder, frame(RECEIVED, &request.flow, &request.bytes))
+            {
+                request.sent_to = self.process_of(holder);
+            }
+            true
+        });
+        local
+    }
+
+    fn process_of(&self, node: NodeId) -> Option<(NodeId, Incarnation)> {
+        self.site
+            .cluster
+            .read(|state| Some((node, state.node(node)?.incarnation)))
     }
 
     /// Forwards a message of a call that is not live, if it is closing or has recently sent from here.

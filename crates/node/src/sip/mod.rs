@@ -21,6 +21,7 @@ pub(crate) mod silent_contacts;
 pub(crate) mod socket_directory;
 pub(crate) mod source_names;
 pub(crate) mod stateless;
+pub(crate) mod stream_requests;
 pub(crate) mod target_names;
 pub(crate) mod transport_layer;
 pub(crate) mod unanswered;
