@@ -47,6 +47,7 @@ impl Dialogs {
         let flow = request.flow;
         let draw = cx.draw();
         let view = message.view();
+        let last_cseq = self.dialog(side)?.state().remote_cseq;
         let received =
             self.dialog_mut(side)?
                 .receive_request(&view, description(&view).is_some(), draw);
@@ -68,6 +69,11 @@ impl Dialogs {
             // PRACK is not allowed for this party, whether or not it matches an 18x.
             _ if method == Method::Prack && !cx.is_served(side, &view) => {
                 self.respond_with(cx, index, 405)
+            }
+            // A previous owner has accepted it, and its 200 is lost. So it does not cross our present offer.
+            Err(Reject::Glare) if self.is_committed(media, side, &view, last_cseq) => {
+                self.follow_request(cx, media, side, flow);
+                self.accept_again(cx, index, media.ours(side))
             }
             Err(reject) => self.reject(cx, index, &reject),
             Ok(Received::Bye) => {
@@ -141,6 +147,33 @@ impl Dialogs {
             return false;
         };
         Session::parse(body).is_ok_and(|new| new.repeats(&old))
+    }
+
+    /// Whether a request without a transaction is the last of its dialog, and its offer is in force.
+    fn is_committed(
+        &self,
+        media: &Media,
+        side: Side,
+        request: &Message<'_>,
+        last_cseq: Option<u32>,
+    ) -> bool {
+        request
+            .cseq()
+            .is_ok_and(|(cseq, _)| Some(cseq) == last_cseq)
+            && description(request).is_some_and(|offer| media.theirs(side) == offer)
+            && self.is_refresh(media, side, request)
+    }
+
+    /// Repeats a previous owner's 2xx to the request of an exchange.
+    pub(super) fn accept_again(&mut self, cx: &mut CallContext, index: usize, answer: Bytes) {
+        let exchange = self.exchanges.get_mut(index).expect("it was just opened");
+        let side = exchange.received.as_ref().expect("it was received").side;
+        exchange.inherited.get_or_insert_default();
+        exchange.answer = answer;
+        self.dialog_mut(side)
+            .expect("it owns the request")
+            .repeat_session_answer();
+        self.respond_ok(cx, index, None);
     }
 
     /// Commits a session refresh, or a change that the application has accepted. The 2xx follows with our current SDP.

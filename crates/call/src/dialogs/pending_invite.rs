@@ -112,12 +112,7 @@ pub(crate) fn resume(
     }));
     dialogs.pending_invite = Some(exchange.number);
     if !needs_other_leg {
-        exchange.answer = local_sdp.clone();
-        dialogs
-            .dialog_mut(pending.side)
-            .expect("it owns the request")
-            .repeat_session_answer();
-        dialogs.respond_ok(cx, index, None);
+        dialogs.accept_again(cx, index, local_sdp.clone());
     }
 }
 
