@@ -328,6 +328,8 @@ impl Invitation {
     fn pump(&mut self, cx: &mut CallContext) {
         while let Some(output) = self.server.poll_output() {
             match output {
+                // A placed call has written its INVITE itself, so no transaction awaits a response.
+                Tx::Send(_) if cx.is_placed() => {}
                 Tx::Send(bytes) => cx.send(self.response_flow(cx), bytes),
                 Tx::TimedOut(_) | Tx::Acknowledged | Tx::Terminated => {
                     self.state = match std::mem::replace(&mut self.state, State::Proceeding) {

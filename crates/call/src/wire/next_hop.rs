@@ -91,7 +91,7 @@ impl PeerSource {
         if planted("answer-to-the-source-port") {
             return self.flow;
         }
-        if !by_sent_by || self.nat == Nat::Always || hidden() {
+        if !by_sent_by || self.flow.is_internal() || self.nat == Nat::Always || hidden() {
             return self.flow;
         }
         Flow {
