@@ -18,6 +18,8 @@ use crate::media::Media;
 
 /// For this long after a peer's FIN, the transport may still write responses into the old connection.
 pub(crate) const HALF_CLOSED: Duration = Duration::from_millis(3_100);
+/// No ring timer ends a re-INVITE, so its copies are counted.
+const REINVITE_COPIES_MAX: u32 = 64;
 
 /// The state of a received request whose connection has ended.
 #[derive(Clone, Copy, Debug)]
@@ -105,7 +107,7 @@ impl Dialogs {
                 continue;
             };
             let is_due = poll.handle_timeout(cx.now());
-            if sent.client.is_final() || cx.has_ended() {
+            if sent.client.is_final() || cx.has_ended() || poll.copies() > REINVITE_COPIES_MAX {
                 sent.poll = None;
             } else if is_due && !sent.client.awaits_first_response() {
                 // Until the first response, the transport sends the copies.

@@ -13,6 +13,7 @@ use sip::{Name, OwnedMessage};
 #[derive(Debug, Default)]
 pub(super) struct ResponsePoll {
     next: Option<Instant>,
+    copies: u32,
     last_response: Bytes,
     /// How often that response has arrived again.
     repetitions: u32,
@@ -28,10 +29,16 @@ impl ResponsePoll {
         self.next
     }
 
+    /// The number of copies that have been due.
+    pub const fn copies(&self) -> u32 {
+        self.copies
+    }
+
     /// Returns whether a copy is due.
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
         let is_due = self.next.is_some_and(|at| at <= now);
         if is_due {
+            self.copies += 1;
             self.next = Some(now + INTERVAL);
         }
         is_due
