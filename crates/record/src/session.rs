@@ -81,6 +81,9 @@ pub struct PendingInvite {
     /// The CSeq with which it is passed on, if the other leg is on a stream. Since version 17.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub far_cseq: Option<u32>,
+    /// The status of its refusal, which is committed before it is sent. Since version 17.
+    #[serde(index = 5, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<u16>,
 }
 
 /// The last re-INVITE that a call has originated on a stream, whose 2xx may not reach a successor.

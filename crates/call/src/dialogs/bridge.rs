@@ -213,11 +213,9 @@ impl Dialogs {
 
     /// Sends the request of an exchange on to the far leg.
     pub fn relay_request(&mut self, cx: &mut CallContext, media: &mut Media, index: usize) {
-        let Some(exchange) = self
-            .exchanges
-            .get(index)
-            .filter(|exchange| exchange.is_unanswered())
-        else {
+        let Some(exchange) = self.exchanges.get(index).filter(|exchange| {
+            exchange.is_unanswered() && !matches!(exchange.step, Step::Refusing(_))
+        }) else {
             return;
         };
         let Some(received) = &exchange.received else {

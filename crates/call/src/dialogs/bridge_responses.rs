@@ -272,6 +272,7 @@ impl Dialogs {
         let is_delayed = near.is_some() && sent.is_some_and(|sent| sent.body.is_empty());
         match std::mem::replace(&mut exchange.step, Step::Open) {
             Step::Open => {}
+            Step::Refusing(refusal) => self.respond_now(cx, index, &refusal.reply()),
             Step::Refreshed => {
                 self.respond_ok(cx, index, None);
                 let internal = near.filter(|side| cx.is_internal(*side));
@@ -424,6 +425,7 @@ impl Dialogs {
             }
         };
         received.server.handle(cx.now(), ServerInput::Ack);
+        received.is_refusal_open = false;
         if let Some(ok) = &mut received.ok {
             ok.handle(cx.now(), ServerInput::Ack);
         }

@@ -55,6 +55,38 @@ impl Reply<'_> {
     }
 }
 
+/// A [`Reply`] that waits for a commit.
+#[derive(Debug)]
+pub(crate) struct HeldRefusal {
+    status: u16,
+    reason: Vec<u8>,
+    extra: Vec<u8>,
+    body: Vec<u8>,
+    content_type: Vec<u8>,
+}
+
+impl HeldRefusal {
+    pub(super) fn new(reply: &Reply<'_>) -> HeldRefusal {
+        HeldRefusal {
+            status: reply.status,
+            reason: reply.reason.to_vec(),
+            extra: reply.extra.to_vec(),
+            body: reply.body.to_vec(),
+            content_type: reply.content_type.to_vec(),
+        }
+    }
+
+    pub(super) fn reply(&self) -> Reply<'_> {
+        Reply {
+            status: self.status,
+            reason: &self.reason,
+            extra: &self.extra,
+            body: &self.body,
+            content_type: &self.content_type,
+        }
+    }
+}
+
 /// The kind of request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -137,6 +169,8 @@ pub(crate) enum Step {
     Accepted(Box<OwnedMessage>),
     /// The requester's answer to the far side's offer.
     Answering(Bytes),
+    /// The refusal of a recorded re-INVITE.
+    Refusing(Box<HeldRefusal>),
 }
 
 /// The server half of an exchange.
@@ -157,6 +191,8 @@ pub(crate) struct ReceivedRequest {
     /// Whether the response bypasses the dialog: the dialog rejected the request itself, or the response's effect was
     /// committed before it is sent.
     pub(super) decided: bool,
+    /// Whether its refusal is in the record, and has had no ACK.
+    pub(super) is_refusal_open: bool,
     /// The final response.
     pub(super) last: Option<(u16, Bytes)>,
     /// The Refer-To of a REFER, translated for the other leg.
@@ -291,6 +327,13 @@ impl Exchange {
             .as_ref()
             .and_then(|received| received.ok.as_ref())
             .is_some_and(|ok| !ok.is_terminated())
+    }
+
+    /// Whether a recorded refusal may not have reached the requester yet.
+    pub(super) fn awaits_refusal_ack(&self) -> bool {
+        self.received
+            .as_ref()
+            .is_some_and(|received| received.is_refusal_open && !received.server.is_terminated())
     }
 
     /// Whether the requester still waits for a final response.

@@ -186,6 +186,7 @@ impl Exchanges {
             server,
             ok: None,
             decided: is_refused,
+            is_refusal_open: false,
             last: None,
             refer_to: None,
             redelivery: None,

@@ -1,7 +1,8 @@
 //! Keeps a re-INVITE that is being passed on across a takeover.
 //!
 //! After a 100, its sender neither retransmits it nor times out (RFC 3261 §17.1.1.2). So the request is committed before
-//! that 100, and stays in the record until it is refused or its 2xx is acknowledged.
+//! that 100, and stays in the record until its final response is acknowledged. A refusal is committed before it is
+//! sent too, or a successor would pass the request on again and might accept it.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use sip::{Framing, Message, Method, OwnedMessage};
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::Dialogs;
-use crate::dialogs::exchange::{Incoming, Inherited, Step};
+use crate::dialogs::exchange::{HeldRefusal, Incoming, Inherited, Reply, Step};
 use crate::media::Media;
 use crate::wire::description::description;
 
@@ -38,6 +39,7 @@ pub(super) fn propose(dialogs: &mut Dialogs, cx: &mut CallContext, index: usize)
         flow: received.flow,
         request: received.request.bytes().clone(),
         far_cseq,
+        refusal: None,
     };
     dialogs.pending_invite = Some(exchange.number);
     cx.propose(
@@ -57,6 +59,51 @@ pub(crate) fn committed(dialogs: &mut Dialogs, cx: &mut CallContext, number: u32
     }
 }
 
+/// Proposes a reply that refuses the recorded re-INVITE. Returns whether the exchange waits for such a commit.
+pub(super) fn hold_refusal(
+    dialogs: &mut Dialogs,
+    cx: &mut CallContext,
+    index: usize,
+    reply: &Reply<'_>,
+) -> bool {
+    let Some(exchange) = dialogs.exchanges.get_mut(index) else {
+        return false;
+    };
+    if dialogs.pending_invite != Some(exchange.number) || !exchange.is_unanswered() {
+        return false;
+    }
+    match exchange.step {
+        Step::Open => {}
+        Step::Refusing(_) => return true,
+        Step::Refreshed | Step::Accepted(_) | Step::Answering(_) => return false,
+    }
+    // 408 and 481 end the call, and must precede its BYE.
+    if matches!(reply.status, ..300 | 408 | 481)
+        || cx.has_ended()
+        || !cx.context().features().records_reinvite_details
+    {
+        return false;
+    }
+    let received = exchange.received.as_mut().expect("it is unanswered");
+    received.is_refusal_open = true;
+    let pending = PendingInvite {
+        side: received.side,
+        flow: received.flow,
+        request: received.request.bytes().clone(),
+        far_cseq: exchange
+            .inherited
+            .as_ref()
+            .and_then(|inherited| inherited.far_cseq),
+        refusal: Some(reply.status),
+    };
+    exchange.step = Step::Refusing(Box::new(HeldRefusal::new(reply)));
+    cx.propose(
+        Change::Reinvite(Some(Box::new(pending))),
+        Waiting::Exchange(exchange.number),
+    );
+    true
+}
+
 /// Removes the re-INVITE from the record once it is complete.
 pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut CallContext) {
     let Some(number) = dialogs.pending_invite else {
@@ -66,7 +113,9 @@ pub(super) fn remove_completed(dialogs: &mut Dialogs, cx: &mut CallContext) {
         .exchanges
         .iter()
         .find(|exchange| exchange.number == number);
-    if exchange.is_some_and(|exchange| exchange.is_unanswered() || exchange.awaits_ack()) {
+    if exchange.is_some_and(|exchange| {
+        exchange.is_unanswered() || exchange.awaits_ack() || exchange.awaits_refusal_ack()
+    }) {
         return;
     }
     dialogs.pending_invite = None;
@@ -91,7 +140,8 @@ pub(crate) fn resume(
     };
     let view = request.message.view();
     // It was passed on because it had a new offer, or none. If the record has that offer now, the other leg has accepted it.
-    let needs_other_leg = !dialogs.is_refresh(media, pending.side, &view);
+    let needs_other_leg =
+        pending.refusal.is_none() && !dialogs.is_refresh(media, pending.side, &view);
     let index = dialogs.exchanges.len();
     if needs_other_leg {
         let left_over = dialogs.serve(cx, media, request);
@@ -111,7 +161,11 @@ pub(crate) fn resume(
         ..Inherited::default()
     }));
     dialogs.pending_invite = Some(exchange.number);
-    if !needs_other_leg {
+    if let Some(status) = pending.refusal {
+        let received = exchange.received.as_mut().expect("it was just opened");
+        received.is_refusal_open = true;
+        dialogs.respond_now(cx, index, &Reply::of(status));
+    } else if !needs_other_leg {
         dialogs.accept_again(cx, index, local_sdp.clone());
     }
 }
@@ -129,7 +183,7 @@ pub(crate) fn is_undecided(dialogs: &Dialogs) -> bool {
 pub(crate) fn terminate(dialogs: &mut Dialogs, cx: &mut CallContext, pending: &PendingInvite) {
     if let Some(request) = restore(dialogs, cx, pending) {
         let index = dialogs.exchanges.open(cx.times(), request, true);
-        dialogs.respond_with(cx, index, 487);
+        dialogs.respond_with(cx, index, pending.refusal.unwrap_or(487));
     }
 }
 

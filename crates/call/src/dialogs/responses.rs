@@ -6,8 +6,8 @@ use record::Side;
 use sip::{Name, Writer};
 
 use crate::base::call_context::{CallContext, CallTimer};
-use crate::dialogs::Dialogs;
 use crate::dialogs::exchange::{Exchange, Incoming, Kind, Reply, Step};
+use crate::dialogs::{Dialogs, pending_invite};
 use crate::media::Media;
 use crate::wire::description::description;
 use crate::wire::reject::LocalResponse;
@@ -23,8 +23,15 @@ impl Dialogs {
         self.exchanges.open(cx.times(), cancel, false)
     }
 
-    /// Sends the final response to a request, and passes it to its dialog unless that has accounted for it.
+    /// Sends the final response to a request. The refusal of a recorded re-INVITE is committed first.
     pub fn respond(&mut self, cx: &mut CallContext, index: usize, reply: &Reply<'_>) {
+        if !pending_invite::hold_refusal(self, cx, index, reply) {
+            self.respond_now(cx, index, reply);
+        }
+    }
+
+    /// Sends the final response to a request, and passes it to its dialog unless that has accounted for it.
+    pub(super) fn respond_now(&mut self, cx: &mut CallContext, index: usize, reply: &Reply<'_>) {
         if !self.exchanges.respond(cx, index, reply) {
             return;
         }
@@ -118,7 +125,12 @@ impl Dialogs {
                 continue;
             };
             if received.side == side {
-                self.respond_with(cx, index, 487);
+                // Its transaction goes with the leg, so it can't wait for a commit.
+                let status = match step {
+                    Step::Refusing(refusal) => refusal.reply().status,
+                    _ => 487,
+                };
+                self.respond_now(cx, index, &Reply::of(status));
             } else if !matches!(step, Step::Refreshed) {
                 self.respond_with(cx, index, 491);
             }
