@@ -97,6 +97,8 @@ pub(crate) struct Dialogs {
     pending_invite: Option<u32>,
     /// The last CSeq of a request in an early dialog with a callee.
     last_early_cseq: u32,
+    /// Whether the caller has been sent an 18x of the present attempt, and so knows the dialog before its 200.
+    has_rung: bool,
     /// Until when a callee whose ACK is lost waits for it.
     ack_wanted_until: Instant,
 }
@@ -135,6 +137,8 @@ impl Dialogs {
         let passed = time.since(record.moments.egress);
         let mut dialogs = Dialogs {
             passed_refers,
+            has_rung: !record.is_in_flow()
+                && record.ringing_at >= record.attempts.last().map(|tried| tried.started_at),
             ack_wanted_until: cx.now() + cx.times().give_up().saturating_sub(passed),
             ..Dialogs::default()
         };
@@ -192,6 +196,10 @@ impl Dialogs {
             !matches!(queued, Queued::EarlyDigit(..)) || legs.get(*side).is_some()
         });
         self.early = EarlyDialogs::default();
+    }
+
+    pub const fn set_has_rung(&mut self, has_rung: bool) {
+        self.has_rung = has_rung;
     }
 
     pub const fn legs(&self) -> &Legs {

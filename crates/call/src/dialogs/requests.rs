@@ -191,6 +191,10 @@ impl Dialogs {
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
     pub(super) fn probe_peer(&mut self, cx: &mut CallContext, side: Side) {
+        // A caller that has missed its 200 would respond with 481. The copies of that 200 are its probe.
+        if side == Side::Ingress && self.awaits_ack() && !self.has_rung {
+            return;
+        }
         let is_reachable = self
             .legs
             .get(side)

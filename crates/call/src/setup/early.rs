@@ -218,6 +218,7 @@ impl Ringing<'_> {
         // An offer in a reliable 18x can be answered only in the caller's PRACK.
         let must_be_reliable = prack == Prack::Required
             || (is_reliable && self.dialogs.wants_answer_by_prack(self.media, fork));
+        self.dialogs.set_has_rung(true);
         let caller = self.dialogs.early_mut().get_mut(Side::Ingress, fork)?;
         let rseq = if is_reliable {
             caller.next_rseq(draw_for(theirs)).ok()
@@ -342,6 +343,7 @@ impl Ringing<'_> {
         });
         let restored = EarlyDialogs::restore(pairs.collect());
         if self.dialer.attempt().is_some() {
+            self.dialogs.set_has_rung(restored.len() > 0);
             *self.dialogs.early_mut() = restored;
         }
         if record.has_single_early_sdp(self.cx.context().epoch) {

@@ -493,6 +493,7 @@ impl Dialer {
         is_last: bool,
     ) -> Option<AbandonedInvite> {
         dialogs.refuse_held_offers(cx);
+        dialogs.set_has_rung(false);
         dialogs.clear_early();
         let account = self.target().map(AccountAt::of);
         let CurrentAttempt {
