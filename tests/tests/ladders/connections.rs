@@ -450,6 +450,38 @@ fn a_successor_acknowledges_the_reinvite_of_its_predecessor() {
 }
 
 #[test]
+fn a_successor_acknowledges_the_session_refresh_of_its_predecessor() {
+    let ladder = Ladder::new(1, PARTIES);
+    ladder.set("trunk pbx", "timers.refresh = 'reinvite'");
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let ok = pbx.is_called().response(200).with("Require: timer");
+    let b = ok
+        .with("Session-Expires: 90;refresher=uac")
+        .send()
+        .is_acknowledged_by(a);
+    b.within(50).receives("INVITE").with("CSeq: 2 INVITE");
+    ladder.kill(ladder.holder());
+    b.responds(200);
+    b.within(3).receives("ACK").with("CSeq: 2 ACK");
+}
+
+#[test]
+fn a_reinvite_is_not_repeated_for_ever() {
+    let ladder = Ladder::new(1, PARTIES);
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let b = pbx.answers(a);
+    a.request("INVITE").media(HOLD).send();
+    b.receives("INVITE").responds(100);
+    end_connection(&ladder, pbx, false);
+    ladder.wait(Duration::from_secs(70));
+    // Only a copy would fetch this response.
+    b.responds(200);
+    a.receives_nothing(3);
+}
+
+#[test]
 fn the_response_to_a_hold_waits_for_a_pbx_behind_nat() {
     for (is_takeover, method, status) in [
         (true, "INVITE", 200),

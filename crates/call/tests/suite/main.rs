@@ -27,6 +27,7 @@ mod t50_no_quorum;
 mod t50_offers;
 mod t50_overdue;
 mod t50_rehome;
+mod t50_reinvites;
 mod t50_streams;
 mod t50_takeover;
 mod t50_versions;
