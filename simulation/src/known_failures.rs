@@ -26,14 +26,6 @@ pub struct KnownFailure {
 /// Every known failure.
 pub const ALL: &[KnownFailure] = &[
     KnownFailure {
-        name: "recorder-in-another-network",
-        plans: &["recorder-in-another-network"],
-        invariant: "I-68",
-        texts: &["Siprec is incomplete"],
-        circumstances: &["other-network"],
-        faults: &[],
-    },
-    KnownFailure {
         name: "direct-call-misses-flow-audio",
         plans: &["direct-call-misses-flow-audio", "direct-call-misses-bot"],
         invariant: "I-66",

@@ -422,12 +422,6 @@ impl Conversation {
                 "second-carrier",
             ),
             (
-                self.verdict
-                    .features
-                    .has_any(&[Feature::Ipv6, Feature::SecondInterface]),
-                "other-network",
-            ),
-            (
                 cx.operator
                     .may_have_applied(&[Feature::Reprice], self.began),
                 "repriced",
