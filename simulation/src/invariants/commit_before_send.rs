@@ -37,8 +37,15 @@ pub struct CommitBeforeSend {
     invite_cseq: BTreeMap<u32, u32>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
-    /// The violations of early ACKs, by Call-ID and To tag. A callee that was given up rightly gets one, and then a BYE follows at once.
-    early_acks: BTreeMap<(String, String), String>,
+    /// The early ACKs, by Call-ID and To tag. A callee that was given up rightly gets one, and then a BYE follows at once.
+    early_acks: BTreeMap<(String, String), EarlyAck>,
+}
+
+/// An ACK that is a violation unless a BYE follows.
+#[derive(Debug)]
+struct EarlyAck {
+    violation: String,
+    bye_due: Instant,
 }
 
 /// The state of a call in a node's replica.
@@ -313,6 +320,9 @@ impl Invariant for CommitBeforeSend {
         let record = sender
             .cluster()
             .read(|state| record_of(state, number).cloned());
+        let holder = sender
+            .cluster()
+            .read(|state| state.home(record.as_ref()?.home)?.holder);
         if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
             return None;
         }
@@ -326,15 +336,28 @@ impl Invariant for CommitBeforeSend {
             .is_some()
             || self.effects.counts().keys().any(|kind| kind.needs_names());
         if matches!(promise, Promise::Ack) && may_be_given_up {
-            self.early_acks.insert(dialog(), found);
+            let is_forwarded = holder.is_some_and(|holder| holder.0 != node);
+            let bye_due = if is_forwarded {
+                sent.at + FORWARDED_APART_MAX
+            } else {
+                sent.at
+            };
+            self.early_acks.entry(dialog()).or_insert(EarlyAck {
+                violation: found,
+                bye_due,
+            });
             return None;
         }
         Some(found)
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        if let Some((_, found)) = self.early_acks.pop_first() {
-            return Some(found);
+        let overdue = self
+            .early_acks
+            .extract_if(.., |_, ack| ack.bye_due <= view.at)
+            .next();
+        if let Some((_, ack)) = overdue {
+            return Some(ack.violation);
         }
         for number in view
             .changed
@@ -348,6 +371,8 @@ impl Invariant for CommitBeforeSend {
     }
 }
 
+/// Two messages that a call sends at once may leave another node this far apart.
+const FORWARDED_APART_MAX: Duration = Duration::from_millis(100);
 /// A little less than 64·T1.
 const OVERDUE: Duration = Duration::from_secs(31);
 
@@ -415,9 +440,13 @@ mod tests {
     #[test]
     fn i9_a_bye_explains_an_early_ack_that_the_network_has_corrupted() {
         let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
-        early
-            .early_acks
-            .insert(("a".to_owned(), String::new()), String::new());
+        early.early_acks.insert(
+            ("a".to_owned(), String::new()),
+            EarlyAck {
+                violation: String::new(),
+                bye_due: Instant::ZERO,
+            },
+        );
         early
             .effects
             .harm(crate::fault::Kind::Corruption, b"ACK sip:+31300000001@x");
