@@ -313,7 +313,22 @@ impl KnownPeer<'_> {
                 let only = similar.next()?;
                 similar.next().is_none().then_some(only)
             });
-        found.map(|(id, remote, _)| (id, remote))
+        let (id, remote, _) = found?;
+        if remote != self.flow.remote && self.may_outlast_registration(profile, remote) {
+            return Some((id, self.flow.remote));
+        }
+        Some((id, remote))
+    }
+
+    /// Whether its registration from `remote` is lost, while its own connection ends at another home and may be open.
+    fn may_outlast_registration(&self, profile: &CallProfile, remote: SocketAddr) -> bool {
+        let context = profile.context();
+        let Flow {
+            transport, local, ..
+        } = self.flow;
+        !context.has_socket(transport, local)
+            && context.can_send_from(transport, local)
+            && context.status.is_registration_lost(transport, remote)
     }
 
     /// The bindings of its account.

@@ -47,6 +47,9 @@ pub trait HomeStatus: Debug + Send + Sync {
     /// The interface of a SIP socket of any home, if its holder can send for this node now.
     fn shared_interface(&self, transport: Transport, local: SocketAddr) -> Option<Interface>;
 
+    /// Whether a peer has registered over a connection from `remote` that was lost with its home's holder.
+    fn is_registration_lost(&self, transport: Transport, remote: SocketAddr) -> bool;
+
     /// The SIP sockets at a node's own addresses.
     fn sockets_of(&self, node: NodeId, transport: Transport) -> Vec<SocketAddr>;
 
@@ -122,6 +125,10 @@ impl HomeStatus for Standalone {
 
     fn shared_interface(&self, _: Transport, _: SocketAddr) -> Option<Interface> {
         None
+    }
+
+    fn is_registration_lost(&self, _: Transport, _: SocketAddr) -> bool {
+        false
     }
 
     fn sockets_of(&self, _: NodeId, _: Transport) -> Vec<SocketAddr> {

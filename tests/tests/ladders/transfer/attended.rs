@@ -80,6 +80,42 @@ fn an_invite_with_replaces_takes_the_place_of_a_leg() {
 }
 
 #[test]
+fn a_leg_keeps_its_own_connection_when_that_of_its_registration_is_lost() {
+    const CONTACT: &str = "Contact: <sip:a@192.168.7.7:5060;transport=tcp>";
+    let ladder = Ladder::new(3, RESOURCES);
+    ladder.set(
+        "trunk pbx",
+        "account = [{ username = 'pbx-1', password = 'canary' }]",
+    );
+    ladder.set(
+        "trunk pbx",
+        "access.methods = ['INVITE', 'BYE', 'OPTIONS', 'REFER', 'NOTIFY', 'REGISTER']",
+    );
+    let node = ladder.idle_node();
+    let [first, second] =
+        ["192.0.2.1:5070", "192.0.2.1:5072"].map(|at| ladder.tcp(at).account("pbx-1", "canary"));
+    let carrier = ladder.udp("198.51.100.1");
+    first.to((node_sip(node), 5060));
+    first.register(600).with(CONTACT).send().receives(200);
+    let agent = first.invite(CUSTOMER).with(CONTACT).send();
+    let customer = carrier.answers(agent);
+    ladder.wait(Duration::from_millis(200));
+    let colleague = second
+        .invite(CUSTOMER)
+        .with(CONTACT)
+        .with(&format!("Replaces: {}", agent.replaces()))
+        .send()
+        .receives(200)
+        .sends("ACK");
+    settle(&ladder, [customer, agent, colleague], 1);
+
+    ladder.kill(node);
+    let [_, moved] = settle(&ladder, [customer, colleague], 4);
+    assert_eq!(names(&moved), ["INVITE", "ACK"]);
+    customer.talks_with(colleague).hangs_up_on(colleague);
+}
+
+#[test]
 fn replaces_of_a_foreign_unknown_early_or_ended_dialog_is_refused() {
     let ladder = Ladder::new(4, RESOURCES);
     ladder.add(

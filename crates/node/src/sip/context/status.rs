@@ -107,6 +107,15 @@ impl HomeStatus for HeldHome {
         Some(self.sockets.usable(transport, local)?.interface)
     }
 
+    fn is_registration_lost(&self, transport: Transport, remote: SocketAddr) -> bool {
+        self.cluster.read(|state| {
+            let Some(binding) = state.binding_connected_from(transport, remote) else {
+                return false;
+            };
+            state.home(binding.place.home).and_then(|home| home.holder) != Some(binding.node)
+        })
+    }
+
     fn sockets_of(&self, node: NodeId, transport: Transport) -> Vec<SocketAddr> {
         let sockets = self.sockets.of_node(node);
         sockets
