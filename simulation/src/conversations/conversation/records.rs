@@ -250,6 +250,11 @@ fn time_without_service(
     // The cluster may have hung up before, by a BYE that never arrived.
     let lost_bye = cx.effects.first_lost_bye(conversation.call_number());
     let left = lost_bye.map_or(left, |at| at.min(left));
+    // It may have given up on a peer that it can't reach, also in a consultation that the conversation outlasts.
+    let left = match (&phone.ended, conversation.stranded_at) {
+        (Some((_, Ending::Released)), Some(at)) => at.min(left),
+        _ => left,
+    };
     // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
     short_by += ended.since(cx.conditions.disturbance_at(left).start);
     let mut known = cx.conditions.disturbance_at(last).end;
