@@ -74,6 +74,9 @@ impl Invariant for TopologyHidden {
             }
             return None;
         }
+        if to == call::Flow::INTERNAL.ip() {
+            return Some(format!("call #{number}: an internal message is broadcast"));
+        }
         if node_at(to).is_some() {
             return None;
         }
