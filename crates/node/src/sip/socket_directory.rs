@@ -97,8 +97,13 @@ impl SocketDirectory {
         })
     }
 
-    /// The same, if the calls of this node can send from it now.
-    pub(crate) fn usable(&self, transport: Transport, local: SocketAddr) -> Option<SipSocket> {
+    /// The same, if the calls of one of this node's homes may use it now.
+    pub(crate) fn usable(
+        &self,
+        home: HomeId,
+        transport: Transport,
+        local: SocketAddr,
+    ) -> Option<SipSocket> {
         if !self
             .site
             .cluster
@@ -110,7 +115,20 @@ impl SocketDirectory {
         // Without a majority, only this node's own addresses and kept ones send.
         let can_send = !self.lease.is_cut_off()
             || (holder == self.site.cluster.node() && self.lease.answers_at(socket.bound.ip()));
-        can_send.then_some(socket)
+        // A leg gains nothing by moving to a mute home, and its held requests would leave from the wrong address.
+        (can_send || self.needs_lease(home)).then_some(socket)
+    }
+
+    /// Whether no socket of a home sends without a lease.
+    fn needs_lease(&self, id: HomeId) -> bool {
+        let cluster = &self.site.cluster;
+        let Some(sockets) = cluster.read(|state| Some(self.of_home(id, &state.home(id)?.kind)))
+        else {
+            return true;
+        };
+        !sockets
+            .iter()
+            .any(|socket| self.lease.answers_at(socket.bound.ip()))
     }
 
     /// The shared address for the local end of a node's flow.

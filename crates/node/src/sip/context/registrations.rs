@@ -86,7 +86,9 @@ impl HomeRegistrations {
             return is_stored.then_some(place.flow.local);
         }
         let local = self.sockets.shared(binding.node, place.flow);
-        self.sockets.usable(place.transport, local).map(|_| local)
+        self.sockets
+            .usable(self.home, place.transport, local)
+            .map(|_| local)
     }
 
     /// The addresses from which we may have registered with a carrier: those that give the registered Contact. They are of

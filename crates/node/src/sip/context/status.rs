@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use call::{Context, HomeStatus, Interface, NodeId};
+use call::{Context, HomeId, HomeStatus, Interface, NodeId};
 use cluster::Cluster;
 use env::Clock;
 use machine::Instant;
@@ -19,6 +19,7 @@ use crate::site::home_ports::HomePorts;
 
 /// A home's connections, ports and address at this node.
 pub(crate) struct HeldHome {
+    pub(crate) home: HomeId,
     pub(crate) cluster: Cluster,
     pub(crate) sockets: Arc<SocketDirectory>,
     /// They contain this one.
@@ -104,7 +105,7 @@ impl HomeStatus for HeldHome {
     }
 
     fn shared_interface(&self, transport: Transport, local: SocketAddr) -> Option<Interface> {
-        Some(self.sockets.usable(transport, local)?.interface)
+        Some(self.sockets.usable(self.home, transport, local)?.interface)
     }
 
     fn is_registration_lost(&self, transport: Transport, remote: SocketAddr) -> bool {

@@ -325,6 +325,7 @@ impl HomeController {
                 cluster: cluster.clone(),
             }),
             status: Arc::new(HeldHome {
+                home: held.home,
                 sockets: directory.clone(),
                 homes: Arc::downgrade(&self.homes),
                 cluster: cluster.clone(),
