@@ -26,38 +26,11 @@ pub struct KnownFailure {
 /// Every known failure.
 pub const ALL: &[KnownFailure] = &[
     KnownFailure {
-        name: "direct-call-misses-flow-audio",
-        plans: &["direct-call-misses-flow-audio", "direct-call-misses-bot"],
-        invariant: "I-66",
-        texts: &["the customer does not hear", "the music|the bot"],
-        circumstances: &["direct", "joined", "in-flow"],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "direct-call-refuses-join",
-        plans: &["direct-call-refuses-join"],
-        invariant: "I-61",
-        texts: &[
-            "`attended`",
-            "NOTIFY reports 488|the customer ends with Released",
-        ],
-        circumstances: &["direct", "joined|recoded"],
-        faults: &[],
-    },
-    KnownFailure {
         name: "refused-reinvite-accepted-later",
         plans: &["refused-reinvite-accepted-later"],
         invariant: "I-13",
         texts: &["call #999", "answered 491", "then 200"],
         circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "moved-join-mixes-codecs",
-        plans: &["moved-join-mixes-codecs"],
-        invariant: "I-66",
-        texts: &["gets a format that it did not negotiate"],
-        circumstances: &["one-codec", "joined", "ended-in-takeover", "fixed-home"],
         faults: &[],
     },
     KnownFailure {

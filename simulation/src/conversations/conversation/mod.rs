@@ -426,9 +426,7 @@ impl Conversation {
                     .may_have_applied(&[Feature::Reprice], self.began),
                 "repriced",
             ),
-            (self.verdict.features.has(Feature::Recode), "recoded"),
             (self.verdict.features.has(Feature::Hold), "held"),
-            (cx.hosts.has(Feature::Direct), "direct"),
             (cx.hosts.has(Feature::OneChannel), "one-channel"),
             (
                 cx.operator.may_have_applied(&[Feature::Delete], self.began),
@@ -449,7 +447,7 @@ impl Conversation {
     }
 
     /// The tags for its peers, routes and world, each with whether it applies.
-    fn surroundings(&self, cx: &Context<'_>) -> [(bool, &'static str); 6] {
+    fn surroundings(&self, cx: &Context<'_>) -> [(bool, &'static str); 5] {
         [
             (
                 self.legs
@@ -462,12 +460,6 @@ impl Conversation {
                     .routes()
                     .any(|route| route.has_any(&Feature::OF_FLOWS)),
                 "has-flow",
-            ),
-            (
-                self.legs.iter().any(|leg| {
-                    super::parties::codecs(cx.hosts.features(leg.phone.device)).len() == 1
-                }),
-                "one-codec",
             ),
             (
                 cx.operator.may_have_applied(&BANS, self.began),

@@ -2,6 +2,7 @@
 
 mod attended;
 mod blind;
+mod direct;
 mod joined;
 mod parties;
 mod passed_on;
