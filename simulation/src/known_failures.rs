@@ -24,40 +24,7 @@ pub struct KnownFailure {
 }
 
 /// Every known failure.
-pub const ALL: &[KnownFailure] = &[
-    KnownFailure {
-        name: "refused-reinvite-accepted-later",
-        plans: &["refused-reinvite-accepted-later"],
-        invariant: "I-13",
-        texts: &["call #999", "answered 491", "then 200"],
-        circumstances: &[],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "forwarded-request-lost",
-        plans: &["forwarded-request-lost"],
-        invariant: "I-44 I-70",
-        texts: &["() stays at Start|the staff is not released"],
-        circumstances: &["replaces-in-takeover"],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "forwarded-leg-loses-connection",
-        plans: &["forwarded-leg-loses-connection"],
-        invariant: "I-44",
-        texts: &["the staff is not released"],
-        circumstances: &["second-connection-lost"],
-        faults: &[],
-    },
-    KnownFailure {
-        name: "replaced-leg-loses-connection",
-        plans: &["replaced-leg-loses-connection"],
-        invariant: "I-44",
-        texts: &["the staff is not released"],
-        circumstances: &["tcp-or-tls", "joined", "transferring"],
-        faults: &[Kind::TcpReset],
-    },
-];
+pub const ALL: &[KnownFailure] = &[];
 
 /// The entry whose invariant and text a violation has, whatever the faults were.
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {

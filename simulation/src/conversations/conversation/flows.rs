@@ -96,6 +96,27 @@ pub(super) fn has_lost_flow(conversation: &Conversation, cx: &Context<'_>, since
             .any(|device| cx.flows_lost[device as usize] >= Some(since))
 }
 
+/// Whether each leg that is left is answered, and has kept its flow or got a new connection while its BYE was waiting.
+pub(super) fn bye_can_follow(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+    since: Instant,
+) -> bool {
+    let is_back = |device: Device| match cx.flows_lost[device as usize] {
+        Some(at) if at >= since => {
+            device == Device::Pbx
+                && cx.hosts.transport(device) != trunk::Transport::Udp
+                && at.since(since) < BYE_WAITS
+                && cx.now.since(at) > BYE_FOLLOWS_WITHIN
+        }
+        _ => true,
+    };
+    let mut live = conversation.legs.iter().filter(|leg| leg.phone.is_live());
+    conversation.stranded_at.is_none()
+        && live.all(|leg| leg.phone.is_up())
+        && conversation.devices().into_iter().all(is_back)
+}
+
 /// Whether one of its peers can't be called until there is a new registration.
 pub(super) fn awaits_registration(conversation: &Conversation, cx: &Context<'_>) -> bool {
     conversation
@@ -107,3 +128,6 @@ pub(super) fn awaits_registration(conversation: &Conversation, cx: &Context<'_>)
 
 /// The time until all nodes know of a registration that a carrier has accepted.
 pub(in crate::conversations) const COMMITTED_WITHIN: Duration = Duration::from_millis(500);
+/// How long a BYE waits for a connection, and how soon it takes a new one.
+const BYE_WAITS: Duration = Duration::from_secs(64);
+const BYE_FOLLOWS_WITHIN: Duration = Duration::from_secs(4);

@@ -338,7 +338,9 @@ impl Conversation {
             {
                 None
             }
-            ENDS => self.lost_message(cx, since),
+            ENDS => self.lost_message(cx, since).filter(|cause| {
+                *cause != Exception::FlowLost || !flows::bye_can_follow(self, cx, since)
+            }),
             // Until that request times out, its party refuses the re-INVITE with the new address.
             AUDIO if self.has_interrupted_request() => cx
                 .effects
@@ -389,7 +391,6 @@ impl Conversation {
         let tags = [
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
-            (self.transfer.is_some(), "transferring"),
             (
                 self.transferred_at
                     .is_some_and(|at| cx.now.since(at) < REPLICATION),
@@ -404,14 +405,6 @@ impl Conversation {
             (self.orders.is_sending_digit(), "beside-api-digit"),
             (self.orders.has_lost_call(cx), "ended-in-cluster"),
             (self.has_ended_in_takeover(cx), "ended-in-takeover"),
-            (
-                self.has_sent_replaces_in_takeover(cx),
-                "replaces-in-takeover",
-            ),
-            (
-                self.has_lost_second_connection(cx),
-                "second-connection-lost",
-            ),
             (self.was_transferred_in_pause, "transferred-in-pause"),
             (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
             (self.is_redirected_by_order, "redirected-by-order"),
@@ -492,31 +485,6 @@ impl Conversation {
             .filter_map(|leg| Some(leg.phone.ended.as_ref()?.0));
         ends.chain(self.ending_at)
             .any(|at| cx.effects.was_node_lost_near(at))
-    }
-
-    /// Whether an INVITE with Replaces has no response, and was sent on a connection just as a node was lost.
-    fn has_sent_replaces_in_takeover(&self, cx: &Context<'_>) -> bool {
-        self.legs.iter().any(|leg| {
-            matches!(leg.role, Role::Staff(1..))
-                && leg.phone.is_calling()
-                && cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp
-                && cx.effects.was_node_lost_near(leg.phone.began)
-        })
-    }
-
-    /// Whether a PBX behind NAT has replaced its leg over a connection that has ended since.
-    fn has_lost_second_connection(&self, cx: &Context<'_>) -> bool {
-        if !cx.hosts.has(Feature::BehindNat) {
-            return false;
-        }
-        self.legs.iter().any(|leg| {
-            let agent = &cx.devices[leg.phone.device];
-            let last = agent.dialogs[leg.phone.dialog].received.last();
-            matches!(leg.role, Role::Staff(1..))
-                && leg.phone.is_caller
-                && leg.phone.is_up()
-                && last.is_some_and(|message| !agent.is_connected(message))
-        })
     }
 
     /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.
