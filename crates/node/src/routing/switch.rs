@@ -210,8 +210,21 @@ impl Switch {
             None if call.is_some_and(|call| self.forward_response(call, incoming)) => {
                 SourceStatus::Known
             }
-            None => self.responder.replay(incoming),
+            None => self.unmatched_response(incoming, call),
         }
+    }
+
+    /// Handles a response whose call is gone. A callee repeats its refusal until it has the ACK (RFC 3261 §17.2.1).
+    fn unmatched_response(&self, incoming: &Incoming<'_>, call: Option<CallId>) -> SourceStatus {
+        let status = self.responder.replay(incoming);
+        if status == SourceStatus::Unknown
+            && let Some(call) = call
+            && matches!(incoming.message.cseq(), Ok((_, Method::Invite)))
+            && is_known(incoming.context, &incoming.flow)
+        {
+            self.forwarding.forward_to_origin(call, incoming);
+        }
+        status
     }
 
     /// A peer may respond before this node has applied the call's admission, or after its end.
@@ -326,6 +339,12 @@ impl Switch {
         }
         if !known {
             return self.unknown_source(incoming);
+        }
+        if message.method() == Some(Method::Bye)
+            && let Some(call) = call
+            && self.forwarding.forward_to_origin(call, incoming)
+        {
+            return SourceStatus::Known;
         }
         if call.is_some_and(|call| self.site.cluster.is_live(call)) {
             // A call that is live is about to be restored, and gets the retransmission.

@@ -161,6 +161,27 @@ impl Forwarding {
             .is_some_and(|node| self.forward_to(node, incoming))
     }
 
+    /// Forwards a datagram of an ended call to the process that admitted it, which may have the reply in its cache. The
+    /// first reply may have been lost with the former holder of this address.
+    pub(crate) fn forward_to_origin(&self, call: CallId, incoming: &Incoming<'_>) -> bool {
+        let cluster = &self.site.cluster;
+        if incoming.flow.is_reliable() || incoming.flow.is_internal() || cluster.is_live(call) {
+            return false;
+        }
+        let origin = cluster.read(|state| {
+            let (node, _) = state
+                .nodes()
+                .find(|(_, entry)| entry.alive && entry.incarnation == call.incarnation())?;
+            // A node without a home replies to nothing.
+            let has_home = state.homes().any(|(_, home)| home.holder == Some(node));
+            (has_home && state.version().shares_sockets()).then_some(node)
+        });
+        match origin {
+            Some(node) if node != cluster.node() => self.forward_to(node, incoming),
+            _ => false,
+        }
+    }
+
     fn forward_to(&self, node: NodeId, incoming: &Incoming<'_>) -> bool {
         let is_forwarded = self.site.cluster.forward(
             node,

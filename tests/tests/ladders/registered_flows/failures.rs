@@ -77,6 +77,26 @@ fn a_peer_that_keeps_a_lost_contact_is_checked_until_it_has_left() {
     caller.within(5).receives("BYE").responds(200);
 }
 
+/// RFC 3261 §17.1.1.2, §17.2.2. The replies are lost, and so is the node that knew where the calls were.
+#[test]
+fn ended_calls_repeat_their_last_replies_through_a_new_holder() {
+    let ladder = Homes::Floating.cluster();
+    let site = Site::new(&ladder, Homes::Floating, Strict::PbxBehindNat);
+    let [released, leaving] = site.answered(site.elsewhere());
+    let [refused, busy] = site.ringing(site.elsewhere());
+    leaving.sends("BYE");
+    busy.responds(486);
+    ladder.lose_datagrams_of("192.0.2.1", seconds(1));
+    released.within(0).receives("BYE").responds(200);
+    refused.within(0).receives(486);
+    ladder.lose_datagrams_of("192.0.2.1", seconds(8));
+    Fault::RegistrationNodeDies.inject(&site);
+    assert!(!busy.is_refusal_acknowledged());
+
+    leaving.within(10).receives(200);
+    assert!(busy.receives_nothing(1).is_refusal_acknowledged());
+}
+
 fn answered_calls_continue(site: &Site<'_>, fault: Fault) {
     let [first, second, third] = [(); 3].map(|()| site.answered(site.elsewhere()));
     fault.inject(site);
