@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::ClusterTime;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::Party;
 
 use crate::{CallRecord, End, Flow};
 
@@ -54,9 +55,9 @@ pub struct Owed {
     /// The failure response to the caller's INVITE.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<Bytes>,
-    /// Whether the record's pending re-INVITE needs a final response.
-    #[serde(index = 4, skip_serializing_if = "Not::not")]
-    pub reinvite_response: bool,
+    /// The status of the final response to the record's pending re-INVITE.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub reinvite_status: Option<u16>,
     /// The requests to callees that have no leg. They take the place of the record's.
     #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
     pub dismissals: Vec<Dismissal>,
@@ -74,4 +75,7 @@ pub struct Dismissal {
     /// The ACK that precedes a BYE.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub ack: Option<Bytes>,
+    /// The party whose registration a CANCEL follows.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub party: Option<Party>,
 }

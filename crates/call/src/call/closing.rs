@@ -130,7 +130,7 @@ impl Call {
             refusal: invitation
                 .as_ref()
                 .and_then(|invitation| invitation.owed_failure(cx)),
-            reinvite_response: pending_invite::is_undecided(dialogs),
+            reinvite_status: pending_invite::final_status(dialogs),
             dismissals: dialogs.dismissals().stored(),
         }
     }
@@ -184,9 +184,9 @@ impl Call {
             dialogs.repeat_recent_acks(cx, media, Side::Egress);
         }
         if let Some(pending) = &record.reinvite
-            && owed.reinvite_response
+            && let Some(status) = owed.reinvite_status
         {
-            pending_invite::terminate(dialogs, cx, pending);
+            pending_invite::finish(dialogs, cx, media, pending, status);
         }
     }
 

@@ -39,8 +39,7 @@ impl Dialogs {
             // A predecessor may have given the BYE another CSeq.
             dismissal.request = known.request.clone();
         }
-        let is_committing = cx.waiting().any(|waiting| matches!(waiting, Waiting::Dismissal(other) if other.request == dismissal.request));
-        if is_committing {
+        if is_committing(cx, &dismissal) {
             return Some(());
         }
         // After the ACK, no copy of the 2xx would tell a successor of this dialog. So the BYE is committed first.
@@ -124,12 +123,15 @@ impl Dialogs {
             flow: bye.flow,
             request: bye.bytes,
             ack: Some(ack),
+            party: None,
         })
     }
 
     /// Sends such an ACK and BYE.
     pub fn send_dismissal(&mut self, cx: &mut CallContext, dismissal: Dismissal) -> Option<()> {
-        let Dismissal { flow, request, ack } = dismissal;
+        let Dismissal {
+            flow, request, ack, ..
+        } = dismissal;
         let view = Message::parse(&request, Framing::Datagram).ok()?;
         let (cseq, _) = view.cseq().ok()?;
         let key = (Method::Bye, cseq, branch_of(&view)?.try_into().ok()?);
@@ -266,11 +268,19 @@ impl Dialogs {
             flow: Flow { local, ..flow },
             request: cancel,
             ack: None,
+            party: Some(target.party.clone()),
         };
         self.dismissals.cancel_inherited(cx, dismissal);
         self.dismissals.propose(cx, Waiting::Lazy);
         Some(())
     }
+}
+
+fn is_committing(cx: &CallContext, dismissal: &Dismissal) -> bool {
+    cx.waiting().any(|waiting| match waiting {
+        Waiting::Dismissal(other) => other.request == dismissal.request,
+        _ => false,
+    })
 }
 
 /// Our INVITE, as far as a response to it shows.

@@ -4,7 +4,7 @@
 //! that RFC 3261 §9.1 asks for, and again if one arrives later.
 
 use machine::{Instant, Machine};
-use record::{Change, Dismissal, Flow, Side};
+use record::{Change, Dismissal, Flow};
 use sip::{Framing, Message, Method, OwnedMessage};
 use transaction::{ClientInput, NonInviteClient, Output as Tx};
 
@@ -26,8 +26,15 @@ struct Entry {
 }
 
 impl Dismissals {
-    /// Adds a request that its caller sends. Returns whether it is new.
+    /// Adds a request that its caller sends. Returns whether it is new, and fits.
     pub fn add(&mut self, cx: &CallContext, stored: Dismissal) -> bool {
+        // A callee decides the number and the size of its answers.
+        let byes = self.0.iter().filter(|entry| entry.is_bye()).count();
+        if let Some(ack) = &stored.ack
+            && (byes >= BYES_MAX || ack.len() + stored.request.len() > BYE_BYTES_MAX)
+        {
+            return false;
+        }
         let Ok(request) = OwnedMessage::parse(stored.request.clone(), Framing::Datagram) else {
             return false;
         };
@@ -169,7 +176,7 @@ impl Entry {
         }
         let request = self.request.view();
         let peer = KnownPeer {
-            party: cx.party_of(Side::Egress),
+            party: self.stored.party.as_ref(),
             has_called: false,
             flow,
             binding: None,
@@ -188,3 +195,7 @@ impl Entry {
 pub(super) fn branch_of<'a>(message: &Message<'a>) -> Option<&'a [u8]> {
     message.top_via().ok()?.branch
 }
+
+/// The most answers whose ACK and BYE are stored, and the size of both. Others are sent without a commit.
+const BYES_MAX: usize = 4;
+const BYE_BYTES_MAX: usize = 4_096;

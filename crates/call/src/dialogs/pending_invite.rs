@@ -170,20 +170,34 @@ pub(crate) fn resume(
     }
 }
 
-/// Whether the re-INVITE of the record has no final response, and none is being committed.
-pub(crate) fn is_undecided(dialogs: &Dialogs) -> bool {
-    dialogs.exchanges.iter().any(|exchange| {
-        Some(exchange.number) == dialogs.pending_invite
-            && exchange.is_unanswered()
-            && matches!(exchange.step, Step::Open)
+/// The status that the re-INVITE of the record has or gets, if the call ends now (RFC 3261 §15.1.2).
+pub(crate) fn final_status(dialogs: &Dialogs) -> Option<u16> {
+    let index = dialogs.exchanges.find(dialogs.pending_invite?)?;
+    let exchange = dialogs.exchanges.get(index)?;
+    Some(match (&exchange.received.as_ref()?.last, &exchange.step) {
+        (Some((status, _)), _) => *status,
+        (None, Step::Refusing(refusal)) => refusal.reply().status,
+        (None, Step::Refreshed | Step::Accepted(_)) => 200,
+        (None, Step::Open | Step::Answering(_)) => 487,
     })
 }
 
-/// Responds to that re-INVITE of a call that has ended (RFC 3261 §15.1.2).
-pub(crate) fn terminate(dialogs: &mut Dialogs, cx: &mut CallContext, pending: &PendingInvite) {
-    if let Some(request) = restore(dialogs, cx, pending) {
-        let index = dialogs.exchanges.open(cx.times(), request, true);
-        dialogs.respond_with(cx, index, pending.refusal.unwrap_or(487));
+/// Sends that response for a call that has ended at another node.
+pub(crate) fn finish(
+    dialogs: &mut Dialogs,
+    cx: &mut CallContext,
+    media: &Media,
+    pending: &PendingInvite,
+    status: u16,
+) {
+    let Some(request) = restore(dialogs, cx, pending) else {
+        return;
+    };
+    let index = dialogs.exchanges.open(cx.times(), request, true);
+    if status < 300 {
+        dialogs.accept_again(cx, index, media.ours(pending.side));
+    } else {
+        dialogs.respond_with(cx, index, status);
     }
 }
 

@@ -137,3 +137,18 @@ fn the_bye_of_a_second_fork_is_committed_before_its_ack() {
     w.commit_all();
     assert_eq!(w.record.unwrap().dismissals, []);
 }
+
+#[test]
+fn a_flood_of_answers_is_not_written_to_the_record() {
+    let mut w = World::new();
+    let (invite, _) = connected(&mut w);
+    for fork in 0..50 {
+        w.receive(
+            CALLEE,
+            &response(&invite, "200 OK", &format!("f{fork}"), CONTACT, ANSWER),
+        );
+    }
+    assert_eq!(w.proposed.len(), 4);
+    w.commit_all();
+    assert_eq!(w.take("BYE").len(), 50);
+}

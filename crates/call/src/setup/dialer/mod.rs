@@ -464,13 +464,14 @@ impl Dialer {
                 invite.flow(),
             );
         }
-        if invite.client().is_final() {
+        if invite.client().is_final() || invite.is_withheld() {
             return None;
         }
         Some(Dismissal {
             flow: invite.flow(),
             request: write_cancel(&invite.message().view(), &cx.reason_for(Side::Egress)),
             ack: None,
+            party: self.target().map(|target| target.party.clone()),
         })
     }
 
