@@ -84,6 +84,10 @@ impl Forwarding {
             }
             return self.site.cluster.is_in_transit(call);
         };
+        self.forward_and_keep(call, holder, incoming)
+    }
+
+    fn forward_and_keep(&self, call: CallId, holder: NodeId, incoming: &Incoming<'_>) -> bool {
         let is_forwarded = self.forward_to(holder, incoming);
         self.keep_request(call, incoming, is_forwarded.then_some(holder));
         is_forwarded
@@ -130,7 +134,9 @@ impl Forwarding {
                 return false;
             }
             if !is_from_node
-                && let Some(holder) = cluster.holder_of(request.call)
+                && let Some(holder) = cluster
+                    .holder_of(request.call)
+                    .or_else(|| cluster.holder_of_closing(request.call))
                 && self.process_of(holder) != request.sent_to
                 && cluster.forward(holder, frame(RECEIVED, &request.flow, &request.bytes))
             {
@@ -158,7 +164,7 @@ impl Forwarding {
         };
         holder
             .or_else(|| self.recent_node_of(call))
-            .is_some_and(|node| self.forward_to(node, incoming))
+            .is_some_and(|node| self.forward_and_keep(call, node, incoming))
     }
 
     /// Forwards a datagram of an ended call to the process that admitted it, which may have the reply in its cache. The

@@ -35,9 +35,14 @@ impl StreamRequests {
         expires: Instant,
     ) {
         self.remove(request);
-        let of_call = self.0.iter().filter(|known| known.call == call).count();
+        // Only the call can check the source, so one host must not take the room of others.
+        let of_host = self
+            .0
+            .iter()
+            .filter(|known| known.flow.remote.ip() == flow.remote.ip())
+            .count();
         if self.0.len() < REQUESTS_MAX
-            && of_call < PER_CALL_MAX
+            && of_host < PER_HOST_MAX
             && request.length() <= LENGTH_MAX
             && let Some(transaction) = transaction_of(request)
         {
@@ -79,5 +84,5 @@ fn transaction_of(message: &Message<'_>) -> Option<Vec<u8>> {
 }
 
 const REQUESTS_MAX: usize = 1_024;
-const PER_CALL_MAX: usize = 8;
+const PER_HOST_MAX: usize = 128;
 const LENGTH_MAX: usize = 16_384;
