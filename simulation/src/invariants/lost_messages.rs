@@ -2,14 +2,16 @@
 //! diverts calls. Only their calls have an excuse.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use machine::Instant;
 use node::NodeHandle;
 
 use super::{Exception, Invariant, Sent, View};
-use crate::fault::Effects;
-use crate::plan::node_at;
+use crate::fault::{Effects, Kind};
+use crate::plan::{Plan, node_at};
 use crate::sip_text::{SipText, Start, headers, number_in};
 
 /// Records those messages in the effects. It reports no violation itself.
@@ -21,6 +23,8 @@ pub(super) struct LostMessages {
     /// The transactions that were completed since the last inspection, by a message that may still be in transit.
     completed: BTreeSet<Transaction>,
     inspected_at: Instant,
+    /// The times of the drains that were told to divert calls.
+    diversions: Vec<Range<Instant>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,12 +37,19 @@ struct Transaction {
 }
 
 impl LostMessages {
-    pub(super) const fn new(effects: Arc<Effects>) -> LostMessages {
+    pub(super) fn new(plan: &Plan, effects: Arc<Effects>) -> LostMessages {
+        let diversions = plan
+            .faults
+            .iter()
+            .filter(|fault| fault.kind == Kind::DrainAndResume && fault.amount > 0)
+            .map(|fault| fault.from..fault.until + RESUMED_WITHIN)
+            .collect();
         LostMessages {
             effects,
             open: BTreeMap::new(),
             completed: BTreeSet::new(),
             inspected_at: Instant::ZERO,
+            diversions,
         }
     }
 }
@@ -60,7 +71,8 @@ impl Invariant for LostMessages {
             self.effects
                 .lose(sent.at, number, method, Exception::Unavailable);
         }
-        if is_diverted(sent, &message) {
+        if is_diverted(sent, &message) && self.diversions.iter().any(|time| time.contains(&sent.at))
+        {
             self.effects
                 .lose(sent.at, number, method, Exception::Unavailable);
         }
@@ -159,6 +171,8 @@ fn is_diverted(sent: &Sent<'_>, message: &SipText<'_>) -> bool {
     is_drained(node) && node.config().floating.len() > 1
 }
 
+/// The time in which a node learns of the end of its drain.
+const RESUMED_WITHIN: Duration = Duration::from_secs(2);
 /// The beginning of such a refusal's Warning text.
 pub(super) const DIVERTED: &str = "this address is about to move";
 

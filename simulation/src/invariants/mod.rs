@@ -449,7 +449,10 @@ fn channel_invariants() -> Vec<Box<dyn Invariant>> {
 fn attempt_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
     let legs = commit_before_leg::CommitBeforeLeg::new(world.effects.clone());
     vec![
-        Box::new(lost_messages::LostMessages::new(world.effects.clone())),
+        Box::new(lost_messages::LostMessages::new(
+            plan,
+            world.effects.clone(),
+        )),
         Box::new(ExceptKept::new(
             plan,
             world,
