@@ -45,6 +45,16 @@ impl ClosingRows<'_> {
         rows
     }
 
+    /// Whether the main group has a call's row at a home of this node, which has not reported it as closed.
+    pub fn is_owed_here(&self, call: CallId) -> bool {
+        let holder = self
+            .main
+            .replica
+            .read(|state| state.home(state.closing().get(call)?.record.home)?.holder);
+        holder == Some(self.main.config.node)
+            && !self.main.proposer.pending_closed().contains(&call)
+    }
+
     /// Deletes a call's row with the next batch for its group.
     pub fn note_closed(&self, call: CallId) {
         if self.main.config.shard_size == 0 || self.in_main(call).is_some() {

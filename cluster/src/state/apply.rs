@@ -186,6 +186,7 @@ impl State {
         for call in calls {
             if self.closing.remove(*call) {
                 self.deleted_parties.remove(*call);
+                self.former_owners.remove(*call);
             }
         }
     }

@@ -11,7 +11,7 @@ use record::{
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Resources, TenantId};
 
-use super::{LiveCall, LiveCalls};
+use super::{ClosingCalls, LiveCall, LiveCalls};
 use crate::model::shard::CallSummary;
 
 /// The owners of live calls and of their legs at one moment. Cheap to clone.
@@ -246,9 +246,16 @@ pub(super) struct Former {
 }
 
 impl FormerOwners {
-    /// Keeps the owners that a change from `before` to `after` takes from live calls.
-    pub(super) fn follow(&mut self, calls: &LiveCalls, before: &Resources, after: &Resources) {
-        for call in calls.iter() {
+    /// Keeps the owners that a change from `before` to `after` takes from live and closing calls.
+    pub(super) fn follow(
+        &mut self,
+        calls: &LiveCalls,
+        closing: &ClosingCalls,
+        before: &Resources,
+        after: &Resources,
+    ) {
+        let ended = closing.iter().map(|row| LiveCall::Full(&row.record));
+        for call in calls.iter().chain(ended) {
             let mut former = self.0.get(&call.id()).cloned().unwrap_or_default();
             for trunk in trunks(call) {
                 let Some(old) = before.trunks.get(trunk) else {
@@ -312,6 +319,22 @@ impl FormerOwners {
             .iter()
             .chain(cdr.callee.as_ref().map(|callee| &callee.trunk));
         self.note(cdr.id, admitted, cdr.tenant.as_ref(), trunks, resources);
+    }
+
+    /// The same for a closing call that comes from a shard, where a call has only the trunks of its admission.
+    pub(super) fn note_closing(&mut self, record: &CallRecord, resources: &Resources) {
+        let admit = &record.admit;
+        let Some(admitted) = &admit.facts.owners else {
+            return;
+        };
+        let trunks = trunks(LiveCall::Full(record)).into_iter();
+        self.note(
+            record.id,
+            admitted,
+            admit.plan.tenant.as_ref(),
+            trunks,
+            resources,
+        );
     }
 
     /// The same for a call that a shard has admitted.
@@ -408,7 +431,7 @@ impl FormerOwners {
         trunks.any(|(name, owner)| name == trunk && owner.is_some())
     }
 
-    /// Forgets those of a call that has ended.
+    /// Forgets those of a call that has ended and owes nothing.
     pub(super) fn remove(&mut self, call: CallId) {
         if self.0.contains_key(&call) {
             self.0.remove(&call);

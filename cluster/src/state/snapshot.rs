@@ -116,7 +116,7 @@ enum Section {
     QueueInterval(super::QueueInterval, Box<super::queue_history::Row>),
     /// In place of `CallSummary`.
     CallSummaryWithStatus(Box<CallSummary>, Box<CallStatus>),
-    /// Since version 17.
+    /// Since version 17, as is the next.
     Skipped(crate::Sequence, crate::Skipped),
     Closing(Arc<record::Closing>),
 }

@@ -34,7 +34,9 @@ impl Succession<'_> {
             return;
         }
         let live = self.state.live();
-        self.state.former_owners.follow(&live, before, &after);
+        self.state
+            .former_owners
+            .follow(&live, &self.state.closing, before, &after);
         self.state
             .deleted_parties
             .keep(&self.state.calls, &self.state.closing, before, &after);

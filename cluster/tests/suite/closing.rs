@@ -12,7 +12,7 @@ use crate::shards::{ask, calls, read, sharded};
 use crate::support::{end, pause, virtually};
 use crate::test_cluster::TestCluster;
 
-fn owing_end() -> CallCommand {
+pub fn owing_end() -> CallCommand {
     let mut command = end(200, 1_800_000_002_000);
     if let CallCommand::Change(Change::End(end)) = &mut command {
         end.owed = Some(Owed {

@@ -1,9 +1,11 @@
 //! A call that a lagging node admits belongs to the owners that this node knew.
 
+use cluster::shard::{ShardCommand, ShardId};
 use cluster::{APPLY_VERSION, Command};
 use record::{Admit, AdmittedOwners};
 use trunk::{Kind, Money, Rate, Resource, Tariff, Tenant, UnitPrice};
 
+use crate::closing::owing_end;
 use crate::support::{Bench, admit, confirm, end, gateway, name, trunk};
 
 /// A prepaid tenant with the trunk `t`.
@@ -76,6 +78,23 @@ fn a_late_admission_is_not_given_to_the_next_tenant_of_the_name() {
     }
     bench.put(customer("shop"));
     check(bench, call, "shop");
+}
+
+#[test]
+fn a_closing_call_does_not_get_the_trunk_of_its_next_owner() {
+    let (mut bench, call) = lagging_admission();
+    let id = bench.id(1);
+    bench.admit(call);
+    bench.call(1, owing_end());
+    bench.put(customer("buyer"));
+    assert_eq!(bench.state.owners().handed_over(id), [name("t")]);
+    let row = bench.state.closing().get(id).unwrap().clone();
+    bench.apply(vec![Command::Closed(vec![id])]);
+    assert!(bench.state.owners().handed_over(id).is_empty());
+
+    let from_shard = ShardCommand::FetchClosing(ShardId(1), vec![row]);
+    bench.apply(vec![Command::Shard(Box::new(from_shard))]);
+    assert_eq!(bench.state.owners().handed_over(id), [name("t")]);
 }
 
 #[test]

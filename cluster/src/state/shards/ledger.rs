@@ -337,6 +337,9 @@ impl Ledger<'_> {
             return false;
         }
         self.state.closing.insert(row.clone());
+        self.state
+            .former_owners
+            .note_closing(&row.record, &self.state.resources);
         self.deltas.push(Delta::ClosingMoved(row.record.home));
         true
     }

@@ -409,7 +409,9 @@ impl CallStep<'_> {
             self.state
                 .commit_cdr(Arc::new(forwarding), Some(record), self.deltas);
         }
-        self.state.former_owners.remove(self.call);
+        if end.owed.is_none() {
+            self.state.former_owners.remove(self.call);
+        }
     }
 }
 
