@@ -114,6 +114,10 @@ impl Switch {
         if self.responder.replay(&incoming) == SourceStatus::Known {
             return;
         }
+        if self.site.cluster.closing().is_owed_here(call) {
+            // A closing call is about to be restored too.
+            return self.forwarding.keep_request(call, &incoming, None);
+        }
         if is_in_dialog && incoming.message.method() != Some(Method::Ack) && !flow.is_internal() {
             // RFC 3261 §12.2.2: no such dialog.
             self.responder.refuse_with_status(&incoming, 481);

@@ -346,8 +346,9 @@ impl Switch {
         {
             return SourceStatus::Known;
         }
-        if call.is_some_and(|call| self.site.cluster.is_live(call)) {
-            // A call that is live is about to be restored, and gets the retransmission.
+        let cluster = &self.site.cluster;
+        if call.is_some_and(|call| cluster.is_live(call) || cluster.closing().is_owed_here(call)) {
+            // The call is about to be restored, and gets the retransmission.
             self.site.metrics.dropped(Drop::Unmatched);
         } else {
             // RFC 3261 §12.2.2: no such dialog.
