@@ -124,7 +124,9 @@ impl Applied for ApplyListener {
         let Some(parts) = self.parts() else { return };
         parts.source_names.publish_replaced();
         // The snapshot may have skipped the end of the drain.
-        parts.site.drain_wait.clear();
+        if !parts.site.cluster.is_drain_committed() {
+            parts.site.drain_wait.clear();
+        }
         let resources = parts.site.cluster.resources();
         if let Some(archive) = parts.site.archive() {
             archive.reconfigure(&resources);

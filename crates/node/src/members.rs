@@ -182,7 +182,7 @@ impl NodeHandle {
         .await
     }
 
-    /// Like [`NodeHandle::drain_node`], with options for calls that ring over TCP or TLS.
+    /// Like [`NodeHandle::drain_node`], with options for calls that ring over TCP or TLS. They replace earlier ones.
     ///
     /// # Errors
     /// Also if a node is too old for the options, or there is no home to divert calls to.
@@ -191,12 +191,15 @@ impl NodeHandle {
         node: NodeId,
         options: DrainOptions,
     ) -> Result<(), MemberError> {
-        if options == DrainOptions::default() {
+        let has_options = self
+            .cluster()
+            .read(|state| state.version().has_drain_options());
+        if options == DrainOptions::default() && !has_options {
             return self.drain_node(node).await;
         }
         self.cluster().read(|state| {
             let floating = state.homes().filter(|(_, home)| home.floating().is_some());
-            if !state.version().has_drain_options() {
+            if !has_options {
                 Err(MemberError::NoDrainOptions)
             } else if options.divert && floating.count() < 2 {
                 Err(MemberError::NoSecondHome)

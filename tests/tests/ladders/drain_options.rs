@@ -97,22 +97,30 @@ fn a_drain_diverts_new_calls_until_the_last_ringing_one_is_answered() {
 }
 
 #[test]
-fn the_options_of_a_drain_end_with_it() {
-    let ladder = two_homes();
-    let pbx = ladder.tcp("192.0.2.1");
-    let carrier = ladder.udp("198.51.100.1");
-    let holder = ladder.node_at(HOME);
-    ring(pbx, carrier);
-    assert_eq!(
-        drain(&ladder, holder, "?divert=true&ringing_wait_s=60"),
-        200
-    );
-    ladder.resume(holder);
-    ladder.wait(Duration::from_secs(1));
-    assert_eq!(drain(&ladder, holder, ""), 200);
-    carrier.answers(pbx.calls(NUMBER));
-    ladder.wait(Duration::from_secs(16));
-    assert_ne!(ladder.node_at(HOME), holder);
+fn the_options_of_a_drain_end_with_it_or_with_the_next_order() {
+    for resumes in [true, false] {
+        let ladder = two_homes();
+        let pbx = ladder.tcp("192.0.2.1");
+        let carrier = ladder.udp("198.51.100.1");
+        let holder = ladder.node_at(HOME);
+        ring(pbx, carrier);
+        assert_eq!(
+            drain(&ladder, holder, "?divert=true&ringing_wait_s=60"),
+            200
+        );
+        if resumes {
+            ladder.resume(holder);
+            ladder.wait(Duration::from_secs(1));
+            // This command has no options that could replace the others.
+            ladder.drain(holder);
+            ladder.wait(Duration::from_secs(1));
+        } else {
+            assert_eq!(drain(&ladder, holder, ""), 200);
+        }
+        carrier.answers(pbx.calls(NUMBER));
+        ladder.wait(Duration::from_secs(16));
+        assert_ne!(ladder.node_at(HOME), holder);
+    }
 }
 
 #[test]

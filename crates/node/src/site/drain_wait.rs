@@ -30,7 +30,7 @@ impl DrainWait {
     pub(crate) fn set(&self, options: DrainOptions) {
         let mut drain = lock(&self.0);
         let waiting = drain.as_ref().and_then(|drain| drain.waiting);
-        *drain = Some(Drain { options, waiting });
+        *drain = (options != DrainOptions::default()).then_some(Drain { options, waiting });
     }
 
     /// Returns to the defaults.
