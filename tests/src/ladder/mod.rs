@@ -353,6 +353,17 @@ impl Ladder {
         self.with(|stage| stage.world.guards.delay(delay));
     }
 
+    /// Sets the round trip of all links between nodes.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        let latency = simulation::Latency {
+            min: round_trip * 9 / 20,
+            max: round_trip / 2,
+        };
+        for (a, b) in [(1, 2), (1, 3), (2, 3)] {
+            self.with(|stage| stage.world.links.slow(a, b, latency));
+        }
+    }
+
     /// Restores all links between nodes.
     pub fn heal(&self) {
         self.with(|stage| stage.world.links.heal_all());

@@ -40,6 +40,7 @@ mod reinvites;
 mod reserves;
 mod shares;
 mod slow_hook;
+mod slow_links;
 mod suspension;
 mod t30_stir;
 mod t50_failover;

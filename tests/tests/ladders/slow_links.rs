@@ -1,0 +1,54 @@
+//! The nodes are so far apart that a follower can commit, but gets no lease.
+
+use std::time::Duration;
+
+use tests::ladder::{Ladder, Leg, Peer, node_sip};
+
+use super::{NUMBER, cluster};
+
+/// Over UDP and TCP, a call fails over without a lease. `run` gets its caller and the second carrier.
+fn after_failover(run: impl Fn(&Ladder, Leg<'_>, Peer<'_>)) {
+    for is_tcp in [false, true] {
+        let ladder = cluster(1);
+        let [pbx, first] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+        let second = if is_tcp {
+            let second = ladder.tcp("198.51.100.2");
+            ladder.set(
+                "gateway second",
+                "targets = ['sip:198.51.100.2:5060;transport=tcp']",
+            );
+            second
+        } else {
+            ladder.udp("198.51.100.2")
+        };
+        let caller = pbx.to((node_sip(ladder.idle_node()), 5060)).calls(NUMBER);
+        let refusing = first.is_called().responds(100);
+        ladder.set_round_trip(Duration::from_millis(140));
+        ladder.wait(Duration::from_millis(500));
+        refusing.responds(503);
+        second.is_not_called();
+        run(&ladder, caller, second);
+    }
+}
+
+#[test]
+fn an_invite_leaves_with_the_next_lease() {
+    after_failover(|ladder, caller, second| {
+        ladder.set_round_trip(Duration::from_millis(1));
+        second.answers(caller).talks_with(caller);
+    });
+}
+
+#[test]
+fn an_invite_that_is_cancelled_before_the_next_lease_never_leaves() {
+    after_failover(|ladder, caller, second| {
+        caller.sends("CANCEL");
+        ladder.wait(Duration::from_secs(2));
+        ladder.set_round_trip(Duration::from_millis(1));
+        ladder.wait(Duration::from_secs(5));
+        second.is_not_called();
+        let record = ladder.record();
+        assert_eq!(record["sip_status"], 487);
+        assert_eq!(record["attempts"][1]["gateway"], "second");
+    });
+}
