@@ -14,7 +14,8 @@ use node::NodeHandle;
 use super::{Exception, Invariant, Sent, View, number_of};
 use crate::fault::{Adoption, Effects};
 use crate::plan::{Plan, is_callee, is_caller, node_at};
-use crate::sip_text::Start;
+use crate::sip_text::{SipText, Start};
+use crate::time::TRANSACTION_TIMEOUT;
 use crate::variety::Homes;
 
 /// Checks the use of a node's own address, and the adoption of its calls when it is lost.
@@ -44,6 +45,8 @@ pub struct Rehomed {
     reinvited: BTreeMap<u32, [Option<Instant>; 2]>,
     /// The node that sends from each machine: the original one, or its latest replacement.
     owners: BTreeMap<u64, u64>,
+    /// By Call-ID and machine, the CSeq of the re-INVITE that was open when its leg lost that address.
+    open_at_loss: BTreeMap<(String, u64), u32>,
 }
 
 impl Rehomed {
@@ -76,6 +79,7 @@ impl Rehomed {
             answered: BTreeSet::new(),
             reinvited: BTreeMap::new(),
             owners: BTreeMap::new(),
+            open_at_loss: BTreeMap::new(),
         }
     }
 
@@ -113,6 +117,23 @@ impl Rehomed {
         // An adoption is noticed only at the next check.
         let reinvited = reinvited.is_some_and(|reinvited| reinvited + CHECK_SLACK >= adoption.at);
         !reinvited && !self.forbid[side]
+    }
+
+    /// Whether a re-INVITE may have been written before the address in its Contact was lost, which is not that of the
+    /// call's own node. Its retransmissions are unchanged (RFC 3261 §17.1.1.2), and a leg has only one open.
+    fn was_open_at_loss(&mut self, sent: &Sent<'_>, message: &SipText<'_>, number: u32) -> bool {
+        let Some(machine) = contact(sent.bytes).and_then(node_at) else {
+            return false;
+        };
+        let since = sent.at - TRANSACTION_TIMEOUT.min(sent.at.since(Instant::ZERO));
+        if self.called.get(&number) == Some(&machine)
+            || !self.effects.was_unavailable(machine, since, sent.at)
+        {
+            return false;
+        }
+        let (cseq, _) = message.cseq;
+        let key = (message.call_id.to_owned(), machine);
+        *self.open_at_loss.entry(key).or_insert(cseq) == cseq
     }
 
     fn missing_reinvite(&self, at: Instant, state: &State) -> Option<String> {
@@ -217,10 +238,13 @@ impl Invariant for Rehomed {
             (_, true) => 1,
             _ => return None,
         };
+        let named = contact(sent.bytes);
+        if named != Some(from) && self.was_open_at_loss(sent, &message, number) {
+            return None;
+        }
         self.reinvited.entry(number).or_default()[side] = Some(sent.at);
         self.known.remove(&number);
         self.returned.remove(&number);
-        let named = contact(sent.bytes);
         let is_wrong = named != Some(from) && !self.effects.is_corrupted(number);
         is_wrong.then(|| format!("a re-INVITE of call #{number} from {from} names {named:?}"))
     }

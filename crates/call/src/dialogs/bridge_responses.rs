@@ -240,7 +240,7 @@ impl Dialogs {
         media.received(far, &theirs);
         media.sent(far, sent.body.clone());
         // Our request named our address, and the peer took it.
-        far_leg.known_at = far_leg.flow.local;
+        far_leg.known_at = *sent.former_local.as_deref().unwrap_or(&far_leg.flow.local);
         if let (Some(received), Some(offered), Some(near_leg)) =
             (received, &offered, self.legs.get_mut(near))
         {
@@ -269,6 +269,7 @@ impl Dialogs {
         let near = exchange.received.as_ref().map(|received| received.side);
         let sent = exchange.sent.as_ref();
         let far = sent.map(|sent| sent.side);
+        let has_former_contact = sent.is_some_and(|sent| sent.former_local.is_some());
         let is_delayed = near.is_some() && sent.is_some_and(|sent| sent.body.is_empty());
         match std::mem::replace(&mut exchange.step, Step::Open) {
             Step::Open => {}
@@ -290,8 +291,10 @@ impl Dialogs {
                     self.acknowledge_exchange(cx, media, index, &Bytes::new());
                 }
                 self.relay_answered(cx, media);
-                if let Some(far) = far {
-                    self.peer_moved(cx, media, far);
+                match far {
+                    Some(far) if has_former_contact => self.former_contact_accepted(cx, far),
+                    Some(far) => self.peer_moved(cx, media, far),
+                    None => {}
                 }
                 self.respond_ok(cx, index, Some(&response.view()));
             }

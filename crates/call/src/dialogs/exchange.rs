@@ -1,6 +1,8 @@
 //! In-dialog requests relayed from one leg to the other (RFC 3261 §12.2, §14, §15; RFC 3311; RFC 4028). Each is a
 //! server transaction on the requesting side and a client transaction on the far side.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use machine::{Instant, Machine};
 use record::{Flow, Side};
@@ -228,6 +230,8 @@ pub(crate) struct SentRequest {
     pub(super) waits_since: Option<Instant>,
     /// Present for an open re-INVITE whose connection has ended.
     pub(super) poll: Option<Box<ResponsePoll>>,
+    /// Our address in its Contact, if its retransmissions leave from another.
+    pub(super) former_local: Option<Box<SocketAddr>>,
 }
 
 impl SentRequest {
@@ -267,6 +271,7 @@ impl SentRequest {
             again_at: None,
             waits_since: None,
             poll: None,
+            former_local: None,
         }
     }
 

@@ -96,6 +96,7 @@ impl Dialogs {
                     continue;
                 }
                 sent.flow.local = local;
+                sent.former_local.get_or_insert_with(|| Box::new(before));
                 if sent.flow.is_reliable() && !sent.client.is_final() {
                     // No timer retransmits it.
                     sent.again_at = Some(cx.now());

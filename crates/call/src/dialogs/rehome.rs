@@ -256,6 +256,15 @@ impl Dialogs {
         }
     }
 
+    /// A peer has accepted a request that was written before its leg moved to another address of ours.
+    pub(super) fn former_contact_accepted(&mut self, cx: &mut CallContext, side: Side) {
+        if self.reinvite_deadline(side).is_some() {
+            self.rehome_later(cx, side, ADDRESS_WAIT);
+        } else if cx.is_answered() {
+            self.replace_lost_contact(cx, side);
+        }
+    }
+
     /// Handles a peer's refusal. Returns whether the request was a rehoming re-INVITE.
     pub(super) fn refused_to_move(
         &mut self,

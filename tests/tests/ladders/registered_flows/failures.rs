@@ -77,6 +77,35 @@ fn a_peer_that_keeps_a_lost_contact_is_checked_until_it_has_left() {
     caller.within(5).receives("BYE").responds(200);
 }
 
+#[test]
+fn a_peer_that_accepts_a_reinvite_with_a_lost_contact_gets_another() {
+    let ladder = Homes::Fixed.cluster();
+    let lost = 2;
+    let [registered, elsewhere] = [lost, 1].map(node_sip);
+    let pbx = pbx(&ladder).to((registered, 5060)).registered();
+    ladder.wait(seconds(1));
+    let caller = desk(&ladder).to((elsewhere, 5060)).calls(PBX_NUMBER);
+    let callee = pbx.answers(caller).receives_nothing(1);
+    caller
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8\na=sendonly")
+        .send();
+    ladder.lose_datagrams_of("192.0.2.1", Duration::from_millis(200));
+    ladder.kill(lost);
+    callee
+        .within(5)
+        .receives("INVITE")
+        .with(&format!("Contact: <sip:{registered}"));
+    ladder.wait(seconds(1));
+    callee.answers(caller);
+
+    callee
+        .within(5)
+        .receives("INVITE")
+        .with(&format!("Contact: <sip:{elsewhere}"));
+    callee.responds(200).receives("ACK").hangs_up_on(caller);
+}
+
 /// RFC 3261 §17.1.1.2, §17.2.2. The replies are lost, and so is the node that knew where the calls were.
 #[test]
 fn ended_calls_repeat_their_last_replies_through_a_new_holder() {
