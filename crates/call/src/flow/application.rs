@@ -65,7 +65,7 @@ pub(crate) struct Application {
     pub(super) wait: Option<Box<Wait>>,
     /// Whether the last targets were not called at all, because a limit was reached.
     pub(super) was_limited: bool,
-    /// Without a flow: the target that is to be called again, after a move to another home.
+    /// The target that is to be called again, after a move to another home.
     again: Option<u16>,
 }
 
@@ -662,17 +662,25 @@ impl Runner<'_> {
     }
 
     /// Restarts the step after a move to another home. The dialled target would respond to the lost address, so its
-    /// INVITE is cancelled; the step restarts once the caller has our new address.
+    /// INVITE is cancelled; it is called again once the caller has our new address. A queue begins a new round instead.
     pub fn begin_step_again(&mut self, record: &CallRecord) {
         if self.app.is_connecting() {
             self.dialogs.cancel_previous_invite(self.cx, record);
-            self.app.again = self
-                .app
-                .ivr
-                .state
-                .without_flow
-                .and(record.attempts.last())
-                .map(|attempt| attempt.target);
+            let was_ringing = self.app.ended.is_none()
+                && record
+                    .target()
+                    .is_some_and(|target| target.flow().is_none());
+            if was_ringing {
+                self.app.ended = Some(AttemptEnd {
+                    status: 503,
+                    at: self.cx.wall(),
+                });
+            }
+            // The step alone does not tell a menu's choice, a queue's overflow or the target of an order.
+            let state = &self.app.ivr.state;
+            if state.without_flow.is_some() || (was_ringing && state.queue.is_none()) {
+                self.app.again = record.attempts.last().map(|attempt| attempt.target);
+            }
             self.app.ivr.state.connecting = self.app.again.is_some();
             self.app.ivr.state.offer = None;
         }
