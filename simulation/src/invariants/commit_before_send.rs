@@ -39,6 +39,8 @@ pub struct CommitBeforeSend {
     keeps_floating: bool,
     /// The early ACKs, by Call-ID and To tag. A callee that was given up rightly gets one, and then a BYE follows at once.
     early_acks: BTreeMap<(String, String), EarlyAck>,
+    /// The dialogs that have had our BYE. Each copy of their 2xx still gets an ACK (RFC 3261 §13.2.2.4).
+    released: BTreeSet<(String, String)>,
 }
 
 /// An ACK that is a violation unless a BYE follows.
@@ -156,6 +158,7 @@ impl CommitBeforeSend {
             invite_cseq: BTreeMap::new(),
             keeps_floating: false,
             early_acks: BTreeMap::new(),
+            released: BTreeSet::new(),
         }
     }
 
@@ -294,6 +297,7 @@ impl Invariant for CommitBeforeSend {
         // The BYE counts also if the network has corrupted the ACK before it.
         if message.start == Start::Request("BYE") {
             self.early_acks.remove(&dialog());
+            self.released.insert(dialog());
         }
         // The emergency call of a conversation tries every gateway, also those of plain calls.
         if self.effects.is_corrupted(number)
@@ -336,6 +340,9 @@ impl Invariant for CommitBeforeSend {
             .is_some()
             || self.effects.counts().keys().any(|kind| kind.needs_names());
         if matches!(promise, Promise::Ack) && may_be_given_up {
+            if self.released.contains(&dialog()) {
+                return None;
+            }
             let is_forwarded = holder.is_some_and(|holder| holder.0 != node);
             let bye_due = if is_forwarded {
                 sent.at + FORWARDED_APART_MAX
