@@ -162,8 +162,12 @@ fn judge_events_and_copies(
 /// Whether a node may have carried an emergency call without a commit. Such a call ends with its node, and has no record.
 fn was_admitted_without_majority(conversation: &Conversation, cx: &Context<'_>) -> bool {
     let answered = conversation.legs.first().and_then(|leg| leg.phone.answered);
+    // Its node may die while the carrier still rings.
+    let routed = conversation.legs.get(1).map(|leg| leg.phone.began);
     conversation.has(Feature::Emergency)
-        && answered.is_some_and(|at| cx.effects.any_unavailable(conversation.began, at))
+        && answered
+            .or(routed)
+            .is_some_and(|at| cx.effects.any_unavailable(conversation.began, at))
 }
 
 fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Option<CarrierLeg> {
