@@ -89,7 +89,7 @@ impl ClientInvite {
         let (Some(withheld), Some(bytes)) = (&mut self.withheld, self.client.invite()) else {
             return;
         };
-        if withheld.is_cancelled {
+        if withheld.is_cancelled || cx.has_ended() {
             return;
         }
         if cx.context().status.may_send_from(self.flow.local) {

@@ -89,6 +89,9 @@ impl Dialogs {
             let Some(local) = cx.new_local(side, leg.flow) else {
                 continue;
             };
+            if is_mute_own_address(cx, Flow { local, ..leg.flow }) {
+                continue;
+            }
             let before = std::mem::replace(&mut leg.flow.local, local);
             leg.flow.connection = 0;
             for sent in self.exchanges.all_sent() {
@@ -229,6 +232,17 @@ impl Leg {
             self.flow = flow;
         }
     }
+}
+
+/// Whether a flow begins at this node's own address, from which only emergency calls send now. A request would wait
+/// there for the lease, with which the address of its registration serves again.
+fn is_mute_own_address(cx: &CallContext, flow: Flow) -> bool {
+    let status = &cx.context().status;
+    !cx.is_emergency()
+        && !status.may_send_from(flow.local)
+        && status
+            .own_home()
+            .is_some_and(|own| own.has_socket(flow.transport, flow.local))
 }
 
 impl SentRequest {
