@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tests::ladder::{Ladder, Leg, Peer};
+use tests::ladder::{Ladder, Leg, Peer, node_sip};
 
 const NUMBER: &str = "+31201234567";
 /// `account:1` is not registered.
@@ -167,6 +167,32 @@ fn max_wait_ends_while_an_agent_rings() {
     first.is_called().responds(180).within(4).receives("CANCEL");
     overflow.is_called().responds(200).receives("ACK");
     second.is_not_called();
+}
+
+#[test]
+fn an_overflow_rings_again_when_the_calls_address_is_lost() {
+    let ladder = cluster(&format!(
+        "queue = {{ {AGENTS}, max_wait = '3s', overflow = 'sip:192.0.2.3' }}"
+    ));
+    let [first, _second] = agents(&ladder);
+    let overflow = ladder.udp("192.0.2.3");
+    let node = ladder.idle_node();
+    let caller = call(ladder.udp("198.51.100.1").to((node_sip(node), 5060)));
+    first.is_called().responds(180).within(4).receives("CANCEL");
+    overflow.is_called().responds(180);
+    ladder.wait(Duration::from_millis(300));
+    ladder.kill(node);
+    caller
+        .within(3)
+        .receives("INVITE")
+        .responds(200)
+        .receives("ACK");
+    first.is_not_called();
+    overflow
+        .is_called()
+        .responds(200)
+        .receives("ACK")
+        .talks_with(caller);
 }
 
 #[test]
