@@ -26,33 +26,33 @@ pub struct KnownFailure {
 /// Every known failure.
 pub const ALL: &[KnownFailure] = &[];
 
-/// The entry whose invariant and text a violation has, whatever the faults were.
-pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
-    candidates(violation).next()
+impl KnownFailure {
+    /// Whether a violation has its invariant, texts and circumstances.
+    fn describes(&self, violation: &Violation) -> bool {
+        let bracketed = violation
+            .found
+            .split('[')
+            .skip(1)
+            .filter_map(|rest| Some(rest.split_once(']')?.0));
+        let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
+        let is_own_number = |word| self.invariant.split(' ').any(|number| number == word);
+        let has_word = |part: &&str| part.split('|').any(|word| words.contains(&word));
+        let has_text = |part: &&str| part.split('|').any(|text| violation.found.contains(text));
+        violation.clause.split(' ').any(is_own_number)
+            && self.circumstances.iter().all(has_word)
+            && self.texts.iter().all(has_text)
+    }
+
+    /// The same, in a run where these faults took effect.
+    fn explains(&self, violation: &Violation, effects: &[(Kind, u64)]) -> bool {
+        let has_fault = effects.iter().any(|(kind, _)| self.faults.contains(kind));
+        self.describes(violation) && (self.faults.is_empty() || has_fault)
+    }
 }
 
-/// All such entries.
-fn candidates(violation: &Violation) -> impl Iterator<Item = &'static KnownFailure> {
-    let bracketed = violation
-        .found
-        .split('[')
-        .skip(1)
-        .filter_map(|rest| Some(rest.split_once(']')?.0));
-    let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
-    ALL.iter().filter(move |known| {
-        violation
-            .clause
-            .split(' ')
-            .any(|word| known.invariant.split(' ').any(|number| number == word))
-            && known
-                .circumstances
-                .iter()
-                .all(|part| part.split('|').any(|word| words.contains(&word)))
-            && known
-                .texts
-                .iter()
-                .all(|part| part.split('|').any(|text| violation.found.contains(text)))
-    })
+/// The entry whose invariant and text a violation has, whatever the faults were.
+pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
+    ALL.iter().find(|known| known.describes(violation))
 }
 
 /// The entry that explains a violation, in a run where these faults took effect.
@@ -60,9 +60,7 @@ pub(crate) fn find(
     violation: &Violation,
     effects: &[(Kind, u64)],
 ) -> Option<&'static KnownFailure> {
-    candidates(violation).find(|known| {
-        known.faults.is_empty() || effects.iter().any(|(kind, _)| known.faults.contains(kind))
-    })
+    ALL.iter().find(|known| known.explains(violation, effects))
 }
 
 #[cfg(test)]
@@ -73,50 +71,28 @@ mod tests {
 
     #[test]
     fn a_violation_is_known_only_with_the_invariant_the_text_and_the_fault() {
-        for known in ALL {
-            let circumstances = known.circumstances.join(" ").replace('|', " ");
+        let known = KnownFailure {
+            name: "example",
+            plans: &[],
+            invariant: "I-8 I-44",
+            texts: &["no BYE|no ACK"],
+            circumstances: &["held"],
+            faults: &[Kind::Crash],
+        };
+        let check = |clause, found: &str, fault| {
             let violation = Violation {
                 at: Instant::ZERO,
                 step: 1,
-                clause: known.invariant,
-                found: format!("{} [{circumstances}]", known.texts.join(" ")),
+                clause,
+                found: found.to_owned(),
             };
-            let effects: Vec<_> = known.faults.iter().map(|kind| (*kind, 1)).collect();
-            assert_eq!(find(&violation, &effects), Some(known));
-            assert_eq!(find(&violation, &[]).is_some(), known.faults.is_empty());
-            assert_eq!(
-                find(
-                    &Violation {
-                        clause: "I-500",
-                        ..violation.clone()
-                    },
-                    &effects
-                ),
-                None
-            );
-            let found = format!("{} [] {circumstances}", known.texts.join(" "));
-            assert_eq!(
-                find(
-                    &Violation {
-                        found,
-                        ..violation.clone()
-                    },
-                    &effects
-                )
-                .is_some(),
-                circumstances.is_empty()
-            );
-            assert_eq!(
-                find(
-                    &Violation {
-                        found: known.texts[1..].join(" "),
-                        ..violation
-                    },
-                    &effects
-                ),
-                None
-            );
-        }
+            known.explains(&violation, &[(fault, 1)])
+        };
+        assert!(check("I-44 ends", "no ACK [direct held]", Kind::Crash));
+        assert!(!check("I-4 ends", "no ACK [held]", Kind::Crash));
+        assert!(!check("I-44 ends", "no 200 [held]", Kind::Crash));
+        assert!(!check("I-44 ends", "no ACK [] held", Kind::Crash));
+        assert!(!check("I-44 ends", "no ACK [held]", Kind::Isolation));
     }
 
     #[test]
