@@ -45,9 +45,13 @@ pub struct Agent {
     callees: Vec<Option<Slot<Callee>>>,
     /// Callees by their INVITE's Call-ID and branch.
     invites: BTreeMap<(String, String), u32>,
+    /// The keys that have last left `invites`. A CANCEL of one is late, but no stray.
+    forgotten: VecDeque<(String, String)>,
     timers: BinaryHeap<Reverse<(Instant, CallRef)>>,
     outputs: VecDeque<Output>,
 }
+
+const FORGOTTEN_MAX: usize = 1024;
 
 struct Slot<M> {
     machine: Box<M>,
@@ -66,6 +70,7 @@ impl Agent {
             callers: Vec::new(),
             callees: Vec::new(),
             invites: BTreeMap::new(),
+            forgotten: VecDeque::new(),
             timers: BinaryHeap::new(),
             outputs: VecDeque::new(),
         }
@@ -274,6 +279,10 @@ impl Agent {
                 let bytes = respond(message, 200, "options", Some(&contact), None);
                 self.outputs.push_back(Output::Send { flow, bytes });
             }
+            Method::Cancel if self.forgotten.contains(&key) => {
+                let bytes = respond(message, 481, "none", None, None);
+                self.outputs.push_back(Output::Send { flow, bytes });
+            }
             _ => self.stray(message, flow),
         }
         None
@@ -351,8 +360,12 @@ impl Agent {
                     && let Some(slot) = entry.take_if(|slot| slot.machine.is_terminated())
                 {
                     let (branch, call_id) = slot.machine.key();
-                    self.invites
-                        .remove(&(call_id.to_owned(), branch.to_owned()));
+                    let key = (call_id.to_owned(), branch.to_owned());
+                    self.invites.remove(&key);
+                    if self.forgotten.len() == FORGOTTEN_MAX {
+                        self.forgotten.pop_front();
+                    }
+                    self.forgotten.push_back(key);
                 }
             }
         }
