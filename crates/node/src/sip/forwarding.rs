@@ -37,6 +37,8 @@ const UNSENT: u8 = 3;
 const CLOSED: u8 = 4;
 /// As `SEND`, over the connection that the message's call has used, even if the peer has opened that under TLS.
 const SEND_REUSING: u8 = 5;
+/// As `SEND`, to the source of a registration. Nothing listens there, so without its connection it fails at once.
+const SEND_INBOUND: u8 = 6;
 const HEAD: usize = 2 + 2 * ADDRESS;
 
 /// Forwards messages between nodes.
@@ -295,9 +297,12 @@ impl Forwarding {
     /// Has another node send a message. Returns whether there is a link to it.
     pub(crate) fn send_via(&self, node: NodeId, flow: &Flow, bytes: &Bytes) -> bool {
         let cluster = &self.site.cluster;
-        let reuses = flow.connection == Flow::REUSED
-            && cluster.read(|state| state.version().shares_sockets());
-        let kind = if reuses { SEND_REUSING } else { SEND };
+        let has_kinds = || cluster.read(|state| state.version().shares_sockets());
+        let kind = match flow.connection {
+            Flow::REUSED if has_kinds() => SEND_REUSING,
+            Flow::INBOUND if has_kinds() => SEND_INBOUND,
+            _ => SEND,
+        };
         cluster.forward(node, frame(kind, flow, bytes))
     }
 
@@ -334,6 +339,10 @@ impl Forwarding {
         // A frame names no connection.
         let flow = match self.registered_connection(&flow) {
             Some((_, registered)) if registered.local == flow.local => registered,
+            _ if kind == SEND_INBOUND => Flow {
+                connection: Flow::INBOUND,
+                ..flow
+            },
             _ if kind == SEND_REUSING => Flow {
                 connection: Flow::REUSED,
                 ..flow
@@ -345,7 +354,7 @@ impl Forwarding {
             },
         };
         Some(match kind {
-            SEND | SEND_REUSING => Forwarded::Send(flow, message),
+            SEND | SEND_REUSING | SEND_INBOUND => Forwarded::Send(flow, message),
             UNSENT => Forwarded::Unsent(flow, message),
             CLOSED => Forwarded::Closed(flow, CallId(u64::from_be_bytes(*message.first_chunk()?))),
             _ => {
@@ -412,7 +421,7 @@ fn read(bytes: &[u8]) -> Option<(u8, Flow, &[u8])> {
         remote: read_address(remote)?,
         connection: 0,
     };
-    [RECEIVED, SEND, UNSENT, CLOSED, SEND_REUSING]
+    [RECEIVED, SEND, UNSENT, CLOSED, SEND_REUSING, SEND_INBOUND]
         .contains(kind)
         .then_some((*kind, flow, message))
 }
