@@ -41,6 +41,10 @@ struct Series {
     may_have_wrong_password: bool,
     /// Whether any attempt got a 200.
     was_granted: bool,
+    /// Whether the Contact of the last REGISTER names another address than its source.
+    has_other_contact: bool,
+    /// Whether a REGISTER has followed a 200 at once, to replace such a Contact.
+    has_moved_contact: bool,
     /// The first send time of each REGISTER that does not answer a challenge.
     sent_at: Vec<Instant>,
     /// The number of those since the last 200.
@@ -71,6 +75,8 @@ impl OneRegistrant {
                 is_at_first: true,
                 may_have_wrong_password: false,
                 was_granted: false,
+                has_other_contact: false,
+                has_moved_contact: false,
                 sent_at: vec![at],
                 failed_attempts: 1,
             };
@@ -102,15 +108,28 @@ impl OneRegistrant {
         let before = series.sent_at.last().copied().unwrap_or_default();
         let waited = at.since(before);
         let least = retry_interval_min(series.failed_attempts);
+        // When a floating address is accepted again, the Contact returns to it without a pause. That happens once.
+        let moves_contact =
+            series.failed_attempts == 0 && series.has_other_contact && !series.has_moved_contact;
+        series.has_moved_contact |= moves_contact;
         series.sent_at.push(at);
         series.failed_attempts += u32::from(!is_fallback);
-        if waited < least && !is_fallback {
+        if waited < least && !is_fallback && !moves_contact {
             let failed_attempts = series.failed_attempts - 1;
             return Some(format!(
                 "{user}: node {node} asks again after {waited:?}, {failed_attempts} times in vain"
             ));
         }
         account.check_rate(at)
+    }
+
+    /// Records the Contact of an account's newest REGISTER.
+    fn record_contact(&mut self, user: &str, source: IpAddr, contact: &str) {
+        if let Some(account) = self.accounts.get_mut(user)
+            && let Some(series) = account.series.last_mut()
+        {
+            series.has_other_contact = !contact.contains(&format!("@{source}:"));
+        }
     }
 
     /// Records a registration that the registrar granted.
@@ -168,13 +187,17 @@ impl Invariant for OneRegistrant {
                     .split_once('@')?
                     .0;
                 let has_credentials = header(sent.bytes, "Authorization").is_some();
-                self.check_register(
+                let found = self.check_register(
                     sent.at,
                     (sent.process.node(), sent.from.ip()),
                     &message,
                     user,
                     has_credentials,
-                )
+                );
+                if let Some(contact) = header(sent.bytes, "Contact") {
+                    self.record_contact(user, sent.from.ip(), contact);
+                }
+                found
             }
             Start::Response(200) if sent.from == accounts::at() => {
                 self.record_grant(&message);
@@ -357,6 +380,24 @@ mod tests {
 
     fn at(ms: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn i23_only_one_register_that_moves_the_contact_may_follow_a_200_at_once() {
+        for (contact, expected) in [
+            ("<sip:u@127.0.0.1:5060>", [true, true]),
+            ("<sip:u@10.0.0.3:5060>", [false, true]),
+        ] {
+            let mut one = OneRegistrant::default();
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false);
+            let found = [2, 3].map(|cseq| {
+                one.record_contact("u", SOURCE, contact);
+                one.record_grant(&message("a", cseq - 1));
+                one.check_register(at(30), (1, SOURCE), &message("a", cseq), "u", false)
+                    .is_some()
+            });
+            assert_eq!(found, expected, "{contact}");
+        }
     }
 
     #[test]
