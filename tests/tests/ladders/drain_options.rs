@@ -153,8 +153,8 @@ fn a_single_home_can_wait_longer_but_not_divert() {
 }
 
 #[test]
-fn a_cluster_with_an_older_node_drains_only_without_options() {
-    let ladder = Ladder::with_versions(1, RESOURCES, [17, 17, 16]);
+fn a_cluster_of_version_16_drains_only_without_options() {
+    let ladder = Ladder::with_versions(1, RESOURCES, [16; 3]);
     assert_eq!(drain(&ladder, 1, "?ringing_wait_s=20"), 409);
     assert_eq!(drain(&ladder, 1, ""), 200);
 }

@@ -32,7 +32,9 @@ fn t20_a_node_joins_takes_its_share_and_is_removed_completely() {
     let (code, words) = cluster.order(2, &["remove", "4"]);
     assert_eq!(code, 1, "{words}");
     assert!(words.contains("banyan node drain 4"), "{words}");
-    cluster.ordered(2, &["drain", "4"]);
+    let (_, words) = cluster.order(2, &["drain", "4", "--ringing-wait", "601"]);
+    assert!(words.contains("at most 600 s"), "{words}");
+    cluster.ordered(2, &["drain", "4", "--divert", "--ringing-wait", "30"]);
     assert_eq!(cluster.row(1, 4)["state"], "drained");
     wait::until("it is not ready", || !cluster.node(4).ready());
     cluster.ordered(3, &["remove", "4"]);
