@@ -49,6 +49,36 @@ async fn a_call_whose_actor_panics_is_rebuilt_and_answers_a_bye() {
 }
 
 #[tokio::test]
+async fn an_ended_call_whose_actor_panics_still_sends_its_bye() {
+    let bench = Bench::start().await;
+    let dialog = bench.answered("closing").await;
+    let has_row = || {
+        bench
+            .node
+            .parts
+            .site
+            .cluster
+            .closing()
+            .get(dialog.call)
+            .is_some()
+    };
+    bench.resend_bye(&dialog).await;
+    bench.callee.expect("BYE ").await;
+    bench.until("the end is committed", has_row).await;
+
+    let before = bench.actor(dialog.call).expect("its BYE is unanswered");
+    assert!(bench.node.parts.calls.send(dialog.call, Msg::Panic));
+    let is_replaced = || {
+        bench
+            .actor(dialog.call)
+            .is_some_and(|actor| actor != before)
+    };
+    bench.until("the call has another actor", is_replaced).await;
+    bench.callee.expect("BYE ").await;
+    assert_eq!(bench.node.cluster().read(cluster::State::cdrs_made), 1);
+}
+
+#[tokio::test]
 async fn a_call_whose_actor_panics_twice_is_released_with_a_record() {
     let bench = Bench::start().await;
     let dialog = bench.answered("failing").await;
