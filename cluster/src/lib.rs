@@ -40,6 +40,7 @@ pub use model::certificate::{CertificateExpired, CertificateNote, SharedCertific
 pub use model::connections::{Connection, ConnectionUpdate};
 pub use model::health::{Down, ProbeAssignment, Turn, Turned};
 pub use model::home::{FloatingHome, HomeKind};
+pub use model::join_token::{JoinClaim, JoinOrder, JoinToken};
 pub use model::outbound_registration::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };
@@ -73,8 +74,8 @@ pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
 pub use seams::Seams;
 pub use services::lease_service::LeaseStatus;
 pub use state::{
-    Calendar, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures, QueueHistory,
-    QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
+    Calendar, ClaimError, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures,
+    QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
 };
 
 pub use state::{Placement, Prompt, Prompts};

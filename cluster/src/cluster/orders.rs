@@ -163,6 +163,11 @@ impl Cluster {
         self.change_access(AccessOrder::Withdraw(token)).await
     }
 
+    /// Changes the join tokens. `None` if this process was fenced off meanwhile.
+    pub async fn change_join_tokens(&self, order: crate::JoinOrder) -> Option<Result<(), Refused>> {
+        self.change_access(AccessOrder::Join(Box::new(order))).await
+    }
+
     /// Grants a right, or withdraws it. `None` if this process was fenced off meanwhile.
     pub async fn set_right(
         &self,

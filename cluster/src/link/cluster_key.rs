@@ -46,6 +46,11 @@ impl ClusterKey {
         })
     }
 
+    /// The file of this secret, for another node.
+    pub fn to_file(&self) -> Vec<u8> {
+        [&self.secret[..], &b"\n"[..]].concat()
+    }
+
     /// The file of a new secret that has the same call key.
     pub fn successor(&self, random: &[u8; 32]) -> String {
         format!(

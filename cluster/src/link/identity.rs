@@ -101,6 +101,14 @@ pub(super) struct Credentials {
 }
 
 impl Identity {
+    /// Checks that a node could start with this identity.
+    ///
+    /// # Errors
+    /// It could not.
+    pub fn check(&self, node: u64) -> Result<(), IdentityError> {
+        self.credentials(node).map(drop)
+    }
+
     pub(super) fn credentials(&self, node: u64) -> Result<Credentials, IdentityError> {
         let (chain, key, ca) = match self {
             Identity::Key(keys) => {
@@ -146,7 +154,7 @@ pub(super) type Material = (
 
 /// Issues a certificate for this process from the CA derived from the secret.
 pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, IdentityError> {
-    let authority = authority_key(secret)?;
+    let authority = ed25519_key(&secret.derive(b"authority ed25519"))?;
     let mut params = CertificateParams::new(Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.distinguished_name = DistinguishedName::new();
@@ -167,10 +175,10 @@ pub(super) fn issue(secret: &ClusterKey, node: u64) -> Result<Material, Identity
     Ok((vec![own], key, vec![ca]))
 }
 
-/// The key of a secret's CA (RFC 8410 §7: the seed in PKCS #8).
-fn authority_key(secret: &ClusterKey) -> Result<KeyPair, IdentityError> {
+/// The key of a seed (RFC 8410 §7: the seed in PKCS #8).
+pub(super) fn ed25519_key(seed: &[u8; 32]) -> Result<KeyPair, IdentityError> {
     let mut der = ED25519_PKCS8_HEAD.to_vec();
-    der.extend_from_slice(&secret.derive(b"authority ed25519"));
+    der.extend_from_slice(seed);
     let der = PrivatePkcs8KeyDer::from(der);
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(
         &der,
@@ -178,7 +186,7 @@ fn authority_key(secret: &ClusterKey) -> Result<KeyPair, IdentityError> {
     )?)
 }
 
-fn read(files: &Certificates) -> Result<Material, IdentityError> {
+pub(super) fn read(files: &Certificates) -> Result<Material, IdentityError> {
     let all = |pem: &[u8]| -> Result<Vec<CertificateDer<'static>>, rustls::pki_types::pem::Error> {
         let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
         if found.is_empty() {

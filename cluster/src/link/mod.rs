@@ -12,6 +12,7 @@ mod death_notice;
 mod dialer;
 mod frame;
 mod identity;
+pub mod join_tls;
 mod lane;
 mod refusal;
 mod table;

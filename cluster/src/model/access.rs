@@ -142,6 +142,8 @@ pub enum AccessOrder {
     AuditDurable(u64),
     /// Appends entries with the ids of their tenants. Since version 17.
     NoteFor(Vec<(Deed, Attribution)>),
+    /// Changes the join tokens. Since version 17.
+    Join(Box<super::join_token::JoinOrder>),
 }
 
 /// A conditional change of resources: it applies only if their version is still the one that the client read.

@@ -8,6 +8,7 @@ pub(crate) mod certificate;
 pub(crate) mod connections;
 pub(crate) mod health;
 pub(crate) mod home;
+pub(crate) mod join_token;
 pub(crate) mod outbound_registration;
 pub(crate) mod prompt;
 pub(crate) mod quality;

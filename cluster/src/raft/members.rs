@@ -175,12 +175,26 @@ impl Raft {
         }
     }
 
+    /// The members that may vote. One that a join token has admitted waits until three nodes run: two voters would fail
+    /// with either of them, such as a newcomer whose set-up is abandoned.
+    fn candidates(&self) -> Vec<Member> {
+        let mut members = self.members();
+        self.replica.read(|state| {
+            let runs = |member: &&Member| state.node(member.node).is_some_and(|node| node.alive);
+            if members.iter().filter(runs).count() < 3 {
+                let reserved = state.join_tokens().reserved();
+                members.retain(|member| member.is_voter || !reserved.contains_key(&member.node));
+            }
+        });
+        members
+    }
+
     /// Changes the voters if this node leads and a different set should vote.
     pub(crate) async fn adjust_voters(&self) {
         if self.group.leader().0 != Leader::Me || self.is_joint_config() {
             return;
         }
-        let members = self.members();
+        let members = self.candidates();
         let now = self.replica.time();
         let wanted = self
             .replica
@@ -292,6 +306,13 @@ impl Raft {
                     .await
                     .map_err(to_change_error)?;
                 self.await_learner(node, known(node).is_none()).await?;
+                // `adjust_voters` promotes these, two at once if there is only one voter.
+                if self
+                    .replica
+                    .read(|state| state.join_tokens().reserved().contains_key(&node))
+                {
+                    return Ok(());
+                }
                 // Count again: another node may have become a voter while this one caught up.
                 let voters = self
                     .members()

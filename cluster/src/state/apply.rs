@@ -217,6 +217,7 @@ impl State {
                 }
                 self.rights.follow(&self.tokens, &self.users);
             }
+            AccessOrder::Join(order) => self.join_tokens.apply(order)?,
             AccessOrder::SetRight(principal, right, is_granted) => {
                 self.rights.set(
                     (principal.clone(), *right),

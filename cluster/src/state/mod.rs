@@ -24,6 +24,7 @@ mod emergency_callers;
 mod health;
 mod homes;
 mod invites;
+mod join_tokens;
 mod live;
 mod nodes;
 mod nonce_uses;
@@ -84,6 +85,7 @@ pub use calendar::Calendar;
 pub use call_counts::LiveCallCounts;
 pub use closing::ClosingCalls;
 pub use invites::Placement;
+pub use join_tokens::{ClaimError, JoinTokens};
 pub use live::{LiveCall, LiveCalls};
 pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
@@ -130,6 +132,7 @@ pub struct State {
     former_owners: owners::FormerOwners,
     billing: billing::Billing,
     tokens: tokens::Tokens,
+    join_tokens: JoinTokens,
     audit: audit::AuditLog,
     certificate: certificate::Certificate,
     prompts: Prompts,
@@ -422,6 +425,11 @@ impl State {
         &self.queue_history
     }
 
+    /// The join tokens, and the node ids that they have reserved.
+    pub fn join_tokens(&self) -> &JoinTokens {
+        &self.join_tokens
+    }
+
     /// Whether this exact INVITE was already admitted or refused.
     pub fn has_decided(&self, key: &InviteKey) -> bool {
         self.known(key)
@@ -603,6 +611,7 @@ impl State {
             self.sinks.digest(),
             self.balances.digest(),
             self.tokens.digest(),
+            self.join_tokens.digest(),
             self.audit.digest(),
             self.numbering.digest(),
             self.certificate.digest(),

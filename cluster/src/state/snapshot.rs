@@ -119,6 +119,8 @@ enum Section {
     /// Since version 17, as is the next.
     Skipped(crate::Sequence, crate::Skipped),
     Closing(Arc<record::Closing>),
+    /// Since version 17.
+    JoinTokens(Box<super::JoinTokens>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -203,6 +205,7 @@ impl SectionReader {
             Section::FormerOwners(call, former) => state.former_owners.put(call, former),
             Section::Calendar(calendar) => state.calendar = *calendar,
             Section::Skipped(sequence, skipped) => state.numbering.of_mut(sequence).merge(&skipped),
+            Section::JoinTokens(table) => state.join_tokens = *table,
             Section::User(row) => state.users.put(row),
             Section::Right(principal, right) => state.rights.put((principal, right)),
             Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
@@ -365,6 +368,7 @@ impl State {
         let pins = take(&mut self.pins).into_rows();
         let access = access::Access::of(&self.tokens, &self.audit);
         let certificate = Some(take(&mut self.certificate)).filter(|table| !table.is_empty());
+        let join_tokens = Some(take(&mut self.join_tokens)).filter(|table| !table.all().is_empty());
         let rights = take(&mut self.rights).into_rows();
         let emergency_callers = take(&mut self.emergency_callers).into_rows();
         let connections = take(&mut self.connections).into_rows();
@@ -399,6 +403,7 @@ impl State {
             .chain(deleted_parties.map(|(call, parties)| Section::DeletedParties(call, parties)))
             .chain(former_tenants.map(Section::FormerTenant))
             .chain(former_owners.map(|(call, former)| Section::FormerOwners(call, former)))
+            .chain(join_tokens.map(Box::new).map(Section::JoinTokens))
             .chain(calendar.map(Box::new).map(Section::Calendar))
             .chain(skipped.map(|(sequence, skipped)| Section::Skipped(sequence, skipped)))
             .chain(take(&mut self.closing).into_rows().map(Section::Closing))
