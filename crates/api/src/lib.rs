@@ -23,6 +23,7 @@ mod trunks;
 mod uploads;
 mod view;
 
+pub use nodes::invitation::Invitation;
 pub use server::https::{HandshakeFailure, Https};
 pub use server::in_memory::InMemory;
 pub use server::{BACKUP_MAX, BODY_MAX, Bound, Options, ServeError, Server, bind};

@@ -292,7 +292,7 @@ pub(crate) fn parse_role(text: &str) -> Result<Role, Problem> {
     })
 }
 
-fn parse_expiry(text: &str, now: WallTime) -> Result<WallTime, Problem> {
+pub(crate) fn parse_expiry(text: &str, now: WallTime) -> Result<WallTime, Problem> {
     let span = trunk::span::parse(text).and_then(|span| i64::try_from(span.as_millis()).ok());
     if let Some(span) = span {
         return Ok(WallTime(now.0.saturating_add(span)));

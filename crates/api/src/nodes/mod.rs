@@ -4,6 +4,8 @@ pub(crate) mod backup;
 pub(crate) mod certificates;
 mod homes;
 pub(crate) mod hooks;
+pub(crate) mod invitation;
+mod join_tokens;
 pub(crate) mod keys;
 mod members;
 mod record_backup;

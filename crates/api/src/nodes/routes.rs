@@ -4,7 +4,7 @@ use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 use utoipa::PartialSchema as _;
 
-use super::{backup, certificates, homes, members, record_backup, status};
+use super::{backup, certificates, homes, join_tokens, members, record_backup, status};
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
 use crate::server::BACKUP_MAX;
@@ -30,6 +30,18 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("drain_node", "moves a node's homes and calls to others"),
         Route::post("/v1/nodes/{name}/resume", Cluster(Operate), members::resume)
             .named("resume_node", "lets a drained node take homes again"),
+        Route::get("/v1/join-tokens", Cluster(Admin), join_tokens::list)
+            .named("list_join_tokens", "the join tokens, without their secrets"),
+        Route::post("/v1/join-tokens", Cluster(Admin), join_tokens::create).named(
+            "create_join_token",
+            "makes a join token, which is shown once",
+        ),
+        Route::delete(
+            "/v1/join-tokens/{name}",
+            Cluster(Admin),
+            join_tokens::revoke,
+        )
+        .named("revoke_join_token", "revokes a join token"),
         Route::get("/v1/homes", Cluster(Read), homes::list)
             .named("list_homes", "the homes and their holders")
             .ignores_unknown_parameters(),
