@@ -473,6 +473,7 @@ impl Call {
         let is_cancelled = self.is_cancelled();
         let Call {
             cx,
+            media,
             dialogs,
             dialer: Some(dialer),
             ..
@@ -484,6 +485,9 @@ impl Call {
             // Too late: it was given up for another target, or the call is over. ACK and BYE follow the commit.
             attempt if attempt.is_none() || cx.has_ended() => {
                 dialer.fail(cx, Some(Box::new(ok)));
+                if let Some(dismissal) = dialer.dismissal(cx, media, dialogs) {
+                    dialogs.dismissals().record(cx, dismissal);
+                }
                 return;
             }
             _ if !dialer.is_calling(cx) => return,

@@ -50,6 +50,13 @@ impl Dismissals {
         true
     }
 
+    /// Adds and proposes a request that is sent when its attempt is left.
+    pub fn record(&mut self, cx: &mut CallContext, stored: Dismissal) {
+        if self.add(cx, stored) {
+            self.propose(cx, Waiting::Lazy);
+        }
+    }
+
     /// Adds the CANCEL of a predecessor's INVITE, and sends it.
     pub(super) fn cancel_inherited(&mut self, cx: &mut CallContext, stored: Dismissal) {
         if self.add(cx, stored) {
@@ -140,6 +147,8 @@ impl Entry {
         }
         match (of.method, &mut self.cancel) {
             (Method::Invite, _) if of.status >= 200 => return false,
+            // The callee has stopped ringing, or repeats its 2xx.
+            (Method::Cancel, _) if of.status == 200 => return false,
             // The CANCEL may have overtaken the INVITE.
             (Method::Invite, Some(cancel)) if cancel.is_final() => self.start_cancel(cx),
             (Method::Cancel, Some(cancel)) => {

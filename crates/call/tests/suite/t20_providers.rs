@@ -33,7 +33,7 @@ fn fl2_a_call_that_the_service_cannot_take_goes_to_the_queue_unnoticed() {
         if failure == "silence" {
             w.after(Duration::from_secs(5));
             w.take("INVITE sip:+31301111111");
-            w.commit();
+            w.commit_all();
         } else {
             w.receive(CALLEE, &response(&first, failure, "b1", "", ""));
             w.commit();
@@ -563,7 +563,7 @@ fn ps16_a_silent_redirect_server_leads_to_the_failover_target() {
     let first = invited(&mut w);
     w.after(Duration::from_secs(5));
     w.take("INVITE sip:+31301111111");
-    w.commit();
+    w.commit_all();
     second_invite(&mut w);
     // It redirects after all, and is too late.
     w.receive(

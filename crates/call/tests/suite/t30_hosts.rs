@@ -73,6 +73,7 @@ fn fr30_a_silent_host_is_skipped_and_one_that_responded_is_not() {
             w.expect_silence();
             continue;
         }
+        w.commit(); // The CANCEL that a successor would owe.
         w.commit();
         located(&mut w, &[CALLEE, B]);
         w.expect(B, "INVITE");

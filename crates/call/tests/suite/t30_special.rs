@@ -83,6 +83,7 @@ fn a_fork_that_answers_while_another_rang_brings_its_own_tag_and_media() {
     );
     // The first fork answers too late: ACK and BYE, in its own dialog (I-15). The winner receives nothing.
     w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
     assert!(w.expect(CALLEE, "ACK").get("To").ends_with(";tag=b1"));
     let bye = w.expect(CALLEE, "BYE");
     assert_eq!(
@@ -367,6 +368,7 @@ fn fr20_a_422_to_a_relayed_request_is_retried_and_not_passed_back() {
         ),
     );
     w.expect(CALLEE, "ACK");
+    w.commit_all();
     w.expect(CALLER, "SIP/2.0 422");
     w.expect_silence();
 }

@@ -694,6 +694,7 @@ fn a_late_2xx_to_the_lost_home_gets_ack_and_bye() {
         CALLEE,
         &response(&invite, "200 OK", "b1", CONTACT, ANSWER),
     );
+    w.commit_all();
     assert_eq!(w.expect(CALLEE, "ACK").get("CSeq"), "1 ACK");
     w.expect(CALLEE, "BYE");
     w.expect_silence();

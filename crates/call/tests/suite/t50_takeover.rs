@@ -288,6 +288,7 @@ fn a_successor_sends_ack_and_bye_to_a_late_fork() {
     w.take_over();
     w.commit_all();
     w.receive(CALLEE, &response(&invite, "200 OK", "b9", CONTACT, ANSWER));
+    w.commit_all();
     assert!(w.expect(CALLEE, "ACK").get("To").ends_with("tag=b9"));
     assert!(w.expect(CALLEE, "BYE").get("To").ends_with("tag=b9"));
 }
@@ -303,6 +304,7 @@ fn a_successor_answers_the_offer_of_a_fork_that_it_ends() {
     w.commit_all();
     w.sent.clear();
     w.receive(CALLEE, &response(&invite, "200 OK", "b9", CONTACT, ANSWER));
+    w.commit_all();
     assert!(w.expect(CALLEE, "ACK").body().contains("m=audio 0 "));
     w.expect(CALLEE, "BYE");
 }

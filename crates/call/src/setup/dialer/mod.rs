@@ -479,9 +479,8 @@ impl Dialer {
     pub fn propose_cancel(&self, cx: &mut CallContext, media: &Media, dialogs: &mut Dialogs) {
         if let Some(dismissal) = self.dismissal(cx, media, dialogs)
             && dismissal.ack.is_none()
-            && dialogs.dismissals().add(cx, dismissal)
         {
-            dialogs.dismissals().propose(cx, Waiting::Lazy);
+            dialogs.dismissals().record(cx, dismissal);
         }
     }
 
