@@ -55,6 +55,11 @@ impl Answer2xx {
         self.message.is_none()
     }
 
+    /// The 2xx, while it is being repeated.
+    pub fn message(&self) -> Option<&Bytes> {
+        self.message.as_ref()
+    }
+
     fn end(&mut self, outcome: Output) {
         self.message = None;
         self.deadlines.clear_all();

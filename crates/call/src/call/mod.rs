@@ -652,6 +652,13 @@ impl Call {
             &mut self.cx,
             self.dialogs.exchanges().requests().chain(of_transfers),
         );
+        if let Some(ok) = self
+            .invitation
+            .as_deref()
+            .and_then(Invitation::unacknowledged_ok)
+        {
+            self.dialogs.send_ok_before_probes(&mut self.cx, ok);
+        }
         let has_requests = self.dialogs.settle(&mut self.cx);
         let has_invites = self.abandoned.settle();
         let is_busy = || {

@@ -191,8 +191,12 @@ impl Dialogs {
 
     /// Sends an in-dialog OPTIONS, to find out whether a peer is still there.
     pub(super) fn probe_peer(&mut self, cx: &mut CallContext, side: Side) {
-        // A caller that has missed its 200 would respond with 481. The copies of that 200 are its probe.
-        if side == Side::Ingress && self.awaits_ack() && !self.has_rung {
+        // A caller that has missed its 200 would respond with 481. Only a stream keeps a copy of that ahead.
+        let is_stream = self
+            .legs
+            .get(side)
+            .is_some_and(|leg| leg.flow.is_reliable());
+        if side == Side::Ingress && self.awaits_ack() && !self.has_rung && !is_stream {
             return;
         }
         let is_reachable = self
@@ -210,6 +214,21 @@ impl Dialogs {
         if !self.queue_if_blocked(cx, side, || Queued::Presence) {
             self.send_own(cx, side, Method::Options, Vec::new(), None);
             self.replenish_cseqs(cx, side);
+        }
+    }
+
+    /// Puts the caller's unacknowledged 200 before each OPTIONS among the outputs, unless an 18x has made its dialog.
+    pub fn send_ok_before_probes(&self, cx: &mut CallContext, ok: &Bytes) {
+        if self.has_rung {
+            return;
+        }
+        for sent in self.exchanges.requests() {
+            if sent.side == Side::Ingress
+                && sent.bytes.starts_with(b"OPTIONS ")
+                && cx.position_of_send(&sent.bytes).is_some()
+            {
+                cx.send_before(sent.flow, ok, &sent.bytes);
+            }
         }
     }
 

@@ -290,6 +290,14 @@ impl Invitation {
         false
     }
 
+    /// The 200 that has had no ACK.
+    pub fn unacknowledged_ok(&self) -> Option<&Bytes> {
+        match &self.state {
+            State::Answered(ok) => ok.message(),
+            _ => None,
+        }
+    }
+
     /// The flow for responses.
     pub fn response_flow(&self, profile: &CallProfile) -> Flow {
         profile.response_flow(Side::Ingress, &self.invite.view(), self.flow)

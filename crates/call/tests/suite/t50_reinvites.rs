@@ -112,6 +112,19 @@ fn a_caller_that_may_lack_its_200_is_probed_only_after_an_18x() {
 }
 
 #[test]
+fn on_a_stream_its_probe_follows_a_copy_of_the_200() {
+    let mut w = World::under_tls(&invite(OFFER, ""), |_, _| {});
+    let first = invited(&mut w);
+    w.receive(CALLEE, &response(&first, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    w.take_over();
+    w.sent.clear();
+    w.commit_all();
+    w.expect(CALLER, "SIP/2.0 200");
+    w.expect(CALLER, "OPTIONS");
+}
+
+#[test]
 fn a_successor_acknowledges_an_own_reinvite_on_a_stream() {
     let mut w = World::under_tls(&invite(OFFER, ""), |_, _| {});
     connected(&mut w);
