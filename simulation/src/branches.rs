@@ -86,7 +86,8 @@ impl Branches {
         };
         self.check_applied_once(&stamped.batch);
         let mut applied = stamped.batch.commands.iter().zip(&outcomes);
-        let last = applied.rfind(|(command, _)| !matches!(command, Command::Closed(_)));
+        let last = applied
+            .rfind(|(command, _)| !matches!(command, Command::Closed(_) | Command::Opened(_)));
         // A retransmitted INVITE gets the first one's outcome, and leaves no CDR.
         if let Some((Command::Call { call, .. }, outcome)) = last
             && let Outcome::Call(call::Outcome::Limited(limited)) = outcome
@@ -222,7 +223,8 @@ fn command_name(command: &Command) -> &'static str {
         Command::DeleteResource { .. } => "delete",
         Command::CdrsDurable(_) | Command::AdoptCdrs(..) => "cdrs-durable",
         Command::Tick => "tick",
-        Command::Evict { .. } => "evict",
+        Command::Evict { .. } | Command::EvictWith(_) => "evict",
+        Command::Opened(_) => "opened",
         Command::Leave => "leave",
         Command::Return => "return",
         Command::Yield { .. } => "yield",

@@ -363,6 +363,14 @@ impl Cluster {
         self.shared.replica.time()
     }
 
+    /// Notes for the history of takeovers that this node has begun to receive at a home.
+    pub fn note_opened(&self, home: record::HomeId, epoch: record::Epoch) {
+        let now = self.time();
+        if let Some(report) = self.read(|state| state.takeovers().opening(now, home, epoch)) {
+            self.shared.proposer.note_opened(report);
+        }
+    }
+
     /// Stops sending permanently and proposes `Leave`, so that other nodes take over without waiting for failure
     /// detection. `false` if `Leave` was not committed.
     pub async fn leave(&self) -> bool {

@@ -224,6 +224,7 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
         shared.sync_audit_files(&peers);
         shared.log.retry();
         shared.report_durable_cdrs();
+        shared.proposer.flush_opened(OPENED_WAIT);
         shared.snapshot_if_due().await;
         shared.compact(&mut compaction).await;
     }
@@ -233,6 +234,8 @@ const FAILURE_CHECK: Duration = Duration::from_millis(100);
 pub(super) const UPKEEP: Duration = Duration::from_millis(250);
 /// An unchanged durable index is resent after this many upkeep ticks, because a restarted peer has lost it.
 const REPORT_AGAIN: u32 = 8;
+/// The time for which the report of an opened home waits for a batch of other commands.
+const OPENED_WAIT: Duration = Duration::from_secs(10);
 const CDRS_BESIDE_SHARDS: Duration = Duration::from_secs(1);
 /// The number of unwritten CDRs at which the node stops being ready.
 const CDRS_MAX: usize = 1_000_000;

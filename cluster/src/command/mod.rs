@@ -24,6 +24,7 @@ use crate::model::registration::{Register, Registered};
 use crate::model::shard::{MessageBatch, Order, ShardCommand};
 use crate::model::sink::SinkReport;
 use crate::model::stage::StageOrder;
+use crate::model::takeover::{Eviction, HomeOpened};
 use crate::model::version::APPLY_VERSION;
 use crate::v2::OldRestore;
 
@@ -179,6 +180,10 @@ pub enum Command {
     Closed(Vec<CallId>),
     /// Drains a node until it is resumed, with options for its ringing calls. Since version 17.
     DrainWith(NodeId, DrainOptions),
+    /// `Evict`, with what the history of takeovers needs. Since version 17.
+    EvictWith(Eviction),
+    /// The proposer has begun to receive at a home that it took over. Since version 17.
+    Opened(HomeOpened),
 }
 
 impl Command {
@@ -189,6 +194,7 @@ impl Command {
             | Command::PutResources(_)
             | Command::DeleteResource { .. }
             | Command::Evict { .. }
+            | Command::EvictWith(_)
             | Command::Leave
             | Command::Return
             | Command::Yield { .. }
@@ -221,6 +227,7 @@ impl Command {
             | Command::AdoptCdrs(..)
             | Command::Tick
             | Command::Closed(_)
+            | Command::Opened(_)
             | Command::Register(_)
             | Command::RegistrationUpdate(_)
             | Command::Health(_)

@@ -2,5 +2,6 @@
 
 pub mod detector;
 pub mod fence;
+pub(crate) mod last_frames;
 pub mod lease;
 pub(crate) mod round_trip;

@@ -19,6 +19,7 @@ pub(crate) mod sink;
 pub(crate) mod skipped;
 pub(crate) mod stage;
 pub(crate) mod statement;
+pub(crate) mod takeover;
 pub(crate) mod unpriced;
 pub(crate) mod user;
 pub(crate) mod version;

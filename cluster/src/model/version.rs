@@ -190,6 +190,8 @@ gates! {
         names_reached_limits,
         /// Whether a drain can have options.
         has_drain_options,
+        /// Whether the state has a history of takeovers.
+        records_takeovers,
         /// Whether there can be join tokens.
         has_join_tokens,
         /// Whether a restore skips values of `seq`, and backups have the audit log.

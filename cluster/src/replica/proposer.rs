@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict, has_positional_form};
 use crate::log::{SyncMetrics, SyncSample};
 use crate::model::shard::ShardId;
+use crate::model::takeover::HomeOpened;
 use crate::state::State;
 
 /// The longest that a command may wait to be batched with others.
@@ -97,6 +98,8 @@ struct Stream {
     open: Vec<Command>,
     /// The calls for a `Closed` at the end of the next batch. They start no batch.
     closed: Vec<CallId>,
+    /// The same for `Opened`, each with the time since which it waits.
+    opened: Vec<(Instant, HomeOpened)>,
     asks: Vec<Ask>,
     urgent: bool,
     wanted_by: Instant,
@@ -175,6 +178,7 @@ impl Proposer {
             seq: 0,
             open: Vec::new(),
             closed: Vec::new(),
+            opened: Vec::new(),
             asks: Vec::new(),
             urgent: false,
             wanted_by: Instant::ZERO,
@@ -275,6 +279,21 @@ impl Proposer {
         let calls = std::mem::take(&mut stream.closed);
         drop(stream);
         self.submit(Command::Closed(calls), Urgency::Urgent);
+    }
+
+    /// Reports with the next batch that this node receives at a home.
+    pub(crate) fn note_opened(&self, report: HomeOpened) {
+        let now = self.shared.clock.now();
+        self.lock().opened.push((now, report));
+    }
+
+    /// Starts a batch for such reports, if the last has found none for `wait`.
+    pub(crate) fn flush_opened(&self, wait: Duration) {
+        let now = self.shared.clock.now();
+        let due = self.lock().opened.pop_if(|(at, _)| now.since(*at) >= wait);
+        if let Some((_, report)) = due {
+            self.submit(Command::Opened(report), Urgency::Lazy);
+        }
     }
 
     /// The closed calls whose report is not applied yet.
@@ -521,6 +540,9 @@ impl Stream {
         if !self.closed.is_empty() {
             let calls = std::mem::take(&mut self.closed);
             self.open.push(Command::Closed(calls));
+        }
+        for (_, report) in self.opened.drain(..) {
+            self.open.push(Command::Opened(report));
         }
         let mut weight = 0;
         let fits = |command: &&Command| {

@@ -11,6 +11,7 @@ use record::{Incarnation, NodeId};
 
 use crate::command::{Command, Outcome};
 use crate::liveness::detector::{Detector, Liveness};
+use crate::liveness::last_frames::LastFrames;
 use crate::liveness::lease::{Answer, Ask, Grantor, Holder, TickResult, Times};
 use crate::raft::{Leader, Raft};
 use crate::replica::Replica;
@@ -34,6 +35,7 @@ struct Inner {
     holder: Option<Holder>,
     grantor: Grantor,
     detector: Detector,
+    last_frames: LastFrames,
     leading: (Leader, u64),
     ask_at: Instant,
     round_trips: RoundTrips,
@@ -76,6 +78,7 @@ impl LeaseService {
             holder: None,
             grantor: Grantor::new(times),
             detector: Detector::new(detect, now),
+            last_frames: LastFrames::default(),
             leading: (Leader::Unknown, 0),
             ask_at: now,
             round_trips: RoundTrips::new(detect),
@@ -175,9 +178,10 @@ impl LeaseService {
 
     /// Records that a frame arrived from a node.
     pub(crate) fn frame_received(&self, node: NodeId) {
-        self.lock()
-            .detector
-            .frame_received(node, self.seams.clock.now());
+        let now = self.seams.clock.now();
+        let mut inner = self.lock();
+        inner.detector.frame_received(node, now);
+        inner.last_frames.frame_received(now, node);
     }
 
     /// The link to a node is gone.
@@ -191,6 +195,7 @@ impl LeaseService {
         let mut inner = self.lock();
         let known = inner.dead.entry(node).or_insert(incarnation);
         *known = (*known).max(incarnation);
+        inner.last_frames.died(now, node, incarnation);
         self.follow(&mut inner, now);
         inner.grantor.died(node, incarnation);
         let others = self.others_alive();
@@ -379,9 +384,16 @@ impl LeaseService {
             if !is_dead && !dead_nodes.contains(&node) {
                 continue;
             }
-            let Some(command) = inner.grantor.evict(node, incarnation, now) else {
+            let Some(mut command) = inner.grantor.evict(node, incarnation, now) else {
                 continue;
             };
+            if self
+                .replica
+                .read(|state| state.version().records_takeovers())
+            {
+                command =
+                    Command::EvictWith(inner.last_frames.eviction(now, node, incarnation, term));
+            }
             tracing::warn!(%node, is_dead, "evicting an unresponsive node: its homes move to other nodes");
             let leases = self.clone();
             let task = async move {

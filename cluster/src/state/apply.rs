@@ -16,6 +16,7 @@ use super::shards::{Ledger, Quotas};
 use super::stage::Staging;
 use super::step::CallStep;
 use super::succession::Succession;
+use super::takeovers::TakeoverWriter;
 use super::tenant_ids;
 use super::third_release;
 use super::windows::AllWindows;
@@ -25,6 +26,7 @@ use crate::model::access::{AccessOrder, Edit};
 use crate::model::balance::BalanceOrder;
 use crate::model::sink::SinkReport;
 use crate::model::skipped::{Sequence, Skipped};
+use crate::model::takeover::{Eviction, HomeOpened};
 use crate::model::user::UserOrder;
 use crate::v2::{self, Frozen as _};
 
@@ -33,6 +35,7 @@ impl State {
     pub fn apply(&mut self, stamped: &Stamped, deltas: &mut Vec<Delta>) -> Verdict {
         let expired = self.closing.expired(self.time, stamped.time);
         self.forget_closing(&expired);
+        TakeoverWriter { state: self }.advance(stamped.time);
         // A new leader's clock may lag behind batches that it had not applied; cluster time never goes back.
         self.time = self.time.max(stamped.time);
         if planted("time-turned-back") {
@@ -111,8 +114,10 @@ impl State {
                 node,
                 incarnation,
                 term,
-            } => outcome(self.evict(*node, *incarnation, *term, deltas)),
-            Command::Leave => outcome(self.mark_dead(batch.node, deltas)),
+            } => outcome(self.evict(Eviction::unmeasured(*node, *incarnation, *term), deltas)),
+            Command::EvictWith(eviction) => outcome(self.evict(*eviction, deltas)),
+            Command::Opened(report) => self.note_opened(*report),
+            Command::Leave => outcome(self.leave(batch.node, deltas)),
             Command::Return => outcome(self.mark_alive(batch.node, deltas)),
             Command::Yield { home, epoch } => {
                 outcome(self.yield_home(batch.node, *home, *epoch, deltas))
@@ -189,6 +194,11 @@ impl State {
                 self.former_owners.remove(*call);
             }
         }
+    }
+
+    fn note_opened(&mut self, report: HomeOpened) -> Outcome {
+        self.takeovers.note_opened(report);
+        Outcome::Done
     }
 
     fn note_delivery(&mut self, node: NodeId, report: &SinkReport) -> Result<(), Refused> {
@@ -283,8 +293,11 @@ impl State {
         if !self.version().keeps_calendar() || report.term != self.term {
             return Err(Refused::Stale);
         }
+        let settled = self.calendar.last_settled();
+        let before = self.window_time();
         let misdated = self.calendar.apply(report, self.time);
         let now = self.window_time();
+        TakeoverWriter { state: self }.insert_outage(settled, now.0.saturating_sub(before.0));
         self.balances.spending_mut().set_time(now);
         for (scope, calls) in &misdated.calls {
             if let Some(limits) = self.resources.rate_limits(scope) {
@@ -348,6 +361,11 @@ impl State {
                 .set_tenants(|trunk| owners.of_trunk(id, trunk));
         }
         self.queue_history.count(&cdr, self.time);
+        if let Some(record) = record
+            && record.id == cdr.id
+        {
+            self.takeovers.note_end(self.time, record.home, &cdr);
+        }
         JournalWriter::of(self).note_unbalanced_charge(&cdr);
         if self.version().has_ratings()
             && let Some(call) = crate::UnpricedCall::of(&cdr)

@@ -145,6 +145,11 @@ impl Calendar {
         }
     }
 
+    /// The time, with outages, of the last batch whose term has a report.
+    pub(super) fn last_settled(&self) -> ClusterTime {
+        self.with_outages(self.settled_until)
+    }
+
     /// Follows the end of a term, whose last batch had this time.
     pub(super) fn end_term(&mut self, last: ClusterTime) {
         let unknown = Outage {

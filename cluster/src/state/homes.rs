@@ -13,6 +13,7 @@ use record::{Epoch, HomeId, NodeId};
 use trunk::Name;
 
 use super::placement::{Adopter, Reason};
+use super::takeovers::TakeoverWriter;
 use super::{Delta, State};
 use crate::command::{Boot, Held, Refused};
 use crate::model::connections::{Connection, ConnectionUpdate};
@@ -167,14 +168,16 @@ impl State {
             .get(&home)
             .is_some_and(|state| state.floating().is_none());
         let can_adopt = |adopter: &Adopter| adopter.node != from && !adopter.drained;
-        match self.next_holder(home, Reason::Yielded) {
-            Some(to) => self.assign_home(home, Some(to), deltas),
-            // A fixed home can't move, so other nodes adopt its calls.
-            None if is_fixed && self.adopters().iter().any(can_adopt) => {
-                self.assign_home(home, None, deltas);
-                self.place_orphans(deltas);
-            }
-            None => return Err(Refused::NoTaker(home)),
+        let to = self.next_holder(home, Reason::Yielded);
+        // A fixed home can't move, so other nodes adopt its calls.
+        let has_taker = to.is_some() || is_fixed && self.adopters().iter().any(can_adopt);
+        if !has_taker {
+            return Err(Refused::NoTaker(home));
+        }
+        TakeoverWriter { state: self }.yield_home(from, home);
+        self.assign_home(home, to, deltas);
+        if to.is_none() {
+            self.place_orphans(deltas);
         }
         Ok(())
     }
@@ -261,6 +264,7 @@ impl State {
             let epoch = to.epoch;
             let to = to.home;
             if let Some(record) = self.calls.update(call, |record| record.adopt(to, epoch)) {
+                self.takeovers.note_adopted(self.time, call, from);
                 deltas.push(Delta::Adopted {
                     record: record.clone(),
                     from,
@@ -339,6 +343,9 @@ impl State {
             ..home.clone()
         };
         self.roster.set_home(id, Some(home));
+        if let Some(to) = to {
+            TakeoverWriter { state: self }.assign(id, to, epoch);
+        }
         let may_be_frozen = self.version().freezes_calls() && self.shards.claimed_at(id).is_some();
         if may_be_frozen && to.is_none() {
             // Other homes can adopt only calls that the main group has.

@@ -50,6 +50,7 @@ mod spending;
 mod stage;
 mod step;
 mod succession;
+mod takeovers;
 mod tenant_ids;
 mod tenant_shares;
 mod third_release;
@@ -98,6 +99,7 @@ pub use shards::{Shard, Shards};
 pub(crate) use shards::{first_tokens, is_free, is_orphan, is_revoking, may_admit, overdue};
 pub use snapshot::SnapshotError;
 pub(crate) use stage::Item;
+pub use takeovers::Takeovers;
 pub(crate) use tenant_shares::{check_token_share, check_user_share};
 pub use users::Users;
 
@@ -109,6 +111,7 @@ pub struct State {
     calendar: Calendar,
     resources: Arc<Resources>,
     roster: roster::Roster,
+    takeovers: Takeovers,
     calls: calls::Calls,
     closing: ClosingCalls,
     shards: Shards,
@@ -321,6 +324,11 @@ impl State {
     /// A home.
     pub fn home(&self, id: HomeId) -> Option<&Home> {
         self.roster.homes().get(&id)
+    }
+
+    /// The history of takeovers.
+    pub fn takeovers(&self) -> &Takeovers {
+        &self.takeovers
     }
 
     /// The node that admitted a call, or would have.
@@ -598,6 +606,7 @@ impl State {
         let tables = [
             digest::of_version(self.apply_version, self.roster.homes_made()),
             self.roster.digest(),
+            self.takeovers.digest(),
             self.calls.digest(),
             self.closing.digest(),
             self.slots.digest(),

@@ -8,10 +8,12 @@ use record::{HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 
+use super::takeovers::TakeoverWriter;
 use super::{APPLY_VERSION, Delta, State, Version};
 use crate::command::{
     Batch, Boot, Booted, Command, DrainOptions, DrainedUntil, NodePlacement, Refused, Verdict,
 };
+use crate::model::takeover::{Eviction, TakeoverCause};
 use crate::model::version::SECOND;
 
 /// A node of the cluster.
@@ -132,6 +134,7 @@ impl State {
         };
         self.roster.set_node(id, Some(node));
         deltas.push(Delta::Booted(id));
+        TakeoverWriter { state: self }.leave_all(id, TakeoverCause::Restarted, 0);
         self.boot_homes(id, boot, deltas);
         Ok(Booted {
             incarnation,
@@ -232,24 +235,30 @@ impl State {
         Ok(())
     }
 
-    /// Evicts a node that the leader of `term` has declared dead.
+    /// Evicts a node that a leader has declared dead.
     pub(super) fn evict(
         &mut self,
-        node: NodeId,
-        incarnation: Incarnation,
-        term: u64,
+        eviction: Eviction,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refused> {
+        let node = eviction.node;
         // A batch may wait while leaders change, and the next leader may grant what this command took for
         // ended: it counts only in the term in which it was decided.
-        if term != self.term || !self.is_alive(node, incarnation) {
+        if eviction.term != self.term || !self.is_alive(node, eviction.incarnation) {
             return Err(Refused::Stale);
         }
+        TakeoverWriter { state: self }.leave_all(node, eviction.cause, eviction.silent_ms);
+        self.mark_dead(node, deltas)
+    }
+
+    /// Follows a node's announcement that it has stopped sending.
+    pub(super) fn leave(&mut self, node: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+        TakeoverWriter { state: self }.leave_all(node, TakeoverCause::Stopped, 0);
         self.mark_dead(node, deltas)
     }
 
     /// Marks a node as dead, and moves its homes to other nodes.
-    pub(super) fn mark_dead(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
+    fn mark_dead(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
         let mut node = self.known_node(id)?.clone();
         if node.alive {
             node.alive = false;

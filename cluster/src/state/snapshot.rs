@@ -121,6 +121,7 @@ enum Section {
     Closing(Arc<record::Closing>),
     /// Since version 17.
     JoinTokens(Box<super::JoinTokens>),
+    Takeover(super::takeovers::TakeoverPart),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -170,6 +171,7 @@ impl SectionReader {
                 *draft = Draft::of(&state.resources);
             }
             Section::Call(record) => state.take_call(record).ok_or(damaged)?,
+            Section::Takeover(part) => state.takeovers.put(part),
             Section::Closing(row) => state.closing.insert(row),
             Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
             Section::OldCall(record) => {
@@ -407,6 +409,11 @@ impl State {
             .chain(calendar.map(Box::new).map(Section::Calendar))
             .chain(skipped.map(|(sequence, skipped)| Section::Skipped(sequence, skipped)))
             .chain(take(&mut self.closing).into_rows().map(Section::Closing))
+            .chain(
+                take(&mut self.takeovers)
+                    .into_parts()
+                    .map(Section::Takeover),
+            )
     }
 
     /// Takes out what grows with the resources, as sections of bounded size.

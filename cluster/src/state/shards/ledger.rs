@@ -150,7 +150,7 @@ impl Ledger<'_> {
                     }
                     self.deltas.push(Delta::Summary(summary));
                 }
-                ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused),
+                ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused, false),
                 ShardEvent::HandedOver(record) => has_orphans |= self.take_orphan(record),
                 ShardEvent::HandedOverClosing(row) => has_orphans |= self.take_closing(row),
                 ShardEvent::Cleared(home, epoch) => {
@@ -214,6 +214,9 @@ impl Ledger<'_> {
             return shard.post.write(Order::Forget(call));
         }
         shard.calls += 1;
+        if is_orphan(state, &summary) {
+            state.takeovers.note_late_admission(&summary);
+        }
         if state.known(&summary.key).is_some() {
             // Its INVITE reached two groups at once. Copies lead to the call that was known first.
             Arc::make_mut(&mut summary).key.dialog = u128::from(call.0);
@@ -257,13 +260,16 @@ impl Ledger<'_> {
         debug_assert_call(state, call);
     }
 
-    fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>) {
+    fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>, is_written_off: bool) {
         let Some(summary) = self.remove(cdr.id) else {
             if planted("cdr-from-both-groups") {
                 self.state.commit_cdr(cdr, None, self.deltas);
             }
             return;
         };
+        if is_orphan(self.state, &summary) {
+            self.state.takeovers.note_late_end(&summary, is_written_off);
+        }
         self.state.slots.release(summary.id, &summary.slots);
         self.state
             .invites
@@ -368,6 +374,7 @@ impl Ledger<'_> {
             self.end(
                 Arc::new(Cdr::ended(record, &merged_end(record), None, (node, node))),
                 Some(MERGED),
+                false,
             );
             return false;
         }
@@ -375,6 +382,9 @@ impl Ledger<'_> {
         let Some((_, record)) = self.take(record.clone()) else {
             return false;
         };
+        self.state
+            .takeovers
+            .count_losses(self.state.time, record.home);
         self.deltas.push(Delta::HandedOver(record));
         true
     }
@@ -434,7 +444,7 @@ impl Ledger<'_> {
             {
                 let cdr = summary.written_off(node);
                 let refused = summary.answered_at.is_none().then_some(cdr.sip_status);
-                self.end(Arc::new(cdr), refused);
+                self.end(Arc::new(cdr), refused, true);
             }
         }
         self.change(id, |shard| shard.claims.clear());

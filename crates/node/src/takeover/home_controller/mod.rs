@@ -483,6 +483,7 @@ impl HomeController {
 
     /// Starts receiving at a home's addresses.
     fn listen(&self, home: &Arc<Home>, sockets: Sockets) {
+        self.site.cluster.cluster().note_opened(home.id, home.epoch);
         home.ports
             .start_watch(self.site.now(), &home.context().resources);
         for socket in sockets.datagrams {
