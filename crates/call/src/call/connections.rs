@@ -144,6 +144,18 @@ impl Call {
         }
     }
 
+    /// Probes a peer on a stream whose audio stops after a takeover. A connection that the former holder had not recorded
+    /// yet is never reset, and may have swallowed its BYE.
+    pub(super) fn check_silent_peer(&mut self, side: Side) {
+        let leg = self.dialogs.legs().get(side);
+        if self.media.is_resumed()
+            && self.cx.is_answered()
+            && leg.is_some_and(|leg| leg.flow().is_reliable())
+        {
+            self.dialogs.check_peer(&self.cx, side, Duration::ZERO);
+        }
+    }
+
     /// Fails the attempt whose INVITE is lost. Its transaction goes on, so that a late response gets CANCEL or BYE.
     pub(super) fn invite_lost(&mut self, lost: Flow) {
         let unanswered = self

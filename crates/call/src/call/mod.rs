@@ -292,6 +292,7 @@ impl Call {
                     CdrEvent::NoAudioFromCallee
                 });
                 cx.report(Event::OneWayAudio(side));
+                self.check_silent_peer(side);
             }
             Input::Foreign(stream) => media.propose_foreign(cx, stream),
             Input::MediaDropped(side, host) => Media::note_dropped(cx, side, host),

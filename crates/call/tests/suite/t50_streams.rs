@@ -214,3 +214,29 @@ fn a_successor_repeats_a_refusal_that_the_caller_missed() {
     w.expect(CALLER, "SIP/2.0 486");
     assert!(w.take("INVITE").is_empty() && w.cdrs.is_empty() && w.record.is_none());
 }
+
+#[test]
+fn a_peer_whose_audio_stops_after_a_takeover_is_probed() {
+    let mut w = World::under_tls(&invite(OFFER, ""), |_, _| {});
+    connected(&mut w);
+    w.input(call::Input::Silent(call::Side::Egress));
+    w.after(Duration::from_secs(1));
+    w.expect_silence();
+    w.take_over();
+    for _ in 0..3 {
+        w.commit_all();
+        for probe in w.take("OPTIONS") {
+            w.receive(
+                &probe.to.to_string(),
+                &response(&probe, "200 OK", "", "", ""),
+            );
+        }
+        w.after(Duration::from_secs(3));
+    }
+    w.sent.clear();
+    w.input(call::Input::Silent(call::Side::Egress));
+    w.after(Duration::from_secs(1));
+    let probe = w.expect(CALLEE, "OPTIONS");
+    w.receive(CALLEE, &response(&probe, "481 Unknown", "", "", ""));
+    w.expect(CALLER, "BYE");
+}
