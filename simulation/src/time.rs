@@ -26,7 +26,7 @@ pub(crate) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(32);
 pub(crate) const TRANSACTION: Duration = Duration::from_secs(36);
 
 /// When every world begins: 2026-01-01T00:00:00Z.
-const EPOCH: WallTime = WallTime(1_767_225_600_000);
+pub(crate) const EPOCH: WallTime = WallTime(1_767_225_600_000);
 
 impl VirtualClock {
     /// A clock that reads zero now. Only inside a runtime that started paused.

@@ -58,6 +58,7 @@ mod shard_handover;
 mod shards;
 mod slots;
 mod stalled_shards;
+mod takeovers;
 mod topology_hiding;
 pub mod two_way_audio;
 mod unknown_sources;
@@ -384,6 +385,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(Durable::new(plan)),
         Box::new(OneInterface::new(world.guards.clone())),
         Box::new(VersionSupported),
+        Box::new(takeovers::TrueHistory::new(plan, detect)),
         Box::new(LiveFirst::default()),
         Box::new(EmergencyCallsPass::new(plan.variety)),
         Box::new(TopologyHidden::new(effects.clone())),
