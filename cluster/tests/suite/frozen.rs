@@ -137,6 +137,11 @@ fn the_next_holder_has_all_calls_before_the_main_group_has_any() {
             );
             pause(2_000).await;
             failover.assert_moved(CALLS).await;
+            read(&failover.nodes, |state| {
+                let mut history = state.takeovers().iter();
+                let entry = history.rfind(|entry| entry.home == failover.home).unwrap();
+                assert_eq!((entry.calls as usize, entry.calls_lost), (CALLS, 0));
+            });
         });
     }
 }

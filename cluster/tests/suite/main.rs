@@ -41,6 +41,7 @@ mod sinks;
 mod stage;
 mod state;
 mod support;
+mod takeovers;
 mod tenant_shares;
 mod test_cluster;
 mod usage;
