@@ -49,6 +49,7 @@ mod t50_hold;
 mod t50_stop;
 mod t50_takeover;
 mod t50_usage;
+mod takeover_history;
 mod teams;
 mod tenants;
 mod third_address;

@@ -11,3 +11,4 @@ mod members;
 mod record_backup;
 pub(crate) mod routes;
 pub(crate) mod status;
+mod takeovers;

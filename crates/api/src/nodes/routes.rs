@@ -4,7 +4,7 @@ use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 use utoipa::PartialSchema as _;
 
-use super::{backup, certificates, homes, join_tokens, members, record_backup, status};
+use super::{backup, certificates, homes, join_tokens, members, record_backup, status, takeovers};
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
 use crate::server::BACKUP_MAX;
@@ -46,6 +46,10 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("list_homes", "the homes and their holders")
             .ignores_unknown_parameters(),
         Route::get("/v1/homes/{name}", Cluster(Read), homes::by_name).named("get_home", "one home"),
+        Route::get("/v1/takeovers", Cluster(Read), takeovers::list)
+            .named("list_takeovers", "the last 1,000 takeovers, oldest first"),
+        Route::get("/v1/takeovers/{name}", Cluster(Read), takeovers::by_seq)
+            .named("get_takeover", "one takeover, by its `seq`"),
         Route::get("/v1/certificates", Cluster(Read), certificates::list)
             .named(
                 "list_certificates",

@@ -258,6 +258,7 @@ async fn a_tenants_token_shows_only_its_own_resources() {
         "/v1/status",
         "/v1/nodes",
         "/v1/homes",
+        "/v1/takeovers",
         "/v1/refused",
         "/v1/tokens",
         "/v1/backup",

@@ -224,6 +224,23 @@ pub const KINDS: &[Kind] = &[
         ],
     },
     Kind {
+        name: "takeovers",
+        singular: "takeover",
+        is_resource: false,
+        columns: &[
+            column("SEQ", "seq"),
+            column("SINCE", "away_since"),
+            column("HOME", "home"),
+            column("FROM", "from"),
+            column("TO", "to"),
+            column("CAUSE", "cause"),
+            column("CONTINUED", "calls_continued"),
+            column("LOST", "calls_lost"),
+            column("AWAY MS", "away_ms"),
+            column("ACCURACY", "accuracy"),
+        ],
+    },
+    Kind {
         name: "registrations",
         singular: "registration",
         is_resource: false,
