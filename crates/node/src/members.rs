@@ -353,6 +353,16 @@ impl NodeHandle {
         silent.map(|ago| format!("the node has stood still for {} s", ago.as_secs()))
     }
 
+    /// Sets the URL of this node's console and API, which it reports to the others.
+    pub fn set_url(&self, url: String) {
+        self.parts.reporter.set_url(self.config().id, url);
+    }
+
+    /// The URL that a node has reported.
+    pub fn url_of(&self, node: NodeId) -> Option<String> {
+        self.parts.reporter.url(node)
+    }
+
     /// The latest status report received from each node.
     pub fn reports(&self) -> Reports {
         self.parts.reporter.reports()

@@ -57,6 +57,8 @@ pub(crate) struct NodeRow {
     weight: Option<u32>,
     /// What is wrong with it
     pub(crate) problems: Vec<NodeProblem>,
+    /// The URL of its console and API
+    url: Option<String>,
 }
 
 /// Something that is wrong with a node.
@@ -412,6 +414,7 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
                 .and_then(|entry| entry.seat.zone.as_ref())
                 .map(ToString::to_string),
             weight: entry.map(|entry| entry.seat.weight.get()),
+            url: node.url_of(*id),
             problems: problems
                 .get(id)
                 .into_iter()

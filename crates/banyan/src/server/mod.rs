@@ -156,7 +156,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
             tokio::spawn(guard::receive_notices(listener, accepted, node.clone()));
         }
     }
-    log_addresses(&node, file, http.local());
+    publish_addresses(&node, file, http.local());
     systemd::ready();
     let watchdog = tokio::spawn(systemd::feed_watchdog());
     let result = serve(&node, &mut signals, drain).await;
@@ -184,12 +184,23 @@ async fn close(links: Option<Arc<Quic>>, ips: Option<Arc<VirtualIps>>) {
     }
 }
 
-/// Logs the node's SIP and HTTP addresses.
-fn log_addresses(node: &NodeHandle, file: &NodeFile, http: SocketAddr) {
+/// Logs the node's SIP and HTTP addresses, and sets the URL that other nodes' consoles offer.
+fn publish_addresses(node: &NodeHandle, file: &NodeFile, http: SocketAddr) {
     for (transport, at) in node.addresses() {
         tracing::info!("SIP on {transport}://{at}");
     }
     let scheme = if file.http.tls { "https" } else { "http" };
+    let mut reachable = http;
+    if http.ip().is_unspecified()
+        && let Some(cluster) = &file.cluster
+    {
+        reachable.set_ip(cluster.listen.ip());
+    }
+    match &file.http.url {
+        Some(url) => node.set_url(url.clone()),
+        None if reachable.ip().is_unspecified() => {}
+        None => node.set_url(format!("{scheme}://{reachable}/")),
+    }
     tracing::info!("HTTP on {scheme}://{http}; node {} is ready", file.node.id);
 }
 

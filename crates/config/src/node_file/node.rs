@@ -288,6 +288,8 @@ pub struct HttpSection {
     pub trusted_proxies: Vec<IpNet>,
     /// Whether it is served under TLS, with the certificate of `[sip.tls]`.
     pub tls: bool,
+    /// The URL at which a browser reaches this node.
+    pub url: Option<String>,
 }
 
 /// `[trace]`.
@@ -438,6 +440,7 @@ impl NodeFile {
                 rate_per_minute: 200,
                 trusted_proxies: Vec::new(),
                 tls: false,
+                url: None,
             },
             trace: TraceSection {
                 bytes: TRACE_BYTES,
@@ -523,6 +526,7 @@ impl NodeFile {
             );
             v.field("trusted_proxies", &mut self.http.trusted_proxies);
             v.field("tls", &mut self.http.tls);
+            v.text("url", &mut self.http.url, rules::url);
         });
         v.table("trace", |v| {
             v.number("bytes", &mut self.trace.bytes, 0..=TRACE_BYTES_MAX);

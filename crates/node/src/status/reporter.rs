@@ -30,6 +30,8 @@ struct NodeReports {
     received: BTreeMap<NodeId, (Report, Instant)>,
     /// The addresses of each node's own home. Those of a dead node stay.
     addresses: BTreeMap<NodeId, Vec<Published>>,
+    /// The URL of each node's console and API.
+    urls: BTreeMap<NodeId, String>,
     comparison: StateComparison,
     /// The commit histogram at the start of the current window.
     window_start: SyncSample,
@@ -42,6 +44,7 @@ struct NodeReports {
 const HANG_UP: u8 = 1;
 const DEPART: u8 = 2;
 const CONTROL: u8 = 16;
+const URL: u8 = 47;
 /// The interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a node repeats its addresses. The calls of other nodes need them, and a frame can be lost.
@@ -106,6 +109,7 @@ impl Reporter {
                 self.hooks.frame(),
                 self.health.frame(),
                 self.keys.frame(),
+                self.url_frame(),
             ];
             let own = self.site.cluster.node();
             lock(&self.reports).received.insert(own, (report, now));
@@ -135,6 +139,21 @@ impl Reporter {
             let due = now.next_tick(REPORT_INTERVAL);
             self.site.world.spawn.sleep_until(due).await;
         }
+    }
+
+    /// The URL of a node's console and API.
+    pub(crate) fn url(&self, node: NodeId) -> Option<String> {
+        lock(&self.reports).urls.get(&node).cloned()
+    }
+
+    pub(crate) fn set_url(&self, node: NodeId, url: String) {
+        lock(&self.reports).urls.insert(node, url);
+    }
+
+    fn url_frame(&self) -> Option<Vec<u8>> {
+        let mut frame = self.url(self.site.cluster.node())?.into_bytes();
+        frame.insert(0, URL);
+        Some(frame)
     }
 
     fn sockets(&self) -> &SocketDirectory {
@@ -303,6 +322,7 @@ impl Reporter {
                     .addresses
                     .insert(from, addresses::read(rest));
             }
+            Some((&URL, rest)) => self.set_url(from, String::from_utf8_lossy(rest).into_owned()),
             Some((&DEPART, _)) => self.home_controller.depart(),
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
@@ -329,6 +349,7 @@ impl NodeReports {
     fn forget(&mut self, node: NodeId) {
         self.received.remove(&node);
         self.addresses.remove(&node);
+        self.urls.remove(&node);
         self.comparison.differing.remove(&node);
     }
 
