@@ -229,12 +229,14 @@ step("every open view shows a node's death, and sessions and history outlive it"
   const ms = Date.now() - killed;
   context.diagnostic(`all five views showed it after ${ms} ms`);
   assert.ok(!process.env.BANYAN_PROVE || ms < 5000);
-  await pages[0].getByText(`line-1 moved from node-${holder}`).waitFor();
+  await pages[0].locator(".takeovers .failed").getByText(`line-1 moved from node-${holder}`).first().waitFor();
   await examine({ page: pages[0] }, "takeover");
 
   await staff.click("Review changes");
   await staff.sees("The change may not have been made");
   assert.equal(await (await staff.field("Concurrent calls")).inputValue(), "14");
+  const other = (holder % 3) + 1;
+  assert.equal(await staff.page.getByRole("alert").getByRole("link", { name: `node-${other}` }).getAttribute("href"), `${cluster.url(other)}/`);
   await pages[1].getByRole("link", { name: "Overview" }).click();
   // The second call costs 0.05 for each minute that the steps during it have taken.
   const revenue = (await cluster.banyan("get", "cdrs")).reduce((sum, record) => sum + Number(record.amount ?? 0), 0);

@@ -17,6 +17,7 @@ macro_rules! files {
 
 /// Each file's path below `web`, and its text.
 const FILES: &[(&str, &str)] = files! {
+    "console/app/other-nodes.js"
     "console/app/router.js"
     "console/app/routes.js"
     "console/app/shell.js"
@@ -59,6 +60,7 @@ const FILES: &[(&str, &str)] = files! {
     "console/parts/resources.js"
     "console/parts/section.js"
     "console/parts/table.js"
+    "console/parts/takeovers.js"
     "console/parts/unknown-prices.js"
     "console/style/base.css"
     "console/style/flows.css"

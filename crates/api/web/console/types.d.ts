@@ -25,12 +25,16 @@ declare namespace Api {
   interface Alert { level: string; kind: string; name: Maybe<string>; what: string }
   interface ClusterNode {
     id: number; name: Maybe<string>; state: string; role: string; drained: boolean; calls: number; lag: Maybe<number>;
-    commit_p99_ms: Maybe<number>; version: Maybe<string>; zone: Maybe<string>; up_s: Maybe<number>;
+    commit_p99_ms: Maybe<number>; version: Maybe<string>; zone: Maybe<string>; up_s: Maybe<number>; url: Maybe<string>; homes: number;
   }
   interface Status { quorum: boolean; message: string; node: Maybe<number>; nodes: ClusterNode[] }
   interface Home {
     name: string; kind: string; address: Maybe<string>; holder: Maybe<number>; calls: number;
     hook: Maybe<{ summary: string }>;
+  }
+  interface Takeover {
+    at: string; home: string; kind: string; from: number; to: Maybe<number>; cause: string; planned: boolean;
+    calls_continued: number; calls_lost: number; away_since: string; away_ms: Maybe<number>; accuracy: Maybe<string>;
   }
   interface Overview {
     calls: { answered: number; ringing: number }; trunks: number; gateways: number; numbers: number; status: Status;

@@ -4,6 +4,7 @@ import { client, isProvider, send } from "../lib/api.js";
 import { badge, button, el, fill, link, notice, toast } from "../lib/dom.js";
 import { workButton } from "../lib/files.js";
 import { ask } from "../parts/dialog.js";
+import { otherNodes } from "./other-nodes.js";
 import { routes } from "./routes.js";
 import { signOut, switchUser } from "./sign-in.js";
 
@@ -20,8 +21,12 @@ export function drawShell() {
   const skip = button("Skip to the content", () => main.focus(), "skip");
   fill(document.body, el("header", {}, skip, top, side), el("div", { class: "content" }, alerts, main), el("div", { class: "toasts", role: "status" }));
   let shown = "";
+  /** @type {Maybe<Api.Status>} */
+  let lastKnown = null;
   /** @param {import("./status.js").Status} status */
   const showStatus = (status) => {
+    lastKnown = status.overview?.status ?? lastKnown;
+    main.classList.toggle("stale", !status.overview);
     const bad = problems(status);
     const notes = status.overview?.alerts.filter((it) => it.level !== "bad").length ?? 0;
     // Assistive technology reads each change aloud.
@@ -29,7 +34,7 @@ export function drawShell() {
     const summary = status.error ? "No answer" : `${bad.length} alert${bad.length === 1 ? "" : "s"}`;
     fill(state, bad.length ? badge(summary, "bad") : notes ? link(`${notes} notice${notes === 1 ? "" : "s"}`, "overview", "badge note") : badge("No alerts", "good"));
     const more = bad.length > ALERTS_SHOWN && link(`All ${bad.length} alerts`, "overview");
-    fill(alerts, bad.length > 0 && notice("bad", bad.slice(0, ALERTS_SHOWN).map((it) => el("div", {}, it)), more));
+    fill(alerts, bad.length > 0 && notice("bad", bad.slice(0, ALERTS_SHOWN).map((it) => el("div", {}, it)), more, !status.overview && otherNodes(lastKnown)));
   };
   return { main, showStatus };
 }

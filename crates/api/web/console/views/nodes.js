@@ -1,42 +1,44 @@
 // The nodes and the addresses that they hold. An address that is taken over moves across the picture.
 
-import { get, may, send } from "../lib/api.js";
-import { badge, card, el, facts, fill, heading, notice, path } from "../lib/dom.js";
-import { duration, figure, time } from "../lib/format.js";
+import { overview } from "../app/status.js";
+import { get, may, now, send } from "../lib/api.js";
+import { badge, card, el, facts, heading, notice, path } from "../lib/dom.js";
+import { duration, figure } from "../lib/format.js";
 import { action } from "../parts/dialog.js";
-import { empty, section } from "../parts/section.js";
+import { periodLinks, periodOf } from "../parts/periods.js";
+import { section } from "../parts/section.js";
+import { takeovers } from "../parts/takeovers.js";
 
 const nameOf = (/** @type {Api.ClusterNode | undefined} */ node) => (node ? (node.name ?? `node ${node.id}`) : "no node");
 
 /** @param {Page} page */
 export default function view(page) {
-  const log = el("div", { class: "stack", "aria-live": "polite" }, empty("No address has moved since you opened this view."));
-  /** @type {Map<string, Maybe<number>>} The last holder of each home. */
-  const holders = new Map();
-  /** @type {HTMLElement[]} */
-  let moves = [];
   /** @type {() => Promise<[Api.Status, Api.List<Api.Home>]>} */
   const load = () => Promise.all([get("status"), get("homes")]);
   /** @param {[Api.Status, Api.List<Api.Home>]} state */
   function draw([status, { items: homes }]) {
     const node = (/** @type {Maybe<number> | undefined} */ id) => status.nodes.find((it) => it.id === id);
-    for (const { name, holder, calls } of homes.filter((it) => it.kind === "floating" && it.holder !== null)) {
-      const before = holders.get(name);
-      holders.set(name, holder);
-      if (before === undefined || before === holder) continue;
-      const text = ` ${name} moved from ${nameOf(node(before))} to ${nameOf(node(holder))}, with ${figure(calls)} calls`;
-      moves = [el("p", {}, el("b", {}, time(new Date().toISOString())), text), ...moves].slice(0, 20);
-      fill(log, moves);
-    }
     slideHomes();
     const unheld = homes.filter((it) => it.kind === "floating" && !node(it.holder));
     return [
-      notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", `Consensus: ${status.message}.`),
+      el("div", { class: "consensus" }, notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", `Consensus: ${status.message}.`)),
       unheld.length > 0 && card("Without a node", unheld.map(home)),
       el("div", { class: "nodes" }, status.nodes.map((it) => box(it, homes.filter(({ holder }) => holder === it.id)))),
     ];
   }
-  return [heading("Nodes", "Each floating address has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), card("Takeovers", log)];
+  return [heading("Nodes", "Each floating address has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), history(page)];
+}
+
+/** @param {Page} page */
+function history(page) {
+  const period = periodOf(page, "day");
+  async function load() {
+    /** @type {[Api.List<Api.Takeover>, Api.Overview]} */
+    const [{ items }, { status }] = await Promise.all([get("takeovers"), overview()]);
+    // The time makes the section draw again, so that the timeline advances.
+    return { items, nodes: status.nodes, at: now() };
+  }
+  return card("Takeovers", section(page, load, ({ items, nodes }) => takeovers(items, nodes, period), 3000), periodLinks("nodes", page, period));
 }
 
 /** Moves each home from where it is drawn now to where it is drawn next. */

@@ -1,0 +1,121 @@
+// The history of takeovers: a timeline with a lane for each node, and the events in words.
+
+import { now } from "../lib/api.js";
+import { badge, el } from "../lib/dom.js";
+import { figure, time } from "../lib/format.js";
+import { empty } from "./section.js";
+
+/** @typedef {(id: number) => string} Names */
+
+const EVENTS_SHOWN = 50;
+/** A node's homes that leave it within this time, for one cause, are one event. */
+const TOGETHER_MS = 5000;
+const PERIOD_MS = { hour: 3_600_000, day: 86_400_000, month: 30 * 86_400_000 };
+
+/** @type {Record<string, string>} */
+const CAUSES = {
+  crashed: "crashed",
+  unreachable: "stopped answering",
+  absent: "was missing after an outage",
+  restarted: "went down and started again",
+  impaired: "could not carry calls",
+  stopped: "was stopped",
+  drained: "was drained",
+  rebalanced: "shared its addresses",
+};
+
+const began = (/** @type {Api.Takeover} */ entry) => Date.parse(entry.away_since);
+const ended = (/** @type {Api.Takeover} */ entry) => (entry.away_ms === null ? now() : began(entry) + entry.away_ms);
+const calls = (/** @type {number} */ count) => `${figure(count)} call${count === 1 ? "" : "s"}`;
+
+/** @type {(all: Api.Takeover[], nodes: Api.ClusterNode[], period: import("./periods.js").Period) => Child} */
+export function takeovers(all, nodes, period) {
+  /** @type {Names} */
+  const name = (id) => nodes.find((node) => node.id === id)?.name ?? `node ${id}`;
+  const earliest = now() - PERIOD_MS[period];
+  // The own address of a removed node never returns.
+  const entries = all.filter((entry) => (nodes.some((node) => node.id === entry.from) ? ended(entry) : began(entry)) >= earliest);
+  if (entries.length === 0) return empty(all.length ? ["No takeover in this period. The last one: ", time(all.at(-1)?.at)] : "No address has left its node yet.");
+  // The history knows nothing of a node without homes, such as a witness.
+  const ids = [...new Set([...nodes.filter((node) => node.homes > 0).map((node) => node.id), ...entries.flatMap((entry) => [entry.from, entry.to ?? entry.from])])].sort((a, b) => a - b);
+  const events = eventsOf(entries).reverse();
+  const keys = [["", "In service"], ["failed", "Failure"], ["planned", "Planned"]].map(([look, text]) => el("span", {}, el("i", { class: look }), text));
+  return [
+    timeline(entries, ids, name, earliest),
+    el("p", { class: "timeline-key quiet", "aria-hidden": "true" }, keys, el("span", {}, "↓ An address moves")),
+    el("ol", { class: "takeovers" }, events.slice(0, EVENTS_SHOWN).map((event) => describe(event, name))),
+    events.length > EVENTS_SHOWN && el("p", { class: "quiet" }, el("code", {}, "banyan get takeovers"), " also lists the earlier ones."),
+  ];
+}
+
+/** @type {(entries: Api.Takeover[], ids: number[], name: Names, earliest: number) => HTMLElement} */
+function timeline(entries, ids, name, earliest) {
+  const end = now();
+  // It begins shortly before the first entry, so that recent ones are far enough apart.
+  const start = Math.max(earliest, end - 1.08 * Math.max(30_000, end - Math.min(...entries.map(began))));
+  const x = (/** @type {number} */ at) => 100 * Math.min(1, Math.max(0, (at - start) / (end - start)));
+  /** @type {(look: string, place: Record<string, number>, title?: string) => HTMLElement} */
+  function mark(look, place, title) {
+    const drawn = el("i", { class: look, title });
+    for (const [key, value] of Object.entries(place)) drawn.style.setProperty(`--${key}`, String(value));
+    return drawn;
+  }
+  const marks = entries.map((entry) => {
+    const look = entry.planned ? "planned" : "failed";
+    const from = ids.indexOf(entry.from);
+    const to = ids.indexOf(entry.to ?? entry.from);
+    const title = `${new Date(began(entry)).toLocaleString()}: ${name(entry.from)} ${CAUSES[entry.cause] ?? entry.cause}. ${outcome(entry, name)}`;
+    return [
+      mark(`span ${look}`, { lane: from, x: x(began(entry)), length: x(ended(entry)) - x(began(entry)) }, title),
+      to !== from && mark(`move ${to > from ? "down" : "up"}`, { lane: Math.min(from, to), x: x(ended(entry)), length: Math.abs(to - from) }, title),
+    ];
+  });
+  /** @type {Intl.DateTimeFormatOptions} */
+  const format = end - start > PERIOD_MS.day ? { month: "short", day: "numeric", hour: "numeric" } : { timeStyle: end - start > 600_000 ? "short" : "medium" };
+  const ticks = [0, 1, 2, 3].map((at) => el("span", { class: at % 2 ? "wide" : null }, new Date(start + ((end - start) * at) / 4).toLocaleString(undefined, format)));
+  return el(
+    "div",
+    { class: "timeline", role: "img", "aria-label": "A timeline of the takeovers that are listed below" },
+    el("div", { class: "lane-names" }, ids.map((id) => el("div", {}, name(id)))),
+    el("div", { class: "lanes" }, ids.map((_, lane) => mark("span", { lane, x: 0, length: 100 })), marks),
+    el("div", { class: "ticks" }, ticks, el("b", {}, "now")),
+  );
+}
+
+/** @param {Api.Takeover[]} entries */
+function eventsOf(entries) {
+  /** @type {Api.Takeover[][]} */
+  const events = [];
+  for (const entry of entries) {
+    const event = events.filter(([first]) => first.from === entry.from).at(-1);
+    const fits = (/** @type {Api.Takeover} */ other) => other.cause === entry.cause && other.home !== entry.home && Date.parse(entry.at) - Date.parse(other.at) <= TOGETHER_MS;
+    if (event?.every(fits)) event.push(entry);
+    else events.push([entry]);
+  }
+  return events;
+}
+
+/** @type {(event: Api.Takeover[], name: Names) => HTMLElement} */
+function describe(event, name) {
+  const [{ from, cause, planned, away_since }] = event;
+  const continued = event.reduce((sum, entry) => sum + entry.calls_continued, 0);
+  const lost = event.reduce((sum, entry) => sum + entry.calls_lost, 0);
+  const counts = [continued > 0 && badge(`${calls(continued)} went on`, "good"), lost > 0 && badge(`${calls(lost)} lost`, "bad"), continued + lost === 0 && badge("No calls")];
+  const head = el("div", {}, time(away_since), el("b", {}, `${name(from)} ${CAUSES[cause] ?? cause}`), counts);
+  return el("li", { class: planned ? "planned" : "failed" }, head, event.map((entry) => el("p", { class: "quiet" }, outcome(entry, name))));
+}
+
+/** @type {(entry: Api.Takeover, name: Names) => string} */
+function outcome({ home, kind, from, to, away_ms, accuracy }, name) {
+  const subject = kind === "fixed" ? "Its own address" : home;
+  if (to === null || away_ms === null) return `${subject} has not returned.`;
+  const away = `was away for ${accuracy === "estimated" ? "about " : accuracy === "at-least" ? "at least " : ""}${span(away_ms)}.`;
+  return to === from ? `${subject} ${away}` : `${subject} moved from ${name(from)} to ${name(to)}, and ${away}`;
+}
+
+/** @param {number} ms */
+function span(ms) {
+  if (ms < 1000) return figure(ms, "ms");
+  if (ms < 120_000) return figure(ms / 1000, "s", ms < 10_000 ? 1 : 0);
+  return ms < 7_200_000 ? figure(ms / 60_000, "min") : figure(ms / 3_600_000, "h", 1);
+}
