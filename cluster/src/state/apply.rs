@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use machine::museum::planted;
-use record::{CallId, CallRecord, Cdr, NodeId};
+use record::{CallCommand, CallId, CallRecord, Cdr, Epoch, HomeId, NodeId};
 use serde::Serialize;
 use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 
@@ -80,23 +80,7 @@ impl State {
                 home,
                 epoch,
                 command,
-            } => {
-                let wish = self.shards.wishes.get(&batch.node);
-                let can_wait = wish.is_some_and(|wish| wish.life == batch.incarnation);
-                let mut step = CallStep {
-                    state: self,
-                    deltas,
-                    node: batch.node,
-                    call: *call,
-                    home: *home,
-                };
-                if !step.state.shards.is_empty() && step.recall_quota(*epoch, command) && can_wait {
-                    return Outcome::Lent;
-                }
-                let outcome = step.run(*epoch, command);
-                debug_assert_call(self, *call);
-                Outcome::Call(outcome)
-            }
+            } => self.command_of_call(batch, *call, *home, *epoch, command, deltas),
             Command::PutResources(set) => {
                 Outcome::Put(self.put(&third_release::read(self, batch, set), deltas))
             }
@@ -173,6 +157,32 @@ impl State {
             Command::Orders(_) => Outcome::Refused(Refused::Stale),
             Command::Blocklist(change) => outcome(self.change_blocklist(change, deltas)),
         }
+    }
+
+    fn command_of_call(
+        &mut self,
+        batch: &Batch,
+        call: CallId,
+        home: HomeId,
+        epoch: Epoch,
+        command: &CallCommand,
+        deltas: &mut Vec<Delta>,
+    ) -> Outcome {
+        let wish = self.shards.wishes.get(&batch.node);
+        let can_wait = wish.is_some_and(|wish| wish.life == batch.incarnation);
+        let mut step = CallStep {
+            state: self,
+            deltas,
+            node: batch.node,
+            call,
+            home,
+        };
+        if !step.state.shards.is_empty() && step.recall_quota(epoch, command) && can_wait {
+            return Outcome::Lent;
+        }
+        let outcome = step.run(epoch, command);
+        debug_assert_call(self, call);
+        Outcome::Call(outcome)
     }
 
     fn command_for(
