@@ -18,7 +18,7 @@ pub struct Config {
     pub node: NodeId,
     /// The node's name.
     pub name: String,
-    /// The fixed homes that it brings, by name.
+    /// The fixed homes that it brings, by name. A witness has none, and no floating ones.
     pub homes: Vec<Name>,
     /// The floating homes that its node file names.
     pub floating: Vec<FloatingHome>,

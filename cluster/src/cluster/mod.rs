@@ -8,6 +8,7 @@ mod orders;
 mod records;
 mod startup;
 mod upkeep;
+mod witness_lead;
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -500,7 +501,7 @@ impl Cluster {
             spawn.sleep_until(clock.now() + CLOSE_STEP).await;
         }
 
-        shared.raft.transfer_leadership().await;
+        shared.raft.transfer_leadership(|_| true).await;
         for task in shared
             .tasks
             .lock()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use machine::Instant;
 use record::NodeId;
 
+use super::witness_lead::WitnessLead;
 use super::{Health, REPORT_MAX, Shared};
 use crate::command::Command;
 use crate::log::LogHealth;
@@ -140,6 +141,23 @@ impl Shared {
             .await;
     }
 
+    /// Transfers leadership to a live worker, if this node is a witness and has led for long enough.
+    async fn end_witness_lead(&self, lead: &mut WitnessLead) {
+        let leads = self.raft.group.leader().0 == Leader::Me
+            && self.replica.read(|state| state.is_witness(self.node));
+        if !lead.is_over(self.seams.clock.now(), leads) {
+            return;
+        }
+        let is_live_worker = |id: NodeId| {
+            self.replica.read(|state| {
+                state
+                    .workers()
+                    .any(|(worker, node)| worker == id && node.alive)
+            })
+        };
+        self.raft.transfer_leadership(is_live_worker).await;
+    }
+
     /// The leader's periodic work.
     fn lead(&self) {
         if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
@@ -187,6 +205,7 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
     let mut ticks_until_report = 0;
     let mut cdrs_due = Instant::ZERO;
     let mut compaction = Compaction::default();
+    let mut witness_lead = WitnessLead::default();
     loop {
         seams
             .spawn
@@ -202,6 +221,7 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
         }
         was_joint = is_joint;
         shared.raft.adjust_voters().await;
+        shared.end_witness_lead(&mut witness_lead).await;
         let durable_index = shared
             .replica
             .applied()

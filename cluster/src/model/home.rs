@@ -56,7 +56,8 @@ impl Home {
         self.name == other.name && owner(self) == owner(other)
     }
 
-    pub(crate) fn is_fixed_of(&self, node: NodeId) -> bool {
+    /// Whether it is at this node's own address.
+    pub fn is_fixed_of(&self, node: NodeId) -> bool {
         matches!(self.kind, HomeKind::Fixed { of } if of == node)
     }
 }

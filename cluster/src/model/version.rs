@@ -190,6 +190,8 @@ gates! {
         names_reached_limits,
         /// Whether a drain can have options.
         has_drain_options,
+        /// Whether a node without homes is a witness.
+        knows_witnesses,
         /// Whether the state has a history of takeovers.
         records_takeovers,
         /// Whether there can be join tokens.

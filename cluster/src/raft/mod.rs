@@ -434,14 +434,17 @@ impl Raft {
             .has_lost_its_disk(node.0, self.group.exchange.now())
     }
 
-    /// Transfers leadership to the voter with the longest log, if this node leads and there is another voter.
-    pub(crate) async fn transfer_leadership(&self) {
+    /// Transfers leadership to the voter with the longest log, if this node leads and another voter is eligible.
+    pub(crate) async fn transfer_leadership(&self, is_eligible: impl Fn(NodeId) -> bool) {
         if self.group.leader().0 != Leader::Me || self.stopped().is_some() {
             return;
         }
         let members = self.members();
         let others = members.iter().filter(|member| {
-            member.is_voter && member.node != self.node && member.matched.is_some()
+            member.is_voter
+                && member.node != self.node
+                && member.matched.is_some()
+                && is_eligible(member.node)
         });
         let Some(successor) =
             others.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node)))

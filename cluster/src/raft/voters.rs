@@ -1,6 +1,6 @@
 //! The choice of voters. Five voters survive two simultaneous failures; more would make each commit more expensive. A
 //! spare node takes over the vote of a node that has been down for a while, to restore five. Votes are spread over
-//! regions and zones, so that losing one of them does not lose a majority.
+//! regions and zones, so that losing one of them does not lose a majority. A witness always has one.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +20,7 @@ struct Member {
     zone: Option<Name>,
     /// Whether it has only just started, and may not have reported its zone yet.
     is_new: bool,
+    is_witness: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,8 +60,8 @@ fn choose(members: &[Member], leader: u64) -> Option<BTreeSet<u64>> {
     (!chosen.is_empty() && chosen != current).then_some(chosen)
 }
 
-/// Picks the leader, then each next voter from the region and zone that has the fewest so far. With `voters_stay`,
-/// current voters come first regardless.
+/// Picks the leader and the witnesses, then each next voter from the region and zone that has the fewest so far. With
+/// `voters_stay`, current voters come before the others regardless.
 fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
     let voters = members.iter().filter(|member| member.votes).count();
     let mut chosen: Vec<&Member> = members
@@ -77,6 +78,7 @@ fn pick(members: &[Member], leader: u64, voters_stay: bool) -> Vec<&Member> {
         let rank = |member: &&Member| {
             (
                 member.presence == Presence::Gone,
+                !member.is_witness,
                 (voters_stay || member.is_new) && !member.votes,
                 neighbours(member, &chosen),
                 !member.votes,
@@ -134,6 +136,7 @@ pub(super) fn wanted(
         is_new: state
             .node(member.node)
             .is_none_or(|node| now.0 < node.since.0 + NEW_MS),
+        is_witness: state.is_witness(member.node),
     };
     choose(&members.iter().map(candidate).collect::<Vec<_>>(), leader)
 }
@@ -160,6 +163,7 @@ mod tests {
             region: None,
             zone: None,
             is_new: false,
+            is_witness: false,
         }
     }
 
@@ -244,6 +248,21 @@ mod tests {
         for leader in [1, 3, 4, 5, 6] {
             assert_eq!(chosen(&with(&[1, 3, 4, 5, 6]), leader), None);
         }
+    }
+
+    #[test]
+    fn a_witness_takes_a_vote_and_keeps_it_until_it_is_gone() {
+        let with = |votes: [u64; 5], presence| {
+            let mut seven: Vec<Member> = (1..=7)
+                .map(|id| member(id, votes.contains(&id), Alive))
+                .collect();
+            seven[6].is_witness = true;
+            seven[6].presence = presence;
+            chosen(&seven, 1)
+        };
+        assert_eq!(with([1, 2, 3, 4, 5], Alive), Some(vec![1, 2, 3, 4, 7]));
+        assert_eq!(with([1, 2, 3, 4, 7], Away), None);
+        assert_eq!(with([1, 2, 3, 4, 7], Gone), Some(vec![1, 2, 3, 4, 5]));
     }
 
     #[test]

@@ -168,6 +168,18 @@ impl State {
         self.roster.nodes().get(&id)
     }
 
+    /// Whether a node is a witness: it has booted without any home, so it can get no call.
+    pub fn is_witness(&self, id: NodeId) -> bool {
+        self.version().knows_witnesses()
+            && self.node(id).is_some_and(|node| node.floating.is_empty())
+            && !self.homes().any(|(_, home)| home.is_fixed_of(id))
+    }
+
+    /// The nodes that can get work: all but the witnesses.
+    pub fn workers(&self) -> impl Iterator<Item = (NodeId, &Node)> {
+        self.nodes().filter(|(id, _)| !self.is_witness(*id))
+    }
+
     fn known_node(&self, id: NodeId) -> Result<&Node, Refused> {
         self.node(id).ok_or(Refused::UnknownNode(id))
     }
@@ -306,10 +318,8 @@ impl State {
     ) -> Result<(), Refused> {
         let mut node = self.known_node(id)?.clone();
         let others = self
-            .roster
-            .nodes()
-            .iter()
-            .any(|(other, node)| *other != id && node.alive && node.drained.is_none());
+            .workers()
+            .any(|(other, node)| other != id && node.alive && node.drained.is_none());
         if !others {
             return Err(Refused::LastNode(id));
         }

@@ -164,10 +164,9 @@ impl State {
 
     /// The first node that can take homes and adopt calls.
     pub fn first_available_node(&self) -> Option<NodeId> {
-        let mut nodes = self.roster.nodes().iter();
-        nodes
+        self.workers()
             .find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none())
-            .map(|(id, _)| *id)
+            .map(|(id, _)| id)
     }
 
     /// Whether a node's hold-down would move a floating home away from it, or leave one without a next holder.
@@ -241,12 +240,12 @@ impl State {
     /// rendezvous hashing.
     pub fn deliverer(&self, sink: &Name) -> Option<NodeId> {
         let last = self.sink(sink)?.node;
-        let alive = self.roster.nodes().iter().filter(|(_, state)| state.alive);
+        let alive = self.workers().filter(|(_, state)| state.alive);
         let best = alive.min_by_key(|(node, state)| {
-            let score = std::cmp::Reverse(score(b's', sink.as_bytes(), **node));
-            (state.drained.is_some(), last != Some(**node), score, **node)
+            let score = std::cmp::Reverse(score(b's', sink.as_bytes(), *node));
+            (state.drained.is_some(), last != Some(*node), score, *node)
         });
-        best.map(|(node, _)| *node)
+        best.map(|(node, _)| node)
     }
 
     fn should_yield(&self, holder: NodeId, state: &Node, id: HomeId, now: ClusterTime) -> bool {
