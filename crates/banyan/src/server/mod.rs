@@ -123,7 +123,12 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     if let Some(ips) = ips.as_ref().filter(|ips| ips.has_addresses()) {
         world.addresses = Some(ips.clone());
     }
-    let web = world.documents.clone();
+    // A witness may have no route to the web.
+    let web = if file.node.witness {
+        None
+    } else {
+        world.documents.clone()
+    };
     // While the node waits for the others, the API reports that.
     let started_node = Arc::new(OnceLock::new());
     let http = http

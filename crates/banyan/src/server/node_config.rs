@@ -27,6 +27,7 @@ pub(super) fn from_file(file: &NodeFile, certificates: Option<&Certificates>) ->
     config.region.clone_from(&file.node.region);
     config.seat.zone.clone_from(&file.node.zone);
     config.seat.weight = file.node.weight.try_into().unwrap_or(config.seat.weight);
+    config.is_witness = file.node.witness;
     config.advertise = file.sip.advertise.as_ref().map(ToString::to_string);
     config.domain = file.sip.domain.clone();
     config.reject_unknown_sources = file.sip.unknown_sources == UnknownSources::Reject;

@@ -32,6 +32,7 @@ pub fn with_kernel(relay: SocketRelay, file: &NodeFile, config: &NodeConfig) -> 
     let id = FilterId::of((file.media.address, file.media.ports.first).into());
     let mode = file.media.kernel;
     let forwarder = match mode {
+        _ if config.is_witness => Err("a witness has no media".to_owned()),
         KernelPath::Off => Err("media.kernel is \"off\"".to_owned()),
         KernelPath::Auto if is_loopback => {
             Err("media.kernel = \"auto\" does not attach to loopback".to_owned())

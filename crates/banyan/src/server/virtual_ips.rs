@@ -50,7 +50,8 @@ pub(super) async fn start(
     clock: Arc<SystemClock>,
 ) -> Result<Option<Arc<VirtualIps>>> {
     let methods = ip_methods(file);
-    let sends_notices = file.cluster.is_some() && !file.homes.is_empty();
+    // The vote of a witness may be needed at once after a death notice.
+    let sends_notices = file.cluster.is_some() && (!file.homes.is_empty() || file.node.witness);
     if methods.is_empty() && !sends_notices {
         return Ok(None);
     }

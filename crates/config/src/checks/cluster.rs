@@ -44,7 +44,10 @@ pub(crate) fn check_section(
         let message = "keep_floating_for is not from 1s to 24h".to_owned();
         problems.error(file, &span("keep_floating_for"), message, None);
     }
-    if keeps_floating(cluster) && node.homes.iter().all(|home| home.interface.is_none()) {
+    if keeps_floating(cluster)
+        && !node.node.witness
+        && node.homes.iter().all(|home| home.interface.is_none())
+    {
         let hint = Some(
             "only a [[home]] with `interface` is kept; without one this is the same as \"keep\""
                 .to_owned(),
@@ -368,10 +371,15 @@ pub(crate) fn check_agreement(loaded: &Loaded, problems: &mut Problems<'_>) {
         }
         ids.entry(node.node.id).or_insert((*file, span));
     }
-    let Some((_, first, _)) = loaded.nodes.first() else {
+    // A witness has no homes to compare with.
+    let Some((_, first, _)) = loaded
+        .nodes
+        .iter()
+        .min_by_key(|(_, node, _)| node.node.witness)
+    else {
         return;
     };
-    for (file, node, tree) in loaded.nodes.iter().skip(1) {
+    for (file, node, tree) in &loaded.nodes {
         let floating = |node: &NodeFile| {
             node.interfaces
                 .iter()
@@ -379,7 +387,7 @@ pub(crate) fn check_agreement(loaded: &Loaded, problems: &mut Problems<'_>) {
                 .cloned()
                 .collect::<Vec<_>>()
         };
-        if node.homes != first.homes || floating(node) != floating(first) {
+        if !node.node.witness && (node.homes != first.homes || floating(node) != floating(first)) {
             let span = tree
                 .key_span_at(&["home"])
                 .or_else(|| tree.key_span_at(&["node"]));
@@ -402,7 +410,7 @@ pub(crate) fn check_agreement(loaded: &Loaded, problems: &mut Problems<'_>) {
             let hint = Some("leases are safe only if all agree".to_owned());
             problems.error(*file, &span("detect"), message, hint);
         }
-        if keeps_floating(cluster) != keeps_floating(other) {
+        if !node.node.witness && keeps_floating(cluster) != keeps_floating(other) {
             let message = format!(
                 "its on_quorum_loss differs from that of node {}",
                 first.node.id

@@ -38,7 +38,11 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
         );
     }
     check_certificate(file, node, tree, problems);
-    check_listeners(file, node, tree, problems);
+    if node.node.witness {
+        check_witness(file, node, tree, problems);
+    } else {
+        check_listeners(file, node, tree, problems);
+    }
     if node.media.address.is_unspecified() && node.media.advertise.is_none() {
         let message = format!(
             "{} is a wildcard address, which peers can't send to",
@@ -62,6 +66,32 @@ pub(crate) fn check(file: usize, node: &NodeFile, tree: &Node, problems: &mut Pr
     cluster::check_section(file, node, tree, problems);
     cluster::check_homes(file, node, tree, problems);
     interface::check(file, node, tree, problems);
+}
+
+/// Checks that a witness has a cluster, and no settings for calls.
+fn check_witness(file: usize, node: &NodeFile, tree: &Node, problems: &mut Problems<'_>) {
+    if node.cluster.is_none() {
+        let span = tree.span_at(&["node", "witness"], None);
+        let message = "a witness needs a cluster".to_owned();
+        problems.error(file, &span, message, Some("add [cluster]".to_owned()));
+    }
+    let hint = || Some("remove it, or node.witness".to_owned());
+    let span_of = |key: &str| tree.key_span_at(&key.split('.').collect::<Vec<_>>());
+    for key in ["home", "interface", "recording", "sip.tls.acme"] {
+        if let Some(span) = span_of(key) {
+            problems.error(file, &span, format!("a witness can't have `{key}`"), hint());
+        }
+    }
+    for key in ["node.weight", "sip.listen", "media"] {
+        if let Some(span) = span_of(key) {
+            problems.warning(
+                file,
+                &span,
+                format!("`{key}` has no effect on a witness"),
+                hint(),
+            );
+        }
+    }
 }
 
 /// Checks that `[sip.tls]` has either certificate files or ACME.

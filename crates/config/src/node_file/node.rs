@@ -59,6 +59,8 @@ pub struct NodeSection {
     pub zone: Option<Name>,
     /// Its share of the homes, beside the weights of the others.
     pub weight: u32,
+    /// Whether it only votes.
+    pub witness: bool,
     /// The number of call threads; 0: as many as the load needs.
     pub threads: u32,
 }
@@ -401,6 +403,7 @@ impl NodeFile {
                 region: None,
                 zone: None,
                 weight: 1,
+                witness: false,
                 threads: 0,
             },
             sip: SipSection {
@@ -475,6 +478,7 @@ impl NodeFile {
             v.field("region", &mut self.node.region);
             v.field("zone", &mut self.node.zone);
             v.number("weight", &mut self.node.weight, 1..=1_000);
+            v.field("witness", &mut self.node.witness);
             v.number("threads", &mut self.node.threads, 0..=64);
         });
         v.table("sip", |v| self.sip.visit(v));

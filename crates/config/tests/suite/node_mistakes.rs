@@ -455,3 +455,27 @@ fn a_missing_closing_quote_is_one_error() {
         );
     }
 }
+
+#[test]
+fn a_witness_has_a_cluster_and_no_settings_for_calls() {
+    let alone = "[node]\nid = 1\nwitness = true\n";
+    assert_node_errors(
+        alone,
+        &["n.toml:3:11: a witness needs a cluster (add [cluster])"],
+    );
+    let cluster = "[cluster]\nsecret_file = 's'\n";
+    let home = "[[home]]\nname = 'h'\naddress = '192.0.2.1/32'\n";
+    assert_node_errors(
+        &format!("{alone}{cluster}{home}"),
+        &["n.toml:6:3: a witness can't have `home` (remove it, or node.witness)"],
+    );
+    let files = [
+        format!("{alone}{cluster}"),
+        format!("[node]\nid = 2\n{cluster}{home}"),
+    ];
+    let sources = files.map(|text| Source {
+        path: "n.toml".into(),
+        text,
+    });
+    assert_eq!(check(&sources).problems, []);
+}

@@ -56,7 +56,11 @@ impl Node {
 
     async fn start_unboxed(world: World, config: NodeConfig) -> Result<NodeHandle, StartError> {
         let own = config.own_home().map_err(StartError::Name)?;
-        let sockets = Sockets::bind(&world, &own, config.tls.is_some())?;
+        let sockets = if config.is_witness {
+            None
+        } else {
+            Some(Sockets::bind(&world, &own, config.tls.is_some())?)
+        };
         let mut seed = [0; 32];
         world.entropy.fill(&mut seed);
         let mut rng = Rng::seeded(seed);
@@ -67,6 +71,13 @@ impl Node {
             incarnation,
             secret,
         } = opened;
+        if config.is_witness
+            && cluster.read(|state| state.homes().any(|(_, home)| home.is_fixed_of(config.id)))
+        {
+            // Other nodes then adopt its calls at once.
+            cluster.cluster().leave().await;
+            return Err(StartError::WitnessWithHome);
+        }
         for (held, floating) in cluster.held() {
             if floating.is_none() {
                 cluster.cluster().shards().handed_over(held.home).await;
@@ -111,15 +122,17 @@ impl Node {
         let site = &parts.site;
         site.follow_clocks(parts.reporter.clocks().survey());
         periodic::spawn_all(&parts);
-        let held = site.cluster.held();
-        let fixed = held
-            .iter()
-            .find(|(held, floating)| held.name == own.name && floating.is_none());
-        let (held, _) = fixed.ok_or(StartError::NoHome)?;
-        let controller = parts.home_controller.clone();
-        controller.enter(&own, held, sockets).await?;
-        controller.wake();
-        site.spawn("homes", async move { controller.run(own).await });
+        if let Some(sockets) = sockets {
+            let held = site.cluster.held();
+            let fixed = held
+                .iter()
+                .find(|(held, floating)| held.name == own.name && floating.is_none());
+            let (held, _) = fixed.ok_or(StartError::NoHome)?;
+            let controller = parts.home_controller.clone();
+            controller.enter(&own, held, sockets).await?;
+            controller.wake();
+            site.spawn("homes", async move { controller.run(own).await });
+        }
         // An operator's drain outlasts a restart.
         site.readiness.set_drained(site.cluster.is_drained());
         site.readiness.start();
@@ -142,7 +155,7 @@ impl NodeHandle {
         const SPOOL_SINCE: u32 = 16;
         let own = self.config().id;
         self.cluster().read(|state| {
-            let others = || state.nodes().filter(|(id, _)| *id != own);
+            let others = || state.workers().filter(|(id, _)| *id != own);
             let probing = others().filter(|(_, node)| node.alive && node.supports >= SPOOL_SINCE);
             let replicating = if state.apply_version() >= SPOOL_SINCE {
                 others().map(|(id, _)| id.0).collect()
@@ -182,7 +195,7 @@ impl NodeHandle {
         );
     }
 
-    /// Whether new calls are accepted.
+    /// Whether new calls are accepted; of a witness, whether it takes part in the cluster.
     pub fn is_ready(&self) -> bool {
         self.parts.site.is_ready()
     }

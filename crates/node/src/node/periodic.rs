@@ -106,8 +106,10 @@ async fn housekeeping(parts: Arc<Parts>) {
         parts
             .trunks
             .probe_contacts(&parts.calls.common.silent_contacts);
-        parts.source_names.refresh();
-        parts.shared_names.share();
+        if !site.config.is_witness {
+            parts.source_names.refresh();
+            parts.shared_names.share();
+        }
         parts.signing.refresh();
         parts.refusals.report();
         paid_calls::enforce(site, &parts.calls);

@@ -28,6 +28,8 @@ pub struct NodeConfig {
     pub region: Option<Name>,
     /// Its zone and its weight.
     pub seat: NodePlacement,
+    /// Whether it only votes. Its addresses, floating homes and shard size are then unused.
+    pub is_witness: bool,
     /// The SIP listen addresses.
     pub listen: Vec<(Transport, SocketAddr)>,
     /// The address in Via and Contact, if it differs from the bound one.
@@ -130,6 +132,7 @@ impl NodeConfig {
             name: name.to_owned(),
             region: None,
             seat: NodePlacement::default(),
+            is_witness: false,
             listen,
             advertise: None,
             tls_name: None,

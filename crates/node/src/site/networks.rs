@@ -188,12 +188,18 @@ impl NodeConfig {
             local_networks: self.local_networks.clone(),
             ..InterfaceConfig::default()
         };
-        Ok(self.home(
+        let mut home = self.home(
             Name::new(&self.name)?,
             &first,
             self.media_ports.clone(),
             false,
-        ))
+        );
+        if self.is_witness {
+            // It has no address to publish, probe or watch.
+            home.listen.clear();
+            home.interfaces.clear();
+        }
+        Ok(home)
     }
 
     /// A floating home as this node serves it.

@@ -72,6 +72,11 @@ impl Replica {
             settings.detect = cluster.detect;
             settings.shard_size = cluster.shard_size;
         }
+        if config.is_witness {
+            settings.homes.clear();
+            settings.floating.clear();
+            settings.shard_size = 0;
+        }
         let seams = Seams {
             clock: world.clock.clone(),
             entropy: world.entropy.clone(),
@@ -349,7 +354,8 @@ impl Replica {
     pub(crate) fn is_drain_committed(&self) -> bool {
         let node = self.cluster.node();
         self.cluster.read(|state| {
-            state.nodes().len() <= 1 || state.node(node).is_some_and(|node| node.drained.is_some())
+            state.workers().count() <= 1
+                || state.node(node).is_some_and(|node| node.drained.is_some())
         })
     }
 

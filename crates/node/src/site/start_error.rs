@@ -55,6 +55,11 @@ pub enum StartError {
     /// The cluster gave this node no home.
     #[error("the cluster gave this node no home; is another node of the same name running?")]
     NoHome,
+    /// A member with a home was started as a witness.
+    #[error(
+        "node.witness: this node has a home, so it can't become a witness; remove it from the cluster, and add the witness with a new id"
+    )]
+    WitnessWithHome,
     /// An actor could not be started.
     #[error("cannot start the root actor: {0}")]
     Actor(#[from] ractor::SpawnErr),

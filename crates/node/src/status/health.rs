@@ -99,7 +99,7 @@ impl HealthReports {
         let mut drained = BTreeSet::new();
         self.site.cluster.read(|state| {
             // A node that has just started has not reported its faults yet, and one of release 0.4 never does.
-            for (id, node) in state.nodes() {
+            for (id, node) in state.workers() {
                 if node.drained.is_some() {
                     drained.insert(id);
                 }

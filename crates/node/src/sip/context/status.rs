@@ -94,9 +94,11 @@ impl HomeStatus for HeldHome {
 
     fn floating_retention(&self) -> Option<Duration> {
         let kept_for = self.kept_for?;
-        let has_dead_node = self
-            .cluster
-            .read(|state| state.nodes().any(|(_, node)| !node.alive));
+        let has_dead_node = self.cluster.read(|state| {
+            state
+                .nodes()
+                .any(|(id, node)| !node.alive && !state.is_witness(id))
+        });
         has_dead_node.then_some(kept_for)
     }
 
