@@ -766,7 +766,7 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         let listen = format!("listen = \"{}\"\n", other.http());
         let file = other.default_node_file().replace(
             &listen,
-            &format!("listen = \"{at}\"\ntoken_file = \"token\"\nrate_per_minute = {rate}\ntrusted_proxies = [\"127.0.0.0/8\"]\n"),
+            &format!("listen = \"{at}\"\ntoken_file = \"token\"\nrate_per_minute = {rate}\ntrusted_proxies = [\"127.0.0.0/8\"]\nurl = \"https://n1.example.com\"\n"),
         );
         other.kill();
         other.write_node_file(&(file + "\n[log]\nfilter = \"warn\"\n"));
@@ -783,16 +783,24 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         name: "rate_per_minute",
     });
     let nodes = [usual, &other];
+    let address_of = |node: &Node| {
+        if node.http().ip() == at.ip() {
+            at
+        } else {
+            node.http()
+        }
+    };
+    seen.differs(("[http]", "url"), nodes, ["http", "https"], |node| {
+        let token = "Authorization: Bearer canary\r\n";
+        let response = http::request_with(address_of(node), "GET", "/v1/nodes", token, "");
+        part(&response.expect("it answers").body, r#""url":""#, &[':'])
+    });
     seen.differs(("[http]", "listen"), nodes, ["200", "nobody"], |node| {
         http::get(node.http(), "/livez")
             .map_or("nobody".to_owned(), |answer| answer.status.to_string())
     });
     seen.differs(("[http]", "token_file"), nodes, ["200", "401"], |node| {
-        let at = if node.http().ip() == at.ip() {
-            at
-        } else {
-            node.http()
-        };
+        let at = address_of(node);
         http::get(at, "/v1/nodes")
             .expect("it answers")
             .status
@@ -803,11 +811,7 @@ fn of_http(seen: &mut Seen, usual: &Node) {
         nodes,
         ["the peer", "the client"],
         |node| {
-            let at = if node.http().ip() == at.ip() {
-                at
-            } else {
-                node.http()
-            };
+            let at = address_of(node);
             let lines = "Authorization: Bearer canary\r\nX-Forwarded-For: 192.0.2.77\r\n";
             let ask =
                 |method, path| http::request_with(at, method, path, lines, "").expect("it answers");
