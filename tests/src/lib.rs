@@ -36,6 +36,7 @@ pub mod lane;
 pub mod linphone;
 pub mod loopback;
 pub mod machine_faults;
+pub mod machines;
 pub mod manifest;
 pub mod metrics;
 pub mod netns;

@@ -27,6 +27,7 @@ use crate::resources::numbers::ManyNumbers;
 use crate::resources::prompt::PromptCommand;
 use crate::resources::suspend::{Customer, SuspendArgs};
 use crate::server::ServerArgs;
+use crate::setup::ClusterCommand;
 
 /// Banyan: a SIP trunk cluster whose calls survive.
 #[derive(Debug, Parser)]
@@ -228,6 +229,12 @@ pub enum Command {
     Load(LoadCommand),
     /// Start three nodes here, place calls with audio, kill a node, and print the results
     Demo(DemoCommand),
+    /// Create a cluster, join one, and manage join tokens
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  banyan cluster init --vip 192.0.2.10\n  banyan cluster join TOKEN\n  banyan cluster invite"
+    )]
+    Cluster(Box<ClusterCommand>),
     /// Show, add, drain and remove the cluster's members
     #[command(
         subcommand,

@@ -16,18 +16,20 @@ mod failure;
 mod guard;
 mod keys;
 mod output;
+mod package;
 mod resources;
 mod server;
+mod setup;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches};
 
 use admin::{backup, members, token, user};
 use billing::{month, pay, rate, usage};
 use calls::{live, recording, trace};
 use cli::{Cli, Command, ConfigCommand};
-use client::Client;
 use diagnostics::{capacity_plan, doctor, explain, load, route};
 use failure::Result;
 use resources::{apply, blocklist, check, delete, edit, get, imports, numbers, prompt, suspend};
@@ -37,8 +39,10 @@ use resources::{apply, blocklist, check, delete, edit, get, imports, numbers, pr
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
-    match run(cli) {
+    let matches = Cli::command().get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let names_endpoint = matches.value_source("endpoint") != Some(ValueSource::DefaultValue);
+    match run(cli, names_endpoint) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let text = failure.to_string();
@@ -50,8 +54,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result {
-    let client = || Client::new(&cli.cluster);
+fn run(cli: Cli, names_endpoint: bool) -> Result {
+    let client = || client::local::for_command(&cli.cluster, names_endpoint);
     match cli.command {
         Command::Server(args) => server::server(&args),
         Command::Guard => guard::guard(),
@@ -84,6 +88,7 @@ fn run(cli: Cli) -> Result {
         Command::Token(command) => token::token(&client(), &command),
         Command::Calls { watch, output } => live::calls(&client(), watch, output),
         Command::Call(command) => live::call(&client(), &command),
+        Command::Cluster(command) => setup::run(client, &command),
         Command::Node(command) => members::run(&client(), &command),
         Command::Explain(args) => explain::explain(&args),
         Command::Load(command) => load::run(&command),

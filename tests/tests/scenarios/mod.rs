@@ -15,6 +15,7 @@ mod t20_containers;
 mod t20_dscp;
 mod t20_harness;
 mod t20_hooks;
+mod t20_joining;
 mod t20_kernel;
 mod t20_kernel_host;
 mod t20_kernel_packets;

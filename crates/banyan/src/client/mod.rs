@@ -1,6 +1,7 @@
 //! The cluster's HTTP interface, as a client.
 
 pub(crate) mod endpoints;
+pub(crate) mod local;
 
 use std::fmt;
 use std::io::{BufRead as _, BufReader, ErrorKind};

@@ -17,7 +17,7 @@ pub(super) fn announce(interface: Interface, address: IpAddr) -> io::Result<()> 
     match address {
         IpAddr::V4(address) => {
             let socket = packet_socket(interface.index, FrameFilter::Nothing)?;
-            rustix::io::write(&socket, &arp(hardware, address))?;
+            rustix::io::write(&socket, &arp(hardware, address, address))?;
         }
         IpAddr::V6(address) => {
             let socket = Socket::new(Domain::IPV6, Type::RAW.cloexec(), Some(Protocol::ICMPV6))?;
@@ -32,16 +32,24 @@ pub(super) fn announce(interface: Interface, address: IpAddr) -> io::Result<()> 
     Ok(())
 }
 
-/// A broadcast ARP request (RFC 826) with the address as both sender and target.
-fn arp(hardware: [u8; 6], address: Ipv4Addr) -> Vec<u8> {
+/// Asks the neighbours for an address, without claiming it (RFC 5227 §2.1.1).
+pub(super) fn probe(interface: Interface, address: Ipv4Addr) -> io::Result<()> {
+    let hardware = interface.hardware.ok_or(io::ErrorKind::Unsupported)?;
+    let socket = packet_socket(interface.index, FrameFilter::Nothing)?;
+    rustix::io::write(&socket, &arp(hardware, Ipv4Addr::UNSPECIFIED, address))?;
+    Ok(())
+}
+
+/// A broadcast ARP request (RFC 826).
+fn arp(hardware: [u8; 6], sender: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
     let mut frame = vec![0xff; 6];
     frame.extend_from_slice(&hardware);
     // ARP over Ethernet (1) for IPv4 (0x0800), lengths 6 and 4, request (1).
     frame.extend_from_slice(&[0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1]);
     frame.extend_from_slice(&hardware);
-    frame.extend_from_slice(&address.octets());
+    frame.extend_from_slice(&sender.octets());
     frame.extend_from_slice(&[0; 6]);
-    frame.extend_from_slice(&address.octets());
+    frame.extend_from_slice(&target.octets());
     // Ethernet's shortest frame.
     frame.resize(60, 0);
     frame
@@ -68,7 +76,8 @@ mod tests {
 
     #[test]
     fn an_arp_announcement_names_the_address_as_sender_and_target() {
-        let frame = arp(HARDWARE, Ipv4Addr::new(192, 0, 2, 9));
+        let address = Ipv4Addr::new(192, 0, 2, 9);
+        let frame = arp(HARDWARE, address, address);
         assert_eq!(frame.len(), 60);
         assert_eq!(
             frame[..14],

@@ -69,11 +69,13 @@ pub(crate) async fn bind(at: SocketAddr) -> Result<TcpListener> {
     })
 }
 
-/// Receives notices from the guards of other nodes. Never returns.
+/// Receives notices from the guards of other nodes, and passes the connections of joining machines to `on_tls`. Never
+/// returns.
 pub(crate) async fn receive_notices(
     listener: TcpListener,
     keys: Arc<[[u8; 32]]>,
     node: NodeHandle,
+    on_tls: impl FnOnce(NodeHandle, tokio::net::TcpStream) + Clone + Send + 'static,
 ) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -87,8 +89,19 @@ pub(crate) async fn receive_notices(
         };
         let node = node.clone();
         let keys = keys.clone();
+        let on_tls = on_tls.clone();
         tokio::spawn(async move {
             let _permit = permit;
+            let mut start = [0_u8; 2];
+            if tokio::time::timeout(IO_TIMEOUT, stream.peek(&mut start))
+                .await
+                .is_err()
+            {
+                return;
+            }
+            if start == TLS_HANDSHAKE {
+                return on_tls(node, stream);
+            }
             let mut sealed = [0; DeathNotice::LEN];
             let read = tokio::time::timeout(IO_TIMEOUT, stream.read_exact(&mut sealed)).await;
             if !matches!(read, Ok(Ok(_))) {
@@ -129,6 +142,8 @@ fn receive(node: &NodeHandle, notice: DeathNotice) -> NoticeSubject {
     subject
 }
 
+/// The start of a TLS connection (RFC 8446 §5.1). A notice begins with the high bytes of a node id.
+const TLS_HANDSHAKE: [u8; 2] = [22, 3];
 const SEND_MAX: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const IO_TIMEOUT: Duration = Duration::from_millis(500);

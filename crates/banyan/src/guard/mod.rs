@@ -9,6 +9,7 @@
 //! (`cluster::fence`).
 
 mod announce;
+mod conflict;
 mod death_notice;
 pub mod hook;
 mod netlink;
@@ -35,10 +36,17 @@ use netlink::{Interface, Netlink};
 use protocol::{Life, Order, Report};
 use watch::AnnouncementListener;
 
+pub(crate) use conflict::is_taken;
 pub(crate) use death_notice::{bind, receive_notices};
+pub(crate) use netlink::OwnAddress;
 pub(crate) use runner::Program;
 pub(crate) use sockets::await_predecessor;
 pub(crate) use virtual_ips::{IpMethod, VirtualIps};
+
+/// The addresses of this machine.
+pub(crate) fn own_addresses() -> io::Result<Vec<OwnAddress>> {
+    Netlink::open()?.addresses()
+}
 
 /// Whether this machine is known to have no network interface of this name.
 pub(crate) fn lacks_interface(name: &str) -> bool {

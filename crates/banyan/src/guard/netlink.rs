@@ -3,6 +3,7 @@
 use std::io;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use syscall::netlink::{self, attribute, attributes};
 
 /// A netlink socket for address requests.
@@ -15,6 +16,17 @@ pub(super) struct Interface {
     pub(super) index: u32,
     /// Its hardware address; none if it has no link-layer neighbours (a tunnel).
     pub(super) hardware: Option<[u8; 6]>,
+}
+
+/// An address of this machine.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnAddress {
+    /// The address, with the length of its network's prefix.
+    pub(crate) network: IpNet,
+    /// The name of its interface.
+    pub(crate) interface: String,
+    /// Whether that interface has link-layer neighbours.
+    pub(crate) is_ethernet: bool,
 }
 
 impl Netlink {
@@ -42,6 +54,38 @@ impl Netlink {
         Ok(Interface {
             index: index.ok_or(io::ErrorKind::InvalidData)?,
             hardware,
+        })
+    }
+
+    /// The addresses of all interfaces.
+    pub(super) fn addresses(&mut self) -> io::Result<Vec<OwnAddress>> {
+        let responses = self
+            .0
+            .request(RTM_GETADDR, netlink::DUMP, &[0; ADDRESS_HEAD])?;
+        Ok(responses
+            .iter()
+            .filter_map(|response| self.read_address(response))
+            .collect())
+    }
+
+    /// `None` if the address is of another family, or its interface has gone.
+    fn read_address(&mut self, response: &[u8]) -> Option<OwnAddress> {
+        let (head, rest) = response.split_first_chunk::<ADDRESS_HEAD>()?;
+        let [family, prefix_len, _, _, index @ ..] = *head;
+        // On a point-to-point link, IFA_ADDRESS is the other end.
+        let octets = netlink::find(rest, IFA_LOCAL).or_else(|| netlink::find(rest, IFA_ADDRESS))?;
+        let address = match family {
+            AF_INET => IpAddr::from(*octets.first_chunk::<4>()?),
+            AF_INET6 => IpAddr::from(*octets.first_chunk::<16>()?),
+            _ => return None,
+        };
+        let request = [[0; 4], index, [0; 4], [0; 4]].concat();
+        let link = self.0.request(RTM_GETLINK, 0, &request).ok()?;
+        let interface = netlink::find_text(link.first()?.get(LINK_HEAD..)?, IFLA_IFNAME)?;
+        Some(OwnAddress {
+            network: IpNet::new(address, prefix_len).ok()?,
+            is_ethernet: self.interface(&interface).ok()?.hardware.is_some(),
+            interface,
         })
     }
 
@@ -96,6 +140,7 @@ fn address_body(interface: Interface, address: IpAddr) -> Vec<u8> {
 const LIFETIME_S: u32 = 3;
 
 const LINK_HEAD: usize = 16;
+const ADDRESS_HEAD: usize = 8;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const NLM_F_REPLACE: u16 = 0x100;
@@ -103,6 +148,7 @@ const NLM_F_CREATE: u16 = 0x400;
 const RTM_GETLINK: u16 = 18;
 const RTM_NEWADDR: u16 = 20;
 const RTM_DELADDR: u16 = 21;
+const RTM_GETADDR: u16 = 22;
 const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
 const IFA_ADDRESS: u16 = 1;

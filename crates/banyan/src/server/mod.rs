@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use cluster::link::{ClusterKey, Quic};
+use cluster::link::{ClusterKey, ClusterKeys, Quic};
 use config::NodeFile;
 use node::world::CallThread;
 use node::{Node, NodeHandle, SystemClock};
@@ -30,6 +30,7 @@ use crate::keys::tls::Certificates;
 use crate::keys::{Monitor, cluster_keys};
 use crate::resources::files::read_config;
 use crate::server::signals::Signals;
+use crate::setup::Sponsor;
 
 #[derive(Debug, Args)]
 pub struct ServerArgs {
@@ -58,11 +59,17 @@ pub fn server(args: &ServerArgs) -> Result {
         return runtime()?.block_on(init::run());
     }
     relay::withhold_bpf_from_children();
-    let file = load(&args.config)?;
+    let source = read_config(&args.config)?;
+    let file = parse(&source)?;
     logging::start(&file);
     let token = read_token(&file)?;
     // The threads of the relay and the disk are not part of this runtime, and outlive its tasks.
-    runtime()?.block_on(run(&file, token, Duration::from_secs(args.drain)))
+    runtime()?.block_on(run(
+        &file,
+        &source.text,
+        token,
+        Duration::from_secs(args.drain),
+    ))
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime> {
@@ -72,7 +79,7 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
         .map_err(|error| Failure::General(format!("cannot start: {error}")))
 }
 
-async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result {
+async fn run(file: &NodeFile, text: &str, token: Option<String>, drain: Duration) -> Result {
     let clock = Arc::new(SystemClock::in_step());
     let certificates = Certificates::read(file, clock.clone())?;
     let mut config = node_config::from_file(file, certificates.as_ref());
@@ -103,7 +110,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let trusted_proxies = file.http.trusted_proxies.clone();
     let options = api::Options {
         listen: file.http.listen,
-        token,
+        token: token.clone(),
         per_minute: file.http.rate_per_minute,
         trusted_proxies,
         https,
@@ -117,6 +124,7 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     let threads = system::threads(file, &clock)?;
     world.threads = threads.iter().map(CallThread::spawn).collect();
     let links = system::links(file, key.clone())?;
+    let sponsor = Sponsor::new(file, text, key.as_ref(), token.as_deref())?;
     world.frames = links.clone().map(|links| links as Arc<dyn env::Frames>);
     let ips = virtual_ips::start(file, clock.clone()).await?;
     let notices = virtual_ips::notice_listener(file, ips.as_deref()).await?;
@@ -154,12 +162,8 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     };
     let traces = background::start_trace_export(&node, file, &options);
     let records = background::start_cdr_delivery(&node, file, options)?;
-    if let (Some(ips), Some(key)) = (ips.clone(), key.as_ref()) {
-        tokio::spawn(ips.follow_members(node.clone(), key.primary.guards()));
-        let accepted = key.accepted().map(ClusterKey::guards).collect();
-        if let Some(listener) = notices {
-            tokio::spawn(guard::receive_notices(listener, accepted, node.clone()));
-        }
+    if let (Some(key), Some(sponsor)) = (&key, sponsor) {
+        serve_cluster_port(&node, key, ips.clone(), notices, sponsor);
     }
     publish_addresses(&node, file, http.local());
     systemd::ready();
@@ -176,6 +180,29 @@ async fn run(file: &NodeFile, token: Option<String>, drain: Duration) -> Result 
     watchdog.abort();
     close(links, ips).await;
     result
+}
+
+/// Starts what uses the cluster port over TCP: death notices in both directions, and joins.
+fn serve_cluster_port(
+    node: &NodeHandle,
+    key: &ClusterKeys,
+    ips: Option<Arc<VirtualIps>>,
+    listener: Option<tokio::net::TcpListener>,
+    sponsor: Arc<Sponsor>,
+) {
+    if let Some(ips) = ips {
+        tokio::spawn(ips.follow_members(node.clone(), key.primary.guards()));
+    }
+    if let Some(listener) = listener {
+        let accepted = key.accepted().map(ClusterKey::guards).collect();
+        let on_tls = move |node, stream| sponsor.accept(node, stream);
+        tokio::spawn(guard::receive_notices(
+            listener,
+            accepted,
+            node.clone(),
+            on_tls,
+        ));
+    }
 }
 
 /// Closes what outlasts the node.
@@ -242,7 +269,11 @@ fn exit_at_once(why: &str) -> ! {
 
 /// Reads a node file, and prints its errors and warnings.
 pub fn load(path: &Path) -> Result<NodeFile> {
-    match config::read_node(&read_config(path)?) {
+    parse(&read_config(path)?)
+}
+
+fn parse(source: &config::Source) -> Result<NodeFile> {
+    match config::read_node(source) {
         Ok((file, warnings)) => {
             for warning in &warnings {
                 eprintln!("{warning}");

@@ -99,22 +99,22 @@ fn is_in_use(transport: Transport, at: SocketAddr) -> bool {
     error.is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
 
-/// Binds the port for the death notices of other nodes, if this one has a guard.
+/// Binds the port for the death notices of other nodes, and for joining machines.
 pub(super) async fn notice_listener(
     file: &NodeFile,
     ips: Option<&VirtualIps>,
 ) -> Result<Option<tokio::net::TcpListener>> {
-    let (Some(cluster), Some(ips)) = (&file.cluster, ips) else {
+    let Some(cluster) = &file.cluster else {
         return Ok(None);
     };
     match guard::bind(cluster.listen).await {
         Ok(listener) => Ok(Some(listener)),
-        Err(error) if ips.has_interfaces() => Err(error),
+        Err(error) if ips.is_some_and(VirtualIps::has_interfaces) => Err(error),
         // Such a node started without this port in release 0.4.
         Err(error) => {
             tracing::warn!(
                 ?error,
-                "the failure of another node is detected only by timeout"
+                "the failure of another node is detected only by timeout, and no machine can join here with a token"
             );
             Ok(None)
         }

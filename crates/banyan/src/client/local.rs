@@ -1,0 +1,94 @@
+//! The node of this machine, whose address and token a command finds in the package's node file.
+
+use std::fs;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::time::Duration;
+
+use config::NodeFile;
+use ureq::tls::TlsConfig;
+
+use super::endpoints::Endpoints;
+use super::{Client, TIMEOUT};
+use crate::cli::ClusterArgs;
+use crate::resources::files::read_config;
+use crate::{guard, package};
+
+/// The client of a command. Its options and variables come first, then the default endpoint, then the node file.
+pub fn for_command(args: &ClusterArgs, names_endpoint: bool) -> Client {
+    if !names_endpoint && let Some(mut client) = find(args) {
+        if let Some(token) = &args.token {
+            client.token = Some(token.clone()).filter(|token| !token.is_empty());
+        }
+        return client;
+    }
+    Client::new(args)
+}
+
+fn find(args: &ClusterArgs) -> Option<Client> {
+    let (file, _) = config::read_node(&read_config(&package::node_file()).ok()?).ok()?;
+    let default: SocketAddr = args
+        .endpoint
+        .first()?
+        .strip_prefix("http://")?
+        .parse()
+        .ok()?;
+    // Such as a tunnel to another cluster.
+    if address(&file) != default && TcpStream::connect_timeout(&default, PROBE).is_ok() {
+        return None;
+    }
+    of_node(&file)
+}
+
+/// A client for the node of this file, with its token. `None` if its address is not one of this machine.
+pub fn of_node(file: &NodeFile) -> Option<Client> {
+    let at = address(file);
+    let is_own = |own: &guard::OwnAddress| own.network.addr() == at.ip();
+    if !at.ip().is_loopback() && !guard::own_addresses().ok()?.iter().any(is_own) {
+        return None;
+    }
+    // No request leaves this machine, so its certificate, which is for the SIP domain, need not name the address.
+    let tls = TlsConfig::builder().disable_verification(true).build();
+    let config = ureq::Agent::config_builder()
+        .http_status_as_error(false)
+        .timeout_global(Some(TIMEOUT))
+        .proxy(None)
+        .max_redirects(0)
+        .tls_config(tls);
+    let scheme = if file.http.tls { "https" } else { "http" };
+    Some(Client {
+        agent: connect::agent(config.build()),
+        endpoints: Endpoints::new(&[format!("{scheme}://{at}")]),
+        token: token(file),
+    })
+}
+
+fn token(file: &NodeFile) -> Option<String> {
+    let path = package::state_dir().join(file.http.token_file.as_ref()?);
+    let text = config::text(&fs::read(path).ok()?).ok()?;
+    Some(text.trim().to_owned())
+}
+
+fn address(file: &NodeFile) -> SocketAddr {
+    let at = file.http.listen;
+    match at {
+        _ if !at.ip().is_unspecified() => at,
+        SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, at.port()).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, at.port()).into(),
+    }
+}
+
+const PROBE: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_node_file_of_another_machine_gives_no_client() {
+        let mut file = NodeFile::new(1);
+        file.http.listen = "0.0.0.0:8080".parse().unwrap();
+        assert!(of_node(&file).is_some());
+        file.http.listen = "203.0.113.77:8080".parse().unwrap();
+        assert!(of_node(&file).is_none());
+    }
+}

@@ -1,0 +1,286 @@
+//! `banyan cluster init`: the first node of a cluster.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use clap::Args;
+use cluster::link::Identity;
+use config::NodeFile;
+use ipnet::IpNet;
+use node::world::SystemEntropy;
+use serde_json::json;
+use toml::Table;
+
+use super::host::{Host, in_use};
+use super::network::{self, Addresses, ClusterPort};
+use super::node_file::{self, NewNode, section, set};
+use super::protocol::Secrets;
+use super::tokens::{self, TokenOutput};
+use super::{MachineArgs, service};
+use crate::failure::{Failure, Result};
+use crate::resources::files::read_config;
+use crate::{guard, package};
+
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// The virtual IP that peers call: an address that no machine has
+    #[arg(long, value_name = "ADDRESS")]
+    vip: IpAddr,
+    /// The SIP domain and digest realm, on which passwords depend; left out: the virtual IP
+    #[arg(long, value_name = "NAME")]
+    domain: Option<String>,
+    /// The number of nodes that the cluster is to have, with this one
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
+    nodes: u16,
+    /// The program that moves a routed virtual IP, as in a cloud
+    #[arg(long, value_name = "FILE", conflicts_with = "interface")]
+    hook: Option<PathBuf>,
+    /// The public address of the virtual IP, behind 1:1 NAT
+    #[arg(long, value_name = "ADDRESS", requires = "advertise")]
+    advertise_vip: Option<IpAddr>,
+    #[command(flatten)]
+    machine: MachineArgs,
+    #[command(flatten)]
+    output: TokenOutput,
+}
+
+pub(super) fn init(args: &InitArgs) -> Result {
+    args.output.check()?;
+    let host = Host::open()?;
+    let file = match &host.file {
+        Some(file) if file.cluster.is_some() => {
+            if file
+                .homes
+                .iter()
+                .all(|home| home.address.addr() != args.vip)
+            {
+                return Err(in_use(
+                    "this machine is a node of a cluster without that virtual IP",
+                ));
+            }
+            eprintln!(
+                "Continuing with {} as it is.",
+                package::node_file().display()
+            );
+            file.clone()
+        }
+        _ => configure(&host, args)?,
+    };
+    let at = file
+        .cluster
+        .as_ref()
+        .expect("both files have [cluster]")
+        .listen;
+    let client = service::client(&file)?;
+    service::start(at)?;
+    let status = service::retry("founding the cluster", service::WAIT_MAX, || {
+        let status = client.get("/v1/status")?;
+        // A new cluster takes a moment to reach the version that has join tokens.
+        let is_new = status["voters"] == 1 && status["apply_version"] != cluster::APPLY_VERSION;
+        if is_new || status["quorum"] != true {
+            return Err(Failure::Unreachable(
+                "the node is not ready: `banyan node status` shows why. Then repeat this command"
+                    .to_owned(),
+            ));
+        }
+        Ok(status)
+    })?;
+
+    // If this line stayed, the node would found a second cluster with the same virtual IP after the loss of its disk.
+    let text = read_config(&package::node_file())?.text;
+    if text.contains(&founding_line(at)) {
+        host.write_node_file(&text.replace(&founding_line(at), ""))?;
+    }
+    eprintln!(
+        "Node {} runs at {}, with the virtual IP {}. Keep a copy of the cluster's key: a restore needs it.",
+        file.node.id,
+        at.ip(),
+        args.vip
+    );
+    let members = status["nodes"].as_array().map_or(1, Vec::len);
+    let missing = args
+        .nodes
+        .saturating_sub(u16::try_from(members).unwrap_or(u16::MAX));
+    if missing > 0 {
+        return tokens::invite(&client, missing, tokens::LIFETIME, &args.output);
+    }
+    args.output.report.print(
+        &format!("The cluster has {members} node(s). `banyan cluster invite` makes a join token for more."),
+        &json!({"nodes": 0, "token": null}),
+    );
+    Ok(())
+}
+
+/// Checks this machine, and writes its files.
+fn configure(host: &Host, args: &InitArgs) -> Result<NodeFile> {
+    host.check_unused()?;
+    let addresses = Addresses::read()?;
+    check_vip(args, &addresses)?;
+    let own = addresses.choose(args.machine.address, args.vip)?;
+    let at = SocketAddr::new(own.network.addr(), CLUSTER_PORT);
+    // A successor's announcement reaches the old holder only within one Ethernet segment.
+    let is_one_link = args.hook.is_none()
+        && own.is_ethernet
+        && own.network.contains(&args.vip)
+        && args
+            .machine
+            .interface
+            .as_ref()
+            .is_none_or(|name| *name == own.interface);
+    let node = NewNode {
+        at,
+        is_witness: false,
+        args: &args.machine,
+        addresses: &addresses,
+    };
+    let text = node.file(1, &model(args, own.network, is_one_link)?)?;
+    let text = text.replacen(
+        "[cluster]\n",
+        &format!("[cluster]\n{}", founding_line(at)),
+        1,
+    );
+    let file = node_file::parse(&text)?;
+    node_file::check_files(&file)?;
+    network::check_ports(&file)?;
+    ClusterPort::bind(at)?;
+    if let Some(interface) = file.homes.first().and_then(|home| home.interface.as_ref()) {
+        check_neighbours(interface, args.vip)?;
+    }
+    let certificates = args.machine.certificates()?;
+    if let Some(files) = &certificates {
+        let checked = Identity::Certificates(files.clone()).check(1);
+        checked.map_err(|error| Failure::Usage(error.to_string()))?;
+    }
+    service::check_time_server();
+    let secrets = Secrets {
+        primary: new_secret(),
+        secondary: None,
+        api_token: Some(new_secret()),
+    };
+    host.install(&text, &secrets, certificates.as_ref())?;
+    Ok(file)
+}
+
+fn check_vip(args: &InitArgs, addresses: &Addresses) -> Result {
+    let vip = args.vip;
+    let link = addresses.on_link_with(vip).map(|own| own.network);
+    let names_network = link.is_some_and(|link| vip == link.network() || vip == link.broadcast());
+    let mistake = if addresses.find(vip).is_some() {
+        "is in use on this machine: choose an address that no machine has"
+    } else if vip.is_unspecified() || vip.is_loopback() || vip.is_multicast() || names_network {
+        "is not an address that peers can call: choose a free address of this machine's network"
+    } else if link.is_none() && args.hook.is_none() && args.machine.interface.is_none() {
+        "is in no network of this machine: correct it, or name the --hook that routes it or the --interface that receives it"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::Usage(format!("--vip {vip} {mistake}")))
+}
+
+fn check_neighbours(interface: &str, vip: IpAddr) -> Result {
+    match guard::is_taken(interface, vip) {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Failure::General(format!(
+            "{vip} is in use by another machine on {interface}: choose a free address. If your cluster has it, run \
+             `banyan cluster join` here instead"
+        ))),
+        Err(error) => Err(Failure::General(format!(
+            "cannot probe {vip} on {interface}: {error}; run this command as root, with the interface up"
+        ))),
+    }
+}
+
+/// The settings of a new cluster. [`NewNode::file`] fills in the paths and the interface.
+fn model(args: &InitArgs, own: IpNet, is_one_link: bool) -> Result<String> {
+    const FILLED_IN: Option<&str> = Some("-");
+    let socket = |port: u16| Some(SocketAddr::new(own.addr(), port).to_string());
+    let local_networks = |public: Option<IpAddr>| public.map(|_| vec![own.trunc().to_string()]);
+    let domain = match (&args.domain, args.advertise_vip.unwrap_or(args.vip)) {
+        (Some(domain), _) => domain.clone(),
+        (None, IpAddr::V4(vip)) => vip.to_string(),
+        (None, IpAddr::V6(_)) => {
+            return Err(Failure::Usage(
+                "an IPv6 address can't be the SIP domain: name one with --domain".to_owned(),
+            ));
+        }
+    };
+    let mut root = Table::new();
+    set(section(&mut root, "node"), "id", Some(1_i64));
+    let sip = section(&mut root, "sip");
+    let at = SocketAddr::new(own.addr(), 5060);
+    set(
+        sip,
+        "listen",
+        Some(vec![format!("udp://{at}"), format!("tcp://{at}")]),
+    );
+    set(sip, "domain", Some(domain));
+    set(
+        sip,
+        "local_networks",
+        local_networks(args.machine.advertise),
+    );
+    let media = section(&mut root, "media");
+    set(media, "address", Some(own.addr().to_string()));
+    set(media, "ports", Some(MEDIA_PORTS));
+    let http = section(&mut root, "http");
+    set(http, "listen", socket(8080));
+    set(http, "token_file", FILLED_IN);
+    let cluster = section(&mut root, "cluster");
+    set(cluster, "listen", socket(CLUSTER_PORT));
+    set(cluster, "secret_file", FILLED_IN);
+    set(
+        cluster,
+        "on_quorum_loss",
+        is_one_link.then_some("keep-floating"),
+    );
+    if args.machine.ca.is_some() {
+        for key in ["ca", "certificate", "key"] {
+            set(cluster, key, FILLED_IN);
+        }
+    }
+
+    let mut home = Table::new();
+    set(&mut home, "name", Some("sip"));
+    set(
+        &mut home,
+        "address",
+        Some(IpNet::from(args.vip).to_string()),
+    );
+    set(&mut home, "sip", Some(vec!["udp:5060", "tcp:5060"]));
+    set(&mut home, "media_ports", Some(MEDIA_PORTS));
+    set(
+        &mut home,
+        "advertise",
+        args.advertise_vip.map(|vip| vip.to_string()),
+    );
+    set(
+        &mut home,
+        "local_networks",
+        local_networks(args.advertise_vip),
+    );
+    match &args.hook {
+        Some(hook) => {
+            let path = std::path::absolute(hook)
+                .map_err(|error| Failure::Usage(format!("--hook: {error}")))?;
+            set(&mut home, "hook", Some(path.display().to_string()));
+        }
+        None => set(&mut home, "interface", FILLED_IN),
+    }
+    set(&mut root, "home", Some(vec![home]));
+    Ok(root.to_string())
+}
+
+fn founding_line(at: SocketAddr) -> String {
+    format!("peers = [\"1@{at}\"] # until `banyan cluster init` has ended\n")
+}
+
+/// 256 random bits, as a line of hexadecimal digits.
+fn new_secret() -> Vec<u8> {
+    let mut random = [0_u8; 32];
+    env::Entropy::fill(&SystemEntropy, &mut random);
+    let digits: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("{digits}\n").into_bytes()
+}
+
+const CLUSTER_PORT: u16 = 7000;
+const MEDIA_PORTS: &str = "10000-19999";

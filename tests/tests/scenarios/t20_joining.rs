@@ -1,0 +1,149 @@
+//! The mistakes and interruptions that `banyan cluster init` and `join` must withstand (docs/operate/joining.md).
+
+use std::net::UdpSocket;
+
+use tests::machines::{MACHINES, Machines, join_token};
+use tests::wait;
+
+const INIT: &str = "banyan cluster init --vip 192.0.2.10";
+/// An installation whose node has never run.
+const INSTALL: &str = "NO_SYSTEMD=1 apt install || true";
+
+#[track_caller]
+fn check_refused(machines: &Machines, host: &str, command: &str, cause: &str) {
+    let printed = machines.sh(host, &format!("! {command}"));
+    assert!(printed.contains(cause), "{command}: {printed}");
+}
+
+/// The command that `init` or `invite` has printed.
+fn join_line(printed: &str) -> String {
+    format!(
+        "banyan cluster join {}",
+        join_token(printed).expect("a token")
+    )
+}
+
+#[test]
+fn t20_a_refused_or_interrupted_join_loses_nothing() {
+    let machines = Machines::new(false);
+    let [first, second, third] = MACHINES;
+    let refused =
+        |host: &str, command: &str, cause: &str| check_refused(&machines, host, command, cause);
+    machines.sh(first, INSTALL);
+    machines.sh(second, "apt install");
+    machines.sh(third, INSTALL);
+    refused(
+        first,
+        "banyan cluster init --vip 192.0.2.13",
+        "in use by another machine",
+    );
+    refused(
+        first,
+        &format!("NO_SYSTEMD=1 {INIT}"),
+        "repeat this command",
+    );
+    let join = join_line(&machines.sh(first, INIT));
+    machines.sh(first, "! grep peers /etc/banyan/node.toml");
+    refused(
+        first,
+        "banyan get nodes --endpoint http://192.0.2.11:8080",
+        "requires a token",
+    );
+    machines.sh(first, "ALL_PROXY=http://127.0.0.1:1 banyan get nodes");
+
+    let brief = join_line(&machines.sh(first, "banyan cluster invite --expires 1ms"));
+    refused(third, &brief, "has expired");
+    let made = machines.sh(first, "banyan cluster invite -o json --token-file ../token");
+    let made: serde_json::Value = serde_json::from_str(&made).unwrap();
+    machines.sh(first, &format!("banyan cluster revoke {}", made["name"]));
+    refused(
+        third,
+        "banyan cluster join --token-file ../token",
+        "was revoked",
+    );
+    refused(third, &join[..join.len() - 1], "mistyped");
+    let port = machines
+        .net
+        .on(third, || UdpSocket::bind("192.0.2.13:5060").unwrap());
+    refused(third, &join, "cannot listen on 192.0.2.13:5060");
+    drop(port);
+    machines.sh(third, "sed -i s/localhost/edited/ /etc/banyan/node.toml");
+    refused(third, &join, "was edited");
+    machines.sh(
+        third,
+        "grep edited /etc/banyan/node.toml; rm /etc/banyan/node.toml",
+    );
+
+    machines.sh(
+        second,
+        "until banyan apply -f $DEPLOY/resources.toml; do sleep 0.2; done",
+    );
+    refused(second, &join, "has resources or records");
+    machines.sh(
+        second,
+        "banyan get trunk easycall-ams; systemctl stop banyan; rm /etc/banyan/node.toml",
+    );
+
+    // One attempt ends before it has written its node file, and one after.
+    let interrupted = format!("NO_SYSTEMD=1 {join}");
+    refused(second, &interrupted, "repeat this command");
+    machines.sh(second, "rm /etc/banyan/node.toml");
+    refused(second, &interrupted, "repeat this command");
+    std::thread::scope(|scope| {
+        scope.spawn(|| machines.sh(second, &join));
+        machines.sh(third, &join);
+    });
+    wait::until("all vote", || machines.voters() == 3);
+    assert!(
+        machines
+            .sh(second, &join)
+            .contains("Node 2 is a member already")
+    );
+    machines.sh(second, "ls /var/lib/banyan/banyan-data/log-*");
+    machines.sh("pbx", INSTALL);
+    refused("pbx", &join, "used up");
+}
+
+#[test]
+fn t20_a_join_needs_the_cluster_of_its_token_and_a_certificate_of_its_ca() {
+    let machines = Machines::new(false);
+    let [first, second, _] = MACHINES;
+    machines.sh(first, INSTALL);
+    machines.sh(second, INSTALL);
+    let foreign = join_line(&machines.sh(first, INIT));
+    machines.sh(
+        first,
+        "systemctl kill banyan; rm -r /etc/banyan/node.toml /var/lib/banyan/*
+        while ss -Hlntu | grep -q . || ip address | grep -q 192.0.2.10/; do sleep 0.1; done
+        cd ..
+        new='openssl req -x509 -newkey ed25519 -noenc'
+        for ca in ca other; do
+            $new -subj /CN=$ca -keyout $ca.key -out $ca.pem
+            for id in 1 7; do
+                $new -CA $ca.pem -CAkey $ca.key -addext basicConstraints=CA:FALSE -subj /CN=node \
+                    -addext subjectAltName=DNS:node-$id -keyout $ca-$id.key -out $ca-$id.pem
+            done
+        done",
+    );
+    let with = |command: &str, name: &str| {
+        format!("{command} --ca ../ca.pem --certificate ../{name}.pem --key ../{name}.key")
+    };
+    let join = join_line(&machines.sh(first, &with(INIT, "ca-1")));
+    machines.sh(first, "test -s /etc/banyan/cluster.key.old-1");
+
+    check_refused(&machines, second, &foreign, "of another cluster");
+    check_refused(&machines, second, &join, "a token is not enough");
+    check_refused(&machines, second, &with(&join, "other-7"), "--certificate");
+    check_refused(&machines, second, &with(&join, "ca-1"), "was used before");
+    machines.sh(second, "test ! -e /etc/banyan/cluster.key");
+    let printed = machines.sh(second, &with(&join, "ca-7"));
+    assert!(
+        printed.contains("Node 7 has joined as a learner"),
+        "{printed}"
+    );
+
+    // The first node keeps its majority.
+    machines.sh(second, "systemctl kill banyan");
+    machines.sh(first, "banyan apply -f $DEPLOY/resources.toml");
+    assert_eq!(machines.voters(), 1);
+}
