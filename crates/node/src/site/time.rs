@@ -252,6 +252,21 @@ impl Timekeeper {
         }
     }
 
+    /// How far elapsed time is behind, because the last batch has waited for a majority since it was stamped.
+    fn lag(&self, readings: Readings<'_>) -> Duration {
+        match self.counted(readings.now) {
+            Some(time) if readings.is_of_newest_term() => {
+                let lag = time.since(readings.calendar.with_outages(readings.elapsed));
+                if lag > COMMIT_USUAL_MAX {
+                    lag
+                } else {
+                    Duration::ZERO
+                }
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Whether the times of calls lack an outage that only the leader's report can tell.
     pub(crate) fn awaits_outage(&self, readings: Readings<'_>) -> bool {
         readings.calendar.is_kept()
@@ -286,6 +301,7 @@ impl Timekeeper {
                 wall,
                 calendar.billed_between(committed_at, readings.elapsed, unreported)?,
             );
+            let time = date.clamp(time, later(time, self.lag(readings)));
             // Only the date shows how much of two outages came after a commit between them.
             let latest = later(time, calendar.unplaced_after(committed_at, unreported));
             Some(if (time..latest).contains(&date) {
@@ -324,6 +340,8 @@ pub(crate) const AGREEMENT_MS: u64 = 2_000;
 const REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
 /// The time for which the majority must show another time before calendar time steps.
 const STEP_AFTER: Duration = Duration::from_secs(2);
+/// A smaller lag of elapsed time is that of any commit, or the drift of clocks.
+const COMMIT_USUAL_MAX: Duration = Duration::from_millis(500);
 /// The longest that a report waits on a link.
 const DELAY_MS_MAX: i64 = 30_000;
 /// The error of the replicated calendar at which the leader corrects it.
