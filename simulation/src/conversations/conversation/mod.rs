@@ -341,11 +341,14 @@ impl Conversation {
             ENDS => self.lost_message(cx, since).filter(|cause| {
                 *cause != Exception::FlowLost || !flows::bye_can_follow(self, cx, since)
             }),
-            // Until that request times out, its party refuses the re-INVITE with the new address.
+            // Until that request times out, its party refuses the re-INVITE that would restore the audio.
             AUDIO if self.has_interrupted_request() => cx
                 .effects
                 .lost_transaction(self.call_number(), "INVITE", cx.now)
-                .filter(|cause| *cause == Exception::FixedHomeLost),
+                .filter(|cause| match cause {
+                    Exception::ConnectionLost => self.is_blocked_by_glare(),
+                    cause => *cause == Exception::FixedHomeLost,
+                }),
             REQUESTS if self.has_interrupted_request() => self.lost_message(cx, since),
             _ => None,
         };
@@ -362,6 +365,13 @@ impl Conversation {
             .iter()
             .filter_map(|leg| leg.phone.requested)
             .any(|sent| self.verdict.disturbed_at >= Some(sent))
+    }
+
+    /// Whether a party has refused a re-INVITE because of one of its own, which is still open.
+    fn is_blocked_by_glare(&self) -> bool {
+        self.legs
+            .iter()
+            .any(|leg| leg.phone.requested.is_some() && leg.phone.has_refused_for_glare)
     }
 
     fn expected_changes(&self) -> impl Iterator<Item = Expectation> {

@@ -39,6 +39,8 @@ pub(crate) struct Phone {
     wanted: VecDeque<Change>,
     /// Since when the first of those has been requested.
     pub requested: Option<Instant>,
+    /// Whether it has refused a re-INVITE with 491 since its last request for a change.
+    pub has_refused_for_glare: bool,
     /// When one of its transactions first timed out.
     pub timed_out: Option<Instant>,
     retry_at: Instant,
@@ -122,6 +124,7 @@ impl Phone {
             calling: None,
             wanted: VecDeque::new(),
             requested: None,
+            has_refused_for_glare: false,
             timed_out: None,
             retry_at: now,
             refresh_at: None,
@@ -329,7 +332,10 @@ impl Phone {
                 200
             }
             _ if !self.is_live() => 481,
-            "INVITE" if is_inviting => 491,
+            "INVITE" if is_inviting => {
+                self.has_refused_for_glare = true;
+                491
+            }
             "UPDATE" if is_inviting && has_offer => 491,
             "INVITE" | "UPDATE"
                 if has_offer && !agent.dialogs[self.dialog].audio.accepts(request) =>
@@ -411,6 +417,7 @@ impl Phone {
 
     fn request_change(&mut self, now: Instant, agent: &mut Agent, change: Change) {
         self.requested = Some(now);
+        self.has_refused_for_glare = false;
         let audio = &mut agent.dialogs[self.dialog].audio;
         let codecs = audio.profile.codecs.clone();
         audio.profile.codecs = match (change, codec_of(audio)) {
