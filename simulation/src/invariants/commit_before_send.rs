@@ -29,6 +29,8 @@ pub struct CommitBeforeSend {
     attempts: BTreeMap<u32, BTreeSet<String>>,
     /// The Call-ID of the last of them.
     newest: BTreeMap<u32, String>,
+    /// The branches of INVITEs to other hosts. If DNS names a callee later, its copy is no fresh INVITE.
+    misdirected: BTreeSet<String>,
     /// Calls that some replica has had, and since when.
     admitted: BTreeMap<u32, Instant>,
     /// Calls that some callee has answered or refused: their CANCEL comes too late.
@@ -153,6 +155,7 @@ impl CommitBeforeSend {
             invites: BTreeMap::new(),
             attempts: BTreeMap::new(),
             newest: BTreeMap::new(),
+            misdirected: BTreeSet::new(),
             admitted: BTreeMap::new(),
             decided: BTreeSet::new(),
             invite_cseq: BTreeMap::new(),
@@ -187,7 +190,7 @@ impl CommitBeforeSend {
                 }
                 let promise = Promise::Invite(attempts.len());
                 self.newest.insert(number, message.call_id.to_owned());
-                Some(promise)
+                (!self.misdirected.contains(message.branch)).then_some(promise)
             }
             (Start::Request("ACK"), _) if to_callee => {
                 let refusal = self
@@ -288,6 +291,9 @@ impl Invariant for CommitBeforeSend {
         if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
             self.invite_cseq
                 .extend(message.number.map(|number| (number, message.cseq.0)));
+        }
+        if node != 0 && !to_caller && !to_callee && message.start == Start::Request("INVITE") {
+            self.misdirected.insert(message.branch.to_owned());
         }
         if node == 0 || !(to_caller || to_callee) {
             return None;
