@@ -112,6 +112,14 @@ impl Link {
         }
     }
 
+    /// Whether a message with this text still waits for its connection to be established.
+    pub(super) fn has_unsent(&self, text: &str) -> bool {
+        self.connections.iter().any(|connection| {
+            matches!(connection.state, State::Connecting(_))
+                && String::from_utf8_lossy(&connection.output).contains(text)
+        })
+    }
+
     pub(super) fn is_open(&self, connection: usize) -> bool {
         !matches!(self.connections[connection].state, State::Closed)
     }

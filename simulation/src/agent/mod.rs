@@ -136,6 +136,11 @@ impl Agent {
         dialog.is_mapped() || self.registrar.is_some() && dialog.initial_request().is_some()
     }
 
+    /// Whether an INFO still waits for its connection, whose SYNs back off after an outage.
+    pub fn has_unsent_info(&self) -> bool {
+        self.link.has_unsent("INFO sip")
+    }
+
     /// Closes its connections.
     pub fn disconnect(&mut self) {
         self.link.disconnect();

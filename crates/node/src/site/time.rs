@@ -434,6 +434,32 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_that_is_applied_late_lags_by_its_wait() {
+        let calendar = first_calendar();
+        let readings = |ms: u64, elapsed| Readings {
+            now: at(ms),
+            own: WallTime(100_000 + ms.cast_signed()),
+            elapsed: ClusterTime(elapsed),
+            calendar: &calendar,
+            is_settled: true,
+            term: 1,
+            has_lease: true,
+        };
+        let survey = Survey {
+            majority: agreed(100_000),
+            counted: None,
+            is_complete: true,
+        };
+        let mut timekeeper = Timekeeper::default();
+        timekeeper.update(readings(0, 100_000), survey, None);
+        assert_eq!(timekeeper.lag(readings(3_000, 102_950)), Duration::ZERO);
+        assert_eq!(
+            timekeeper.lag(readings(3_000, 101_000)),
+            Duration::from_secs(2)
+        );
+    }
+
+    #[test]
     fn the_own_clock_is_used_while_the_majority_agrees() {
         let mut timekeeper = Timekeeper::default();
         assert_eq!(timekeeper.date(at(0), WallTime(7)), WallTime(7));

@@ -9,6 +9,7 @@ use crate::conversations::oracle::{AUDIO, Endpoint, Expectation, FOREIGN};
 use crate::conversations::parties::{DigitMode, Stream};
 use crate::conversations::script::Feature;
 use crate::conversations::tone::{Speaker, Tone};
+use crate::invariants::Exception;
 use crate::services::Service;
 
 /// A node has connected to a bot or a listener.
@@ -87,7 +88,13 @@ pub(in crate::conversations) fn exchange_audio(
     let number = conversation.call_number();
     conversation.digits.check(
         conversation.steady.map(|(_, since)| since),
-        || cx.effects.lost_transaction(number, "INFO", cx.now),
+        || {
+            let mut legs = conversation.legs.iter();
+            if legs.any(|leg| cx.devices[leg.phone.device].has_unsent_info()) {
+                return Some(Exception::ConnectionLost);
+            }
+            cx.effects.lost_transaction(number, "INFO", cx.now)
+        },
         &mut conversation.verdict,
     );
 }
