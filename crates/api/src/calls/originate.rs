@@ -40,6 +40,7 @@ pub(crate) async fn originate(
     Extension(idempotency): Extension<Idempotency>,
     JsonBody(body): JsonBody<Place>,
 ) -> Result<Json<Ordered>, Problem> {
+    crate::nodes::status::refuse_at_witness(&node)?;
     let resources = node.cluster().read(|state| state.resources().clone());
     let key = idempotency.key.as_deref().map(String::from_utf8_lossy);
     let key = key

@@ -59,6 +59,8 @@ pub(crate) struct NodeRow {
     pub(crate) problems: Vec<NodeProblem>,
     /// The URL of its console and API
     url: Option<String>,
+    /// Whether it only votes, and carries no calls
+    pub(crate) witness: bool,
 }
 
 /// Something that is wrong with a node.
@@ -178,6 +180,16 @@ pub(crate) async fn node_by_name(
     let is_named = |row: &NodeRow| row.name.as_ref() == Some(&name) || row.id.to_string() == name;
     let found = rows(&node).into_iter().find(is_named);
     found.map(Json).ok_or_else(|| unknown_node(&name))
+}
+
+/// Refuses a request that needs SIP sockets, if this node is a witness.
+pub(crate) fn refuse_at_witness(node: &NodeHandle) -> Result<(), Problem> {
+    if node.config().is_witness {
+        return Err(Problem::conflict(
+            "this node is a witness and has no SIP sockets: send the request to another node",
+        ));
+    }
+    Ok(())
 }
 
 pub(super) fn unknown_node(name: &str) -> Problem {
@@ -415,6 +427,7 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
                 .map(ToString::to_string),
             weight: entry.map(|entry| entry.seat.weight.get()),
             url: node.url_of(*id),
+            witness: node.cluster().read(|state| state.is_witness(*id)),
             problems: problems
                 .get(id)
                 .into_iter()

@@ -331,10 +331,11 @@ fn kernel_path(status: &Value) -> String {
     }
 }
 
-/// Whether a node has a zone, or a weight above 1.
+/// Whether a node has a zone or a weight above 1, or is a witness.
 fn has_placement(node: &Value) -> bool {
     node.get("zone").is_some_and(Value::is_string)
         || node.get("weight").and_then(Value::as_u64) > Some(1)
+        || node["witness"] == true
 }
 
 /// The cluster in a line or two.
@@ -481,6 +482,7 @@ const PLACEMENT: &[Column] = &[
     column("ROLE", "role"),
     column("WEIGHT", "weight"),
     column("FLOATING HOMES", "floating_homes"),
+    column("WITNESS", "witness"),
 ];
 
 const SECRETS: &[Column] = &[

@@ -97,6 +97,7 @@ pub(crate) async fn examine(
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<Diagnosis>, Problem> {
+    crate::nodes::status::refuse_at_witness(&node)?;
     let resources = node.cluster().read(|state| state.resources().clone());
     let trunk = resources
         .trunks
