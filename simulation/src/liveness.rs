@@ -111,7 +111,7 @@ pub fn closing_call(node: &NodeHandle) -> Option<call::CallId> {
     })
 }
 
-/// A node without a vote whose zone has two votes fewer than another.
+/// A witness without a vote, or a node without one whose zone has two votes fewer than another.
 fn unbalanced_voters(nodes: &[NodeHandle]) -> Option<String> {
     let knows_zones =
         |node: &&NodeHandle| node.cluster().read(State::apply_version) == cluster::APPLY_VERSION;
@@ -126,6 +126,12 @@ fn unbalanced_voters(nodes: &[NodeHandle]) -> Option<String> {
             .iter()
             .any(|member| member.node == node.config().id && member.is_voter)
     };
+    if let Some(witness) = nodes
+        .iter()
+        .find(|node| node.config().is_witness && !votes(node))
+    {
+        return Some(format!("witness {} has no vote", witness.config().id));
+    }
     let in_zone = |of: &NodeHandle| {
         nodes
             .iter()
@@ -145,6 +151,10 @@ fn unbalanced_voters(nodes: &[NodeHandle]) -> Option<String> {
 
 /// A node without a shard where there are enough, or a shard that the loss of one node or zone would leave without a majority.
 fn unfit_shards(state: &State, nodes: &[NodeHandle]) -> Option<String> {
+    let nodes: Vec<&NodeHandle> = nodes
+        .iter()
+        .filter(|node| !node.config().is_witness)
+        .collect();
     let size = usize::from(nodes.first()?.config().cluster.as_ref()?.shard_size);
     let zones = |ids: &mut dyn Iterator<Item = NodeId>| {
         ids.filter_map(|id| Some(&state.node(id)?.seat.zone))

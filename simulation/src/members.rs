@@ -63,7 +63,10 @@ impl Machine {
     /// Starts its current process.
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
-        self.config.recordings = Some(self.services.open_recordings(self.config.id.0, &self.spool));
+        if !self.config.is_witness {
+            self.config.recordings =
+                Some(self.services.open_recordings(self.config.id.0, &self.spool));
+        }
         let environment = world.node_with_clock(
             self.clock.clone(),
             &self.process,
@@ -79,7 +82,9 @@ impl Machine {
     }
 
     fn started(&mut self, handle: NodeHandle) {
-        self.services.start_tasks(&self.spawn(), &handle);
+        if !self.config.is_witness {
+            self.services.start_tasks(&self.spawn(), &handle);
+        }
         self.handle = Some(handle);
     }
 

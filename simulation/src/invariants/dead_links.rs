@@ -45,7 +45,10 @@ impl LeavesDeadLink {
         let id = node.cluster().node();
         let can_take_homes = |other: &&NodeHandle| {
             let other_id = other.cluster().node();
-            other_id != id && other.is_ready() && !self.wire.has_dead_link(other_id.0)
+            other_id != id
+                && !other.config().is_witness
+                && other.is_ready()
+                && !self.wire.has_dead_link(other_id.0)
         };
         let unsupported_at = self.unsupported_at.entry(id.0).or_insert(view.at);
         if view.nodes.iter().filter(can_take_homes).count() < 2 || !node.cluster().may_send() {

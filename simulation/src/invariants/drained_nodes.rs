@@ -26,7 +26,7 @@ pub struct DrainedIsEmpty {
 fn undrained(state: &State) -> Vec<u64> {
     let has_other_candidate = |drained_id| {
         state
-            .nodes()
+            .workers()
             .any(|(id, node)| id != drained_id && node.alive && node.drained.is_none())
     };
     let holds = |id| {

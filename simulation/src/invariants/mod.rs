@@ -65,6 +65,7 @@ mod unknown_sources;
 mod unleased_proposals;
 mod versions;
 mod windows;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -395,6 +396,9 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     }
     if let Some(check) = election::LeaderIsElected::new(plan) {
         all.push(Box::new(check));
+    }
+    if plan.witness {
+        all.push(Box::new(witnesses::OnlyVotes::new(plan)));
     }
     all.extend(open_dialogs::check(plan, world));
     all.extend(keep_floating::checks(plan, world));

@@ -113,8 +113,17 @@ impl Plan {
         if cut.only.is_none() && !has_old_program && !plan.old {
             limits::draw(&mut plan);
             plan.add_third_hosts();
+            plan.add_witness();
         }
         plan
+    }
+
+    /// Makes the last node a witness in some worlds where no peer calls a node's own address, and shards can do without it.
+    fn add_witness(&mut self) {
+        let is_possible = matches!(self.variety.homes, Homes::Floating)
+            && self.nodes >= 3
+            && self.nodes > 2 * u64::from(self.shard_size);
+        self.witness = is_possible && Rng::from_u64(self.seed ^ WITNESS).below(6) == 0;
     }
 
     /// Sets when faults and new calls stop. A service world needs no calls long after its last fault.
@@ -369,6 +378,7 @@ const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
 const OPTIONS: u64 = 0x0971_0A50_5123_0000;
 /// Separates the random stream of the older program's version.
 const RELEASE: u64 = 0x01D0_7E1E_A5E0_0015;
+const WITNESS: u64 = 0x0317_0E55_0000_0086;
 const THIRD_HOSTS: u64 = 0x7362_0005_0000_0037;
 const OVERLOAD_MAX: u32 = 120;
 /// More calls at the packet rate of such a world would slow it down.

@@ -42,6 +42,9 @@ pub struct Plan {
     pub timing: u64,
     /// The number of nodes that found the cluster.
     pub nodes: u64,
+    /// Whether the last of them is a witness.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
     /// The number of call threads per node.
     pub threads: u64,
     /// The number of nodes that replicate a call; 0: all.
@@ -335,6 +338,7 @@ impl Default for Plan {
             seed: 0,
             timing: 0,
             nodes: 3,
+            witness: false,
             threads: 1,
             shard_size: 0,
             zones: None,

@@ -41,6 +41,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         media: at,
         even_threads: true,
         seat: plan.placement(id),
+        is_witness: plan.witness && id == plan.nodes,
         floating: (0..plan.homes).map(home).collect(),
         cluster: Some(ClusterConfig {
             peers,

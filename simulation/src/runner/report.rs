@@ -174,6 +174,9 @@ pub fn of_plan(plan: &Plan) -> String {
         plan.calls.len(),
         plan.variety
     );
+    if plan.witness {
+        text += "\nthe last node is a witness";
+    }
     for (index, fault) in plan.faults.iter().enumerate() {
         // Writing into a String can't fail.
         let _ = write!(text, "\nfault {index}: {fault}");

@@ -30,12 +30,12 @@ impl ApiCall {
 
     pub fn poll(&mut self, now: Instant, members: &Members) -> Option<Response> {
         if self.attempt.is_none() && now >= self.next {
-            // A load balancer would ask /readyz.
+            // A load balancer would ask /readyz, and not list a witness.
             let mut nodes = members.up();
             nodes.retain(|node| {
                 members
                     .handle(*node)
-                    .is_some_and(node::NodeHandle::is_ready)
+                    .is_some_and(|node| node.is_ready() && !node.config().is_witness)
             });
             let api = members.api(nodes[self.node_index.checked_rem(nodes.len())?])?;
             self.attempt = Some(api.send(self.request.clone()));
