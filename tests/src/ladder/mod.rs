@@ -63,7 +63,17 @@ impl Ladder {
         resources: &str,
         change: impl Fn(NodeConfig) -> NodeConfig,
     ) -> Ladder {
-        Ladder::start(seed, resources, false, change)
+        Ladder::with_nodes(seed, resources, 3, change)
+    }
+
+    /// The same, with another number of nodes.
+    pub fn with_nodes(
+        seed: u64,
+        resources: &str,
+        nodes: u64,
+        change: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Ladder {
+        Ladder::start(seed, resources, nodes, false, change)
     }
 
     /// A cluster whose nodes 1, 2 and 3 support these versions of the stored format. It runs at the lowest of them.
@@ -76,12 +86,13 @@ impl Ladder {
 
     /// A cluster in which a model of the kernel forwards plain streams.
     pub fn with_kernel_relay(seed: u64, resources: &str) -> Ladder {
-        Ladder::start(seed, resources, true, |config| config)
+        Ladder::start(seed, resources, 3, true, |config| config)
     }
 
     fn start(
         seed: u64,
         resources: &str,
+        nodes: u64,
         kernel_relay: bool,
         change: impl Fn(NodeConfig) -> NodeConfig,
     ) -> Ladder {
@@ -94,7 +105,7 @@ impl Ladder {
             .build();
         let runtime =
             runtime.expect("a runtime without input and output needs nothing of the system");
-        let stage = RefCell::new(runtime.block_on(Stage::new(seed, kernel_relay, change)));
+        let stage = RefCell::new(runtime.block_on(Stage::new(seed, nodes, kernel_relay, change)));
         let ladder = Ladder {
             runtime,
             stage,
@@ -337,7 +348,12 @@ impl Ladder {
 
     /// Cuts the links between a node and the others.
     pub fn isolate(&self, node: u64) {
-        self.with(|stage| stage.world.links.isolate(&[node]));
+        self.isolate_site(&[node]);
+    }
+
+    /// Cuts the links between these nodes and the others.
+    pub fn isolate_site(&self, nodes: &[u64]) {
+        self.with(|stage| stage.world.links.isolate(nodes));
     }
 
     /// Lets time pass, in which the network loses every datagram from and to an address.
@@ -355,12 +371,20 @@ impl Ladder {
 
     /// Sets the round trip of all links between nodes.
     pub fn set_round_trip(&self, round_trip: Duration) {
+        self.set_round_trip_between(&[1], &[2, 3], round_trip);
+        self.set_round_trip_between(&[2], &[3], round_trip);
+    }
+
+    /// Sets the round trip of the links between two groups of nodes.
+    pub fn set_round_trip_between(&self, near: &[u64], far: &[u64], round_trip: Duration) {
         let latency = simulation::Latency {
             min: round_trip * 9 / 20,
             max: round_trip / 2,
         };
-        for (a, b) in [(1, 2), (1, 3), (2, 3)] {
-            self.with(|stage| stage.world.links.slow(a, b, latency));
+        for a in near {
+            for b in far {
+                self.with(|stage| stage.world.links.slow(*a, *b, latency));
+            }
         }
     }
 

@@ -51,11 +51,13 @@ pub(super) struct Stage {
 impl Stage {
     pub(super) async fn new(
         seed: u64,
+        nodes: u64,
         kernel_relay: bool,
         change: impl Fn(NodeConfig) -> NodeConfig,
     ) -> Stage {
         let mut plan = Plan::steady(seed, 1, Duration::ZERO);
         plan.homes = 1;
+        plan.nodes = nodes;
         let probe = change(plan.config(1));
         let has_hook = probe.home_networks.values().any(|network| network.has_hook);
         let mut world = World::with((seed, 0), true, has_hook.then_some(HOME));

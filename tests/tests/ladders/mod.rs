@@ -55,6 +55,7 @@ mod tenants;
 mod third_address;
 mod tls;
 mod transfer;
+mod two_sites;
 
 use tests::ladder::{Ladder, Peer};
 
