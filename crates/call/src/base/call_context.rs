@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, Timers, WallTime};
-use record::{CallCommand, CdrEvent, Change, Dismissal, End, Flow, Mark, Side};
+use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
 
 use crate::base::io::{CachedResponse, Event, Output, RelayChange};
@@ -93,8 +93,8 @@ pub(crate) enum Waiting {
     Queue,
     /// A change of the services.
     Services,
-    /// The ACK and BYE for a 2xx that is of no use.
-    Dismissal(Box<Dismissal>),
+    /// The ACK for a 2xx that is of no use, and this BYE.
+    Dismissal(Bytes),
     End,
 }
 

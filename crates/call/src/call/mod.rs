@@ -398,6 +398,7 @@ impl Call {
             }
         }
         self.abandoned.handle_timeout(&mut self.cx);
+        self.dialogs.release_dismissals(&mut self.cx, None);
         self.dialogs.dismissals().handle_timeout(&mut self.cx);
         self.settle();
     }
@@ -552,9 +553,7 @@ impl Call {
             Waiting::Transfer(invite) => self
                 .transferring()
                 .applied(invite, outcome == Outcome::Replayed),
-            Waiting::Dismissal(dismissal) => {
-                self.dialogs.send_dismissal(&mut self.cx, *dismissal);
-            }
+            Waiting::Dismissal(bye) => self.dialogs.release_dismissals(&mut self.cx, Some(&bye)),
             Waiting::End => self.ended(),
         }
     }

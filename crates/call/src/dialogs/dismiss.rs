@@ -39,19 +39,13 @@ impl Dialogs {
             // A predecessor may have given the BYE another CSeq.
             dismissal.request = known.request.clone();
         }
-        if is_committing(cx, &dismissal) {
-            return Some(());
-        }
         // After the ACK, no copy of the 2xx would tell a successor of this dialog. So the BYE is committed first.
         let is_sent = self
             .exchanges
             .requests()
             .any(|sent| sent.bytes == dismissal.request);
-        if !is_sent && self.dismissals.add(cx, dismissal.clone()) {
-            let waiting = Waiting::Dismissal(Box::new(dismissal.clone()));
-            if self.dismissals.propose(cx, waiting) {
-                return Some(());
-            }
+        if !is_sent && self.dismissals.hold(cx, &dismissal) {
+            return Some(());
         }
         self.send_dismissal(cx, dismissal)
     }
@@ -127,8 +121,14 @@ impl Dialogs {
         })
     }
 
-    /// Sends such an ACK and BYE.
-    pub fn send_dismissal(&mut self, cx: &mut CallContext, dismissal: Dismissal) -> Option<()> {
+    /// Sends the ACK and BYE whose request is `committed`, and those whose commit is overdue.
+    pub fn release_dismissals(&mut self, cx: &mut CallContext, committed: Option<&Bytes>) {
+        while let Some(dismissal) = self.dismissals.release(cx.now(), committed) {
+            self.send_dismissal(cx, dismissal);
+        }
+    }
+
+    fn send_dismissal(&mut self, cx: &mut CallContext, dismissal: Dismissal) -> Option<()> {
         let Dismissal {
             flow, request, ack, ..
         } = dismissal;
@@ -274,13 +274,6 @@ impl Dialogs {
         self.dismissals.propose(cx, Waiting::Lazy);
         Some(())
     }
-}
-
-fn is_committing(cx: &CallContext, dismissal: &Dismissal) -> bool {
-    cx.waiting().any(|waiting| match waiting {
-        Waiting::Dismissal(other) => other.request == dismissal.request,
-        _ => false,
-    })
 }
 
 /// Our INVITE, as far as a response to it shows.

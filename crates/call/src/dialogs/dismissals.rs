@@ -3,6 +3,9 @@
 //! A successor can't know which responses its predecessor has seen. So it sends a CANCEL without the provisional response
 //! that RFC 3261 §9.1 asks for, and again if one arrives later.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use machine::{Instant, Machine};
 use record::{Change, Dismissal, Flow};
 use sip::{Framing, Message, Method, OwnedMessage};
@@ -21,6 +24,8 @@ struct Entry {
     stored: Dismissal,
     request: OwnedMessage,
     expires_at: Instant,
+    /// Until when its ACK and BYE wait for their commit.
+    held_until: Option<Instant>,
     /// The CANCEL of a predecessor's INVITE. Every other request has its transaction elsewhere.
     cancel: Option<NonInviteClient>,
 }
@@ -45,6 +50,7 @@ impl Dismissals {
             stored,
             request,
             expires_at: cx.now() + cx.times().give_up(),
+            held_until: None,
             cancel: None,
         });
         true
@@ -55,6 +61,30 @@ impl Dismissals {
         if self.add(cx, stored) {
             self.propose(cx, Waiting::Lazy);
         }
+    }
+
+    /// Adds and proposes an ACK and a BYE. Returns whether they wait for `release`.
+    pub(super) fn hold(&mut self, cx: &mut CallContext, stored: &Dismissal) -> bool {
+        if self.add(cx, stored.clone())
+            && self.propose(cx, Waiting::Dismissal(stored.request.clone()))
+        {
+            let entry = self.0.last_mut().expect("it was just added");
+            entry.held_until = Some(cx.now() + HOLD_MAX);
+        }
+        self.0
+            .iter()
+            .any(|entry| entry.stored.request == stored.request && entry.held_until.is_some())
+    }
+
+    /// Ends the wait of a BYE that is committed or overdue.
+    pub(super) fn release(&mut self, now: Instant, committed: Option<&Bytes>) -> Option<Dismissal> {
+        self.0.iter_mut().find_map(|entry| {
+            let is_committed = committed == Some(&entry.stored.request);
+            entry
+                .held_until
+                .take_if(|until| is_committed || *until <= now)?;
+            Some(entry.stored.clone())
+        })
     }
 
     /// Adds the CANCEL of a predecessor's INVITE, and sends it.
@@ -108,7 +138,11 @@ impl Dismissals {
             .iter()
             .filter_map(|entry| entry.cancel.as_ref()?.poll_timeout());
         cancels
-            .chain(self.0.iter().map(|entry| entry.expires_at))
+            .chain(
+                self.0
+                    .iter()
+                    .map(|entry| entry.held_until.unwrap_or(entry.expires_at)),
+            )
             .min()
     }
 
@@ -208,3 +242,5 @@ pub(super) fn branch_of<'a>(message: &Message<'a>) -> Option<&'a [u8]> {
 /// The most answers whose ACK and BYE are stored, and the size of both. Others are sent without a commit.
 const BYES_MAX: usize = 4;
 const BYE_BYTES_MAX: usize = 4_096;
+/// A node that is cut off commits nothing, but can still release the callee while its lease lasts.
+const HOLD_MAX: Duration = Duration::from_millis(100);

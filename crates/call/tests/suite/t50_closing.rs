@@ -152,3 +152,15 @@ fn a_flood_of_answers_is_not_written_to_the_record() {
     w.commit_all();
     assert_eq!(w.take("BYE").len(), 50);
 }
+
+#[test]
+fn a_second_fork_is_released_once_although_its_commit_hangs() {
+    let mut w = World::new();
+    let (invite, _) = connected(&mut w);
+    w.receive(CALLEE, &response(&invite, "200 OK", "b2", CONTACT, ANSWER));
+    w.after(Duration::from_millis(100));
+    w.expect(CALLEE, "ACK");
+    w.expect(CALLEE, "BYE");
+    w.commit_all();
+    w.expect_silence();
+}
