@@ -197,6 +197,24 @@ fn a_device_is_called_over_its_connection_to_another_home() {
     }
 }
 
+/// RFC 3261 §12.2.1.1: the requests of a dialog do not depend on a binding.
+#[test]
+fn a_device_that_has_unregistered_gets_its_bye_over_its_connection_to_another_home() {
+    const CONTACT: &str = "Contact: <sip:a@192.168.7.7:5061;transport=tls>";
+    let ladder = cluster(7);
+    let device = ladder
+        .tls("192.0.2.1:5061")
+        .to((node_sip(ladder.idle_node()), 443))
+        .account("shop-1", "canary");
+    device.register(600).with(CONTACT).send().receives(200);
+    let caller = ladder.udp("198.51.100.1").calls(NUMBER);
+    let callee = device.answers(caller);
+    device.register(0).with(CONTACT).send().receives(200);
+    callee.receives_nothing(1);
+    caller.hangs_up_on(callee);
+    assert_eq!(callee.last().source(), callee.first().source());
+}
+
 #[test]
 fn a_pbx_that_is_down_and_registers_again_is_probed_at_once() {
     let ladder = cluster(1);

@@ -25,3 +25,4 @@ pub(crate) mod stream_requests;
 pub(crate) mod target_names;
 pub(crate) mod transport_layer;
 pub(crate) mod unanswered;
+pub(crate) mod used_bindings;

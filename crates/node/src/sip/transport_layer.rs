@@ -17,6 +17,7 @@ use crate::sip::dialog_connections::{DialogConnections, DialogEnds};
 use crate::sip::forwarding::Forwarding;
 use crate::sip::held_sends::{HeldMessage, HeldSends, Owner};
 use crate::sip::unanswered::{Lost, Unanswered};
+use crate::sip::used_bindings::UsedBindings;
 use crate::site::Site;
 use crate::site::home::{Home, Homes, Sockets};
 use crate::site::lease::{CHECKS, Lease};
@@ -44,6 +45,7 @@ pub(crate) struct TransportLayer {
     held: Mutex<HeldSends>,
     unanswered: Mutex<Unanswered>,
     dialog_connections: Mutex<DialogConnections>,
+    used_bindings: Mutex<UsedBindings>,
     /// The unanswered requests that another node was to write to a connection.
     forwarded: Mutex<Unanswered>,
     /// Whether a home's address comes to this machine only after its calls.
@@ -92,6 +94,7 @@ impl TransportLayer {
             held: Mutex::default(),
             unanswered: Mutex::default(),
             dialog_connections: Mutex::default(),
+            used_bindings: Mutex::default(),
             forwarded: Mutex::default(),
             loopback: OnceLock::new(),
             moves_addresses: site.world.addresses.is_some(),
@@ -363,6 +366,7 @@ impl TransportLayer {
         lock(&self.unanswered).expire(self.site.now());
         lock(&self.forwarded).expire(self.site.now());
         self.forwarding.expire();
+        lock(&self.used_bindings).expire(self.site.now(), |call| self.site.cluster.is_live(call));
         let has_held = !lock(&self.held).is_empty();
         lock(&self.dialog_connections).retain(|dialog, used_at| {
             has_held
@@ -398,12 +402,21 @@ impl TransportLayer {
         if !takes_inbound || self.streams.reaches(peer(flow), message) {
             return None;
         }
+        let cluster = &self.site.cluster;
+        let Some((node, registered)) = self.forwarding.registered_connection(&flow) else {
+            let (call, _) = dialog_of(message)?;
+            let used = lock(&self.used_bindings);
+            return cluster.read(|state| used.connection(state, call, flow));
+        };
         // Two nodes can have the same local address, such as a wildcard.
-        self.forwarding
-            .registered_connection(&flow)
-            .filter(|(node, registered)| {
-                *node != self.site.cluster.node() || registered.local != flow.local
-            })
+        if node == cluster.node() && registered.local == flow.local {
+            return None;
+        }
+        if let Some((call, _)) = dialog_of(message) {
+            let mut used = lock(&self.used_bindings);
+            cluster.read(|state| used.note(self.site.now(), state, call, flow));
+        }
+        Some((node, registered))
     }
 
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
