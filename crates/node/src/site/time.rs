@@ -252,21 +252,6 @@ impl Timekeeper {
         }
     }
 
-    /// How far elapsed time is behind, because the last batch has waited for a majority since it was stamped.
-    fn lag(&self, readings: Readings<'_>) -> Duration {
-        match self.counted(readings.now) {
-            Some(time) if readings.is_of_newest_term() => {
-                let lag = time.since(readings.calendar.with_outages(readings.elapsed));
-                if lag > COMMIT_USUAL_MAX {
-                    lag
-                } else {
-                    Duration::ZERO
-                }
-            }
-            _ => Duration::ZERO,
-        }
-    }
-
     /// Whether the times of calls lack an outage that only the leader's report can tell.
     pub(crate) fn awaits_outage(&self, readings: Readings<'_>) -> bool {
         readings.calendar.is_kept()
@@ -301,7 +286,6 @@ impl Timekeeper {
                 wall,
                 calendar.billed_between(committed_at, readings.elapsed, unreported)?,
             );
-            let time = date.clamp(time, later(time, self.lag(readings)));
             // Only the date shows how much of two outages came after a commit between them.
             let latest = later(time, calendar.unplaced_after(committed_at, unreported));
             Some(if (time..latest).contains(&date) {
@@ -310,6 +294,9 @@ impl Timekeeper {
                 time
             })
         };
+        // Only the date continues an answer from before the calendar. A later attempt of a flow is no substitute: it is
+        // dated to the end of the previous one, which can be long before its commit.
+        let is_timed_by_date = answer.is_some_and(|answer| continued(answer).is_none());
         // Each result is too early by the time that its commit took.
         match attempt
             .into_iter()
@@ -318,7 +305,7 @@ impl Timekeeper {
             .max()
         {
             // An emergency call may have been committed long after it began.
-            Some(time) if record.admit.emergency => time.max(date),
+            Some(time) if record.admit.emergency || is_timed_by_date => time.max(date),
             // A CDR moves an answer that precedes the ringing, and the call would be billed for that much less.
             Some(time) => time.max(record.ringing_at.unwrap_or(time)),
             None => date,
@@ -340,8 +327,6 @@ pub(crate) const AGREEMENT_MS: u64 = 2_000;
 const REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
 /// The time for which the majority must show another time before calendar time steps.
 const STEP_AFTER: Duration = Duration::from_secs(2);
-/// A smaller lag of elapsed time is that of any commit, or the drift of clocks.
-const COMMIT_USUAL_MAX: Duration = Duration::from_millis(500);
 /// The longest that a report waits on a link.
 const DELAY_MS_MAX: i64 = 30_000;
 /// The error of the replicated calendar at which the leader corrects it.
@@ -431,32 +416,6 @@ mod tests {
                 Some((9_000, true))
             );
         }
-    }
-
-    #[test]
-    fn a_batch_that_is_applied_late_lags_by_its_wait() {
-        let calendar = first_calendar();
-        let readings = |ms: u64, elapsed| Readings {
-            now: at(ms),
-            own: WallTime(100_000 + ms.cast_signed()),
-            elapsed: ClusterTime(elapsed),
-            calendar: &calendar,
-            is_settled: true,
-            term: 1,
-            has_lease: true,
-        };
-        let survey = Survey {
-            majority: agreed(100_000),
-            counted: None,
-            is_complete: true,
-        };
-        let mut timekeeper = Timekeeper::default();
-        timekeeper.update(readings(0, 100_000), survey, None);
-        assert_eq!(timekeeper.lag(readings(3_000, 102_950)), Duration::ZERO);
-        assert_eq!(
-            timekeeper.lag(readings(3_000, 101_000)),
-            Duration::from_secs(2)
-        );
     }
 
     #[test]
