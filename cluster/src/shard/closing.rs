@@ -19,13 +19,17 @@ pub struct ClosingRows<'a> {
 impl ClosingRows<'_> {
     /// The row of a call, in the main group or in a shard of this node.
     pub fn get(&self, call: CallId) -> Option<Arc<Closing>> {
-        self.in_main(call).or_else(|| {
-            let router = lock(self.router);
-            router
-                .members
-                .values()
-                .find_map(|member| in_shard(member, call))
-        })
+        if let Some(row) = self.in_main(call) {
+            return Some(row);
+        }
+        let row = lock(self.router)
+            .members
+            .values()
+            .find_map(|member| in_shard(member, call))?;
+        self.main
+            .replica
+            .read(|state| !has_changed_hands(&row, state.resources()))
+            .then_some(row)
     }
 
     /// The rows of a home of this node, except those that it has reported as closed.
@@ -38,6 +42,7 @@ impl ClosingRows<'_> {
         self.main.replica.read(|state| {
             // A shard hands the rows of earlier epochs over.
             rows.retain(|row| state.holds(self.main.config.node, home, row.record.epoch));
+            rows.retain(|row| !has_changed_hands(row, state.resources()));
             let of_home = state.closing().iter().filter(|row| row.record.home == home);
             rows.extend(of_home.cloned());
         });
@@ -83,6 +88,21 @@ impl ClosingRows<'_> {
             .replica
             .read(|state| state.closing().get(call).cloned())
     }
+}
+
+/// Whether a trunk of a shard's row has another tenant than at its admission. Only the main group keeps former owners, so
+/// a call that is restored from the shard would use the new tenant's credentials.
+fn has_changed_hands(row: &Closing, resources: &trunk::Resources) -> bool {
+    let admit = &row.record.admit;
+    let Some(owners) = &admit.facts.owners else {
+        return false;
+    };
+    let mut trunks = row.record.called_trunks().chain(admit.party.trunk());
+    trunks.any(|trunk| {
+        resources.trunks.contains_key(trunk)
+            && resources.tenant_id_of_trunk(trunk)
+                != owners.of_trunk(trunk, admit.plan.tenant.as_ref())
+    })
 }
 
 /// Moves this node's closing calls from a shard to the main group, of one home or of any.
