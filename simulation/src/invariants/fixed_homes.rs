@@ -47,6 +47,8 @@ pub struct Rehomed {
     owners: BTreeMap<u64, u64>,
     /// By Call-ID and machine, the CSeq of the re-INVITE that was open when its leg lost that address.
     open_at_loss: BTreeMap<(String, u64), u32>,
+    /// By call and side, the machine in such a re-INVITE's Contact and its time, until another replaces that Contact.
+    lost_contacts: BTreeMap<(u32, usize), (u64, Instant)>,
 }
 
 impl Rehomed {
@@ -80,6 +82,7 @@ impl Rehomed {
             reinvited: BTreeMap::new(),
             owners: BTreeMap::new(),
             open_at_loss: BTreeMap::new(),
+            lost_contacts: BTreeMap::new(),
         }
     }
 
@@ -121,13 +124,16 @@ impl Rehomed {
 
     /// Whether a re-INVITE may have been written before the address in its Contact was lost, which is not that of the
     /// call's own node. Its retransmissions are unchanged (RFC 3261 §17.1.1.2), and a leg has only one open.
-    fn was_open_at_loss(&mut self, sent: &Sent<'_>, message: &SipText<'_>, number: u32) -> bool {
-        let Some(machine) = contact(sent.bytes).and_then(node_at) else {
-            return false;
-        };
-        let since = sent.at - TRANSACTION_TIMEOUT.min(sent.at.since(Instant::ZERO));
+    fn was_open_at_loss(
+        &mut self,
+        at: Instant,
+        message: &SipText<'_>,
+        number: u32,
+        machine: u64,
+    ) -> bool {
+        let since = at - TRANSACTION_TIMEOUT.min(at.since(Instant::ZERO));
         if self.called.get(&number) == Some(&machine)
-            || !self.effects.was_unavailable(machine, since, sent.at)
+            || !self.effects.was_unavailable(machine, since, at)
         {
             return false;
         }
@@ -136,9 +142,39 @@ impl Rehomed {
         *self.open_at_loss.entry(key).or_insert(cseq) == cseq
     }
 
+    /// Reports a live call whose peer has kept such a Contact, although that address did not return at once.
+    fn kept_lost_contact(&self, at: Instant, state: &State) -> Option<String> {
+        for (&(number, side), &(machine, sent_at)) in &self.lost_contacts {
+            let returned_by = sent_at + RETURNED_WITHIN;
+            let is_owed = !self.forbid[side]
+                && at.since(sent_at) > REINVITED_WITHIN
+                && self
+                    .effects
+                    .was_unavailable(machine, returned_by, returned_by)
+                && state
+                    .calls()
+                    .any(|record| number_of(record) == Some(number));
+            let lost = self.effects.lost_message(number, sent_at, at);
+            if is_owed
+                && !self.effects.excuses(
+                    number,
+                    lost.filter(|cause| *cause != Exception::FixedHomeLost),
+                )
+            {
+                return Some(format!(
+                    "a peer of call #{number} keeps the Contact of node {machine}"
+                ));
+            }
+        }
+        None
+    }
+
     fn missing_reinvite(&self, at: Instant, state: &State) -> Option<String> {
         if at.since(self.faults_end) < REINVITED_WITHIN {
             return None;
+        }
+        if let Some(found) = self.kept_lost_contact(at, state) {
+            return Some(found);
         }
         state.calls().find_map(|record| {
             let number = number_of(record)?;
@@ -239,9 +275,15 @@ impl Invariant for Rehomed {
             _ => return None,
         };
         let named = contact(sent.bytes);
-        if named != Some(from) && self.was_open_at_loss(sent, &message, number) {
+        if named != Some(from)
+            && let Some(machine) = named.and_then(node_at)
+            && self.was_open_at_loss(sent.at, &message, number, machine)
+        {
+            self.lost_contacts
+                .insert((number, side), (machine, sent.at));
             return None;
         }
+        self.lost_contacts.remove(&(number, side));
         self.reinvited.entry(number).or_default()[side] = Some(sent.at);
         self.known.remove(&number);
         self.returned.remove(&number);
@@ -305,6 +347,8 @@ impl Invariant for Rehomed {
     }
 }
 
+/// An address that returns within this time may do so before its Contact is replaced.
+const RETURNED_WITHIN: Duration = Duration::from_secs(2);
 /// A little more than the interval between two checks.
 const CHECK_SLACK: Duration = Duration::from_millis(10);
 /// Time without faults after which every peer has had its re-INVITE. Includes the wait for a missing ACK.
