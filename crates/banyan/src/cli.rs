@@ -315,13 +315,16 @@ pub enum Command {
         after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""
     )]
     Month(MonthCommand),
-    /// Check a trunk for common faults, and suggest fixes
+    /// Check a trunk or the whole cluster for common faults, and suggest fixes
     #[command(
-        after_help = "Example:\n  banyan doctor easycall-ams\n\nIt looks up the names of its targets, probes them with OPTIONS, and checks refused sources and its last calls. Exit 1 if anything failed."
+        after_help = "Example:\n  banyan doctor easycall-ams\n  banyan doctor --backup banyan.backup\n\nFor a trunk, it resolves and probes the targets, and checks refused sources and the last calls.\nFor the cluster, it checks redundancy, ports, emergency routes, spending caps, TLS and a backup.\nExit 1 if anything failed."
     )]
     Doctor {
-        /// The trunk
-        trunk: String,
+        /// The trunk; without it, the whole cluster
+        trunk: Option<String>,
+        /// The cluster's newest backup, which must be whole and at most two days old
+        #[arg(long, value_name = "FILE", conflicts_with = "trunk")]
+        backup: Option<PathBuf>,
         /// Output format
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,

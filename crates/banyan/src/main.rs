@@ -136,6 +136,10 @@ fn run(cli: Cli, names_endpoint: bool) -> Result {
             [("from", from), ("at", at)],
             output,
         ),
-        Command::Doctor { trunk, output } => doctor::doctor(&client(), &trunk, output),
+        Command::Doctor {
+            trunk,
+            backup,
+            output,
+        } => doctor::doctor(&client(), trunk.as_deref(), backup.as_deref(), output),
     }
 }

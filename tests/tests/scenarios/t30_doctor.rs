@@ -53,4 +53,14 @@ fn t30_fl26_an_unknown_number_gets_the_configured_response_and_is_logged() {
         "{text}"
     );
     assert_eq!(node.banyan(["doctor", "nobody"]).status.code(), Some(1));
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("backup").display().to_string();
+    assert!(node.banyan(["backup", file.as_str()]).status.success());
+    let output = node.banyan(["doctor", "--backup", file.as_str()]);
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    for finding in ["failed  majority", "ok      http-tls", "ok      backup"] {
+        assert!(text.contains(finding), "{text}");
+    }
 }

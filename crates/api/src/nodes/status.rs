@@ -110,7 +110,7 @@ pub(crate) struct Status {
     leader: Option<u64>,
     term: Option<u64>,
     voters: Option<usize>,
-    voters_seen: Option<usize>,
+    pub(crate) voters_seen: Option<usize>,
     apply_version: Option<u32>,
     /// The directions of streams that this node's kernel forwards
     kernel_rules: Option<usize>,

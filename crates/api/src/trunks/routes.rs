@@ -32,6 +32,10 @@ pub(crate) fn routes() -> Vec<Route> {
         ),
         Route::get("/v1/trunks/{name}/pbx", Own(Read), pbx::get)
             .named("get_pbx_settings", "what to enter in a trunk's PBX"),
+        Route::get("/v1/doctor", Cluster(Read), doctor::whole_cluster::examine).named(
+            "examine_cluster",
+            "whether the cluster is ready to go live, and what to do",
+        ),
         Route::get("/v1/doctor/{trunk}", Own(Read), doctor::examine).named(
             "examine_trunk",
             "what may keep a trunk from working, and what to do",

@@ -259,6 +259,7 @@ async fn a_tenants_token_shows_only_its_own_resources() {
         "/v1/nodes",
         "/v1/homes",
         "/v1/takeovers",
+        "/v1/doctor",
         "/v1/refused",
         "/v1/tokens",
         "/v1/backup",

@@ -1,7 +1,10 @@
-//! `banyan doctor`: what people would check by hand when a trunk does not work.
+//! `banyan doctor`: what people would check by hand when a trunk does not work, or before a cluster goes live.
+
+use std::path::Path;
 
 use serde_json::Value;
 
+use super::backup_check;
 use crate::cli::Format;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
@@ -15,25 +18,49 @@ const FINDINGS: &[Column] = &[
 ];
 
 /// Prints the findings. Fails if a check has failed.
-pub fn doctor(client: &Client, trunk: &str, format: Format) -> Result {
+pub fn doctor(
+    client: &Client,
+    trunk: Option<&str>,
+    backup: Option<&Path>,
+    format: Format,
+) -> Result {
+    let findings = match trunk {
+        Some(trunk) => examine_trunk(client, trunk)?,
+        None => examine_cluster(client, backup)?,
+    };
+    match format {
+        Format::Table => print_text(&findings.iter().map(format_finding).collect::<String>()),
+        other => output::list("doctor", &findings, other, FINDINGS)?,
+    }
+    if findings.iter().any(|finding| finding["result"] == "failed") {
+        return Err(Failure::Reported(1));
+    }
+    Ok(())
+}
+
+fn examine_trunk(client: &Client, trunk: &str) -> Result<Vec<Value>> {
     let Some(response) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
         return Err(Failure::General(format!(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };
-    let findings = response
-        .get("findings")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
-    match format {
-        Format::Table => print_text(&findings.iter().map(format_finding).collect::<String>()),
-        other => output::list("doctor", &findings, other, FINDINGS)?,
-    }
-    match response.get("well").and_then(Value::as_bool) {
-        Some(false) => Err(Failure::Reported(1)),
-        _ => Ok(()),
-    }
+    Ok(response["findings"].as_array().cloned().unwrap_or_default())
+}
+
+fn examine_cluster(client: &Client, backup: Option<&Path>) -> Result<Vec<Value>> {
+    let response = client.find("/v1/doctor")?.unwrap_or_default();
+    let (Some(findings), Some(domain)) =
+        (response["findings"].as_array(), response["domain"].as_str())
+    else {
+        return Err(Failure::General(
+            "this node's release can't check a whole cluster: upgrade it, or name a trunk"
+                .to_owned(),
+        ));
+    };
+    let now = env::Clock::wall(&node::SystemClock::start());
+    let mut findings = findings.clone();
+    findings.push(backup_check::finding(now, backup, domain));
+    Ok(findings)
 }
 
 /// A finding, and what to do below it.

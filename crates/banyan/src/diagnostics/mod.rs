@@ -1,5 +1,6 @@
 //! Commands that diagnose, load-test and size a cluster.
 
+mod backup_check;
 pub(crate) mod capacity_plan;
 pub(crate) mod doctor;
 pub(crate) mod explain;

@@ -197,7 +197,7 @@ fn placeholders_comments_and_other_programs_are_accepted() {
 
 #[test]
 fn only_a_sentence_may_omit_arguments() {
-    for line in ["banyan doctor", "banyan node", "banyan plan --calls"] {
+    for line in ["banyan route", "banyan node", "banyan plan --calls"] {
         assert_no_problems(&check(&format!("`{line}`")));
         assert_eq!(check(&format!("```sh\n{line}\n```")).len(), 1, "{line}");
     }

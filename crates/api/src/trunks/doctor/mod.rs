@@ -5,6 +5,7 @@ mod calls;
 mod majority;
 mod probes;
 mod targets;
+pub(super) mod whole_cluster;
 
 use axum::Extension;
 use axum::extract::{Path, State};

@@ -133,7 +133,7 @@ fn body(route: &str, response: &Output) -> Value {
         // Their content is stored data, which the upgrade tests read.
         "/v1/backup" | "/v1/backup/records" | "/v1/backup/usage" => Value::Null,
         "/v1/forms/{kind}" => keyed(response.json(), "fields", &["key"]),
-        "/v1/doctor/{trunk}" => keyed(response.json(), "findings", &["check"]),
+        "/v1/doctor" | "/v1/doctor/{trunk}" => keyed(response.json(), "findings", &["check"]),
         "/v1/trace/{id}" => keyed(response.json(), "messages", &["leg", "method", "status"]),
         _ => response.json_or_lines(),
     }
