@@ -175,6 +175,13 @@ impl State {
             && !self.homes().any(|(_, home)| home.is_fixed_of(id))
     }
 
+    /// A node whose program would give work to a witness.
+    pub fn too_old_for_witnesses(&self) -> Option<NodeId> {
+        self.nodes()
+            .find(|(_, node)| !node.supported_version().knows_witnesses())
+            .map(|(id, _)| id)
+    }
+
     /// The nodes that can get work: all but the witnesses.
     pub fn workers(&self) -> impl Iterator<Item = (NodeId, &Node)> {
         self.nodes().filter(|(id, _)| !self.is_witness(*id))

@@ -43,6 +43,9 @@ pub enum StoredError {
     /// The plan has too few or too many nodes.
     #[error("`nodes` is {0}; allowed: 1 to 15")]
     Nodes(u64),
+    /// The plan has a witness that can't start or has no cluster.
+    #[error("`witness` needs two or more nodes, and can't be combined with `old`")]
+    Witness,
     /// A fault, as the file has it, can't be injected.
     #[error("fault `{0}`: {1}")]
     Fault(String, FaultError),
@@ -148,6 +151,9 @@ impl Stored {
 fn check_nodes(plan: &Plan) -> Result<(), StoredError> {
     if !(1..=15).contains(&plan.nodes) {
         return Err(StoredError::Nodes(plan.nodes));
+    }
+    if plan.witness && (plan.old || plan.nodes < 2) {
+        return Err(StoredError::Witness);
     }
     for fault in &plan.faults {
         let cause = match (fault.kind, fault.who) {

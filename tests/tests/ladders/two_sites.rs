@@ -123,3 +123,13 @@ fn a_witness_passes_the_lead_on_under_a_call() {
     assert!(!leads(&ladder, witness));
     caller.hangs_up_on(callee);
 }
+
+#[test]
+#[should_panic(expected = "TooOldForWitness")]
+fn a_witness_does_not_start_with_an_older_program() {
+    Ladder::configured(1, RESOURCES, |config| NodeConfig {
+        is_witness: config.id.0 == 3,
+        supports: 16,
+        ..config
+    });
+}

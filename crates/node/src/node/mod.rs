@@ -72,11 +72,11 @@ impl Node {
             secret,
         } = opened;
         if config.is_witness
-            && cluster.read(|state| state.homes().any(|(_, home)| home.is_fixed_of(config.id)))
+            && let Err(error) = cluster.check_witness()
         {
-            // Other nodes then adopt its calls at once.
+            // Other nodes then take its calls and sinks at once.
             cluster.cluster().leave().await;
-            return Err(StartError::WitnessWithHome);
+            return Err(error);
         }
         for (held, floating) in cluster.held() {
             if floating.is_none() {

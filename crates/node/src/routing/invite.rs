@@ -265,7 +265,7 @@ impl Invites {
         if why == ShedReason::Disk
             && is_floating
             && may_be_emergency(incoming)
-            && self.site.cluster.read(|state| state.nodes().len() > 1)
+            && self.site.cluster.read(|state| state.workers().count() > 1)
         {
             // The home is about to move, and its next holder answers the retransmission.
             return self.site.metrics.dropped(Drop::Ignored);

@@ -95,6 +95,20 @@ impl Replica {
         })
     }
 
+    /// Checks that the cluster will treat this node as a witness.
+    pub(crate) fn check_witness(&self) -> Result<(), StartError> {
+        let own = self.node();
+        self.read(|state| {
+            if state.homes().any(|(_, home)| home.is_fixed_of(own)) {
+                return Err(StartError::WitnessWithHome);
+            }
+            match state.too_old_for_witnesses() {
+                Some(node) => Err(StartError::TooOldForWitness(node)),
+                None => Ok(()),
+            }
+        })
+    }
+
     /// The membership itself.
     pub(crate) fn cluster(&self) -> &Cluster {
         &self.cluster

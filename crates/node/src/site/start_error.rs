@@ -60,6 +60,11 @@ pub enum StartError {
         "node.witness: this node has a home, so it can't become a witness; remove it from the cluster, and add the witness with a new id"
     )]
     WitnessWithHome,
+    /// Another member's program knows no witnesses.
+    #[error(
+        "node.witness: node {0} runs a release before 0.6; upgrade it, and start the witness again"
+    )]
+    TooOldForWitness(call::NodeId),
     /// An actor could not be started.
     #[error("cannot start the root actor: {0}")]
     Actor(#[from] ractor::SpawnErr),
