@@ -33,7 +33,7 @@ fn a_death_is_recorded_with_its_calls_and_survives_an_outage_of_all_nodes() {
     let ladder = cluster(1);
     let [pbx, carrier] = peers(&ladder);
     let caller = pbx.calls(NUMBER);
-    let callee = carrier.answers(caller);
+    carrier.answers(caller);
     let dead = ladder.holder();
     ladder.kill(dead);
     ladder.wait(Duration::from_secs(12));
@@ -55,7 +55,6 @@ fn a_death_is_recorded_with_its_calls_and_survives_an_outage_of_all_nodes() {
     let holder = ladder.holder();
     ladder.cut_power(Duration::from_secs(5), 600_000);
     ladder.wait(Duration::from_secs(5));
-    caller.hangs_up_on(callee);
     let outage = takeover(&ladder, holder, "floating");
     assert_eq!(calls(&outage), json!([1, 0]));
     assert_away(&outage, "estimated", 605_000..610_000);

@@ -52,10 +52,12 @@ impl From<&TakeoverEntry> for TakeoverRow {
             TakeoverCause::Drained => ("drained", true),
             TakeoverCause::Rebalanced => ("rebalanced", true),
         };
+        // Such a node has stopped serving some time before its command.
+        let is_handed_over = planned || entry.cause == TakeoverCause::Impaired;
         let accuracy = entry.successor.map(|successor| {
             if entry.cause.is_unobserved() {
                 "estimated"
-            } else if successor.opening_ms.is_none() || entry.cause == TakeoverCause::Impaired {
+            } else if successor.opening_ms.is_none() || is_handed_over {
                 "at-least"
             } else {
                 "measured"

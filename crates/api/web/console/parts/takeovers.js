@@ -109,6 +109,7 @@ function describe(event, name) {
 function outcome({ home, kind, from, to, away_ms, accuracy }, name) {
   const subject = kind === "fixed" ? "Its own address" : home;
   if (to === null || away_ms === null) return `${subject} has not returned.`;
+  if (to !== from && accuracy === "at-least" && away_ms < 10) return `${subject} moved from ${name(from)} to ${name(to)}.`;
   const away = `was away for ${accuracy === "estimated" ? "about " : accuracy === "at-least" ? "at least " : ""}${span(away_ms)}.`;
   return to === from ? `${subject} ${away}` : `${subject} moved from ${name(from)} to ${name(to)}, and ${away}`;
 }
