@@ -112,11 +112,13 @@ impl Link {
         }
     }
 
-    /// Whether a message with this text still waits for its connection to be established.
-    pub(super) fn has_unsent(&self, text: &str) -> bool {
+    /// Whether an INFO with this Call-ID still waits for its connection to be established.
+    pub(super) fn has_unsent_info(&self, call_id: &str) -> bool {
         self.connections.iter().any(|connection| {
+            let output = String::from_utf8_lossy(&connection.output);
+            let mut heads = output.split("\r\n\r\n");
             matches!(connection.state, State::Connecting(_))
-                && String::from_utf8_lossy(&connection.output).contains(text)
+                && heads.any(|head| head.contains("INFO sip") && head.contains(call_id))
         })
     }
 

@@ -136,9 +136,9 @@ impl Agent {
         dialog.is_mapped() || self.registrar.is_some() && dialog.initial_request().is_some()
     }
 
-    /// Whether an INFO still waits for its connection, whose SYNs back off after an outage.
-    pub fn has_unsent_info(&self) -> bool {
-        self.link.has_unsent("INFO sip")
+    /// Whether a dialog's INFO still waits for its connection, whose SYNs back off after an outage.
+    pub fn has_unsent_info(&self, index: usize) -> bool {
+        self.link.has_unsent_info(self.dialogs[index].call_id())
     }
 
     /// Closes its connections.

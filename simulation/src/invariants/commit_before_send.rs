@@ -190,7 +190,7 @@ impl CommitBeforeSend {
                 }
                 let promise = Promise::Invite(attempts.len());
                 self.newest.insert(number, message.call_id.to_owned());
-                (!self.misdirected.contains(message.branch)).then_some(promise)
+                Some(promise)
             }
             (Start::Request("ACK"), _) if to_callee => {
                 let refusal = self
@@ -314,6 +314,13 @@ impl Invariant for CommitBeforeSend {
         let promise = self.promise(&message, to_callee)?;
         let sender = sent.node(node)?;
         let known = known(sender, sent.nodes, number);
+        // The call has ended since the first copy went to another host.
+        if matches!((promise, known), (Promise::Invite(_), Known::Nothing))
+            && self.admitted.contains_key(&number)
+            && self.misdirected.contains(message.branch)
+        {
+            return None;
+        }
         // A message relayed for the node that adopted the call is checked against that node's replica.
         let applied = sender.cluster().applied();
         let is_allowed_by = |handle: &NodeHandle| {

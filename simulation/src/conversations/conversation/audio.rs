@@ -90,7 +90,7 @@ pub(in crate::conversations) fn exchange_audio(
         conversation.steady.map(|(_, since)| since),
         || {
             let mut legs = conversation.legs.iter();
-            if legs.any(|leg| cx.devices[leg.phone.device].has_unsent_info()) {
+            if legs.any(|leg| cx.devices[leg.phone.device].has_unsent_info(leg.phone.dialog)) {
                 return Some(Exception::ConnectionLost);
             }
             cx.effects.lost_transaction(number, "INFO", cx.now)
