@@ -171,6 +171,7 @@ impl Release {
         for file in [
             "README.md",
             "CHANGELOG.md",
+            "SECURITY.md",
             "deploy/resources.toml",
             "deploy/alerts.yml",
             "deploy/grafana.json",
