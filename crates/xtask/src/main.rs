@@ -148,7 +148,7 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         program: Option<PathBuf>,
     },
-    /// Runs the demo with its sample traffic, and saves the README's picture of the console.
+    /// Runs the demo with its sample traffic, and saves the manual's picture of the console.
     ///
     /// Example: cargo xtask screenshot
     Screenshot {
