@@ -271,7 +271,7 @@ groups:
         expr: max by (trunk) (banyan_extension_conflict) == 1
         labels: { severity: ticket }
         annotations:
-          summary: "an extension of {{ $labels.trunk }} is also an emergency number: `banyan doctor` names it"
+          summary: "an extension of {{ $labels.trunk }} is also an emergency number: `banyan doctor TRUNK` names it"
       - alert: BanyanTenantSpendsUnusually
         expr: max by (tenant) (banyan_tenant_alert{alert="unusual-spending"}) == 1
         labels: { severity: page }

@@ -321,7 +321,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, trunk: shop }
             exp_annotations:
-              summary: "an extension of shop is also an emergency number: `banyan doctor` names it"
+              summary: "an extension of shop is also an emergency number: `banyan doctor TRUNK` names it"
 
   # Neither a short burst nor a drain is an overload.
   - interval: 30s
