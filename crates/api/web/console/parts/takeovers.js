@@ -25,7 +25,8 @@ const CAUSES = {
 };
 
 const began = (/** @type {Api.Takeover} */ entry) => Date.parse(entry.away_since);
-const ended = (/** @type {Api.Takeover} */ entry) => (entry.away_ms === null ? now() : began(entry) + entry.away_ms);
+// A node is out while its own address is. A floating one without a holder may have been deleted.
+const ended = (/** @type {Api.Takeover} */ entry) => (entry.away_ms === null && entry.kind === "fixed" ? now() : began(entry) + (entry.away_ms ?? 0));
 const calls = (/** @type {number} */ count) => `${figure(count)} call${count === 1 ? "" : "s"}`;
 
 /** @type {(all: Api.Takeover[], nodes: Api.ClusterNode[], period: import("./periods.js").Period) => Child} */
@@ -86,11 +87,18 @@ function timeline(entries, ids, name, earliest) {
 function eventsOf(entries) {
   /** @type {Api.Takeover[][]} */
   const events = [];
+  /** @type {Map<number, Api.Takeover[]>} The last event of each node. */
+  const last = new Map();
   for (const entry of entries) {
-    const event = events.filter(([first]) => first.from === entry.from).at(-1);
+    const event = last.get(entry.from);
     const fits = (/** @type {Api.Takeover} */ other) => other.cause === entry.cause && other.home !== entry.home && Date.parse(entry.at) - Date.parse(other.at) <= TOGETHER_MS;
-    if (event?.every(fits)) event.push(entry);
-    else events.push([entry]);
+    if (event?.every(fits)) {
+      event.push(entry);
+    } else {
+      const next = [entry];
+      events.push(next);
+      last.set(entry.from, next);
+    }
   }
   return events;
 }

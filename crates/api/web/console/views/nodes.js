@@ -38,7 +38,7 @@ function history(page) {
     // The time makes the section draw again, so that the timeline advances.
     return { items, nodes: status.nodes, at: now() };
   }
-  return card("Takeovers", section(page, load, ({ items, nodes }) => takeovers(items, nodes, period), 3000), periodLinks("nodes", page, period));
+  return card("Takeovers", section(page, load, ({ items, nodes }) => takeovers(items, nodes, period), 5000), periodLinks("nodes", page, period));
 }
 
 /** Moves each home from where it is drawn now to where it is drawn next. */
