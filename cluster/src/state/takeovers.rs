@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use imbl::OrdMap;
 use machine::{ClusterTime, WallTime};
-use record::{CallId, Cdr, CdrEvent, Epoch, HomeId, NodeId};
+use record::{CallId, Cdr, CdrEvent, Epoch, HomeId, NodeId, reason};
 use serde::{Deserialize, Serialize};
 
 use super::State;
@@ -112,17 +112,22 @@ impl Takeovers {
         }
     }
 
-    /// Follows a shard's call that reaches no successor: it had ended before its home moved, or the shard is lost.
-    pub(super) fn note_late_end(&mut self, call: &CallSummary, mut is_lost: bool) {
+    /// Removes a shard's call that has reached no successor from the takeovers that have counted it.
+    pub(super) fn note_late_end(&mut self, call: &CallSummary) {
         for seq in self.since_admission(call) {
             if let Some(entry) = self.entry_mut(seq) {
-                if std::mem::take(&mut is_lost) {
-                    entry.calls_lost += 1;
-                } else {
-                    entry.calls = entry.calls.saturating_sub(1);
-                }
-                entry.calls_lost = entry.calls_lost.min(entry.calls);
+                entry.calls = entry.calls.saturating_sub(1);
             }
+        }
+    }
+
+    /// Adds such a call to the first of them as lost, because its shard is lost.
+    pub(super) fn note_written_off(&mut self, call: &CallSummary) {
+        if let Some(seq) = self.since_admission(call).first().copied()
+            && let Some(entry) = self.entry_mut(seq)
+        {
+            entry.calls += 1;
+            entry.calls_lost += 1;
         }
     }
 
@@ -377,14 +382,14 @@ fn is_lost(cdr: &Cdr) -> bool {
 
 /// The reasons in the CDRs of such calls. All nodes must count alike, so a change needs a version gate.
 const LOST_REASONS: [&str; 8] = [
-    "the node of this call is lost",
-    "media.ports: none is free after a takeover",
-    "no address of the new home reaches the peer",
-    "the dialog is gone",
-    "no answer to a request",
-    "no media and no answer to a probe",
-    "no ACK",
-    "media.timeout",
+    reason::NODE_LOST,
+    reason::NO_PORTS,
+    reason::PEER_UNREACHABLE,
+    reason::DIALOG_GONE,
+    reason::REQUEST_UNANSWERED,
+    reason::PROBE_UNANSWERED,
+    reason::NO_ACK,
+    reason::MEDIA_TIMEOUT,
 ];
 const ENTRIES_MAX: u64 = 1_000;
 /// A successor retries a re-INVITE for 64 s, and the last one times out after 32 s.

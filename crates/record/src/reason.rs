@@ -1,4 +1,4 @@
-//! What a tenant may learn of the reason why a call was refused or ended, by a SIP Warning or by the API.
+//! The reasons why a call was refused or ended, and what a tenant may learn of them by a SIP Warning or by the API.
 
 use std::borrow::Cow;
 
@@ -37,6 +37,25 @@ fn subject<'a>(rule: &str, detail: &'a str) -> Option<&'a str> {
     }
 }
 
+// `apply` counts lost calls by these texts, so a change of one needs a version gate.
+
+/// A call rang at an address that is gone, and has no further target.
+pub const NODE_LOST: &str = "the node of this call is lost";
+/// A restored call has got no media ports.
+pub const NO_PORTS: &str = "media.ports: none is free after a takeover";
+/// An adopted call can't reach a peer's network.
+pub const PEER_UNREACHABLE: &str = "no address of the new home reaches the peer";
+/// A peer no longer has the dialog.
+pub const DIALOG_GONE: &str = "the dialog is gone";
+/// A request in a dialog has timed out.
+pub const REQUEST_UNANSWERED: &str = "no answer to a request";
+/// A peer sends neither media nor a response to OPTIONS.
+pub const PROBE_UNANSWERED: &str = "no media and no answer to a probe";
+/// A 2xx was never acknowledged.
+pub const NO_ACK: &str = "no ACK";
+/// No media has arrived for `media.timeout`.
+pub const MEDIA_TIMEOUT: &str = "media.timeout";
+
 /// What stands in the place of a reason that is another tenant's.
 const UNDISCLOSED: &str = "ended by the cluster";
 
@@ -47,11 +66,11 @@ const COMMON: &[&str] = &[
     "lookup",
     "media.codecs",
     "media.ports",
-    "media.timeout",
-    "no ACK",
+    MEDIA_TIMEOUT,
+    NO_ACK,
     "no PRACK",
-    "no answer to a request",
-    "no media and no answer to a probe",
+    REQUEST_UNANSWERED,
+    PROBE_UNANSWERED,
     "no quorum",
     "no target answered",
     "no target is reachable",
@@ -60,8 +79,8 @@ const COMMON: &[&str] = &[
     "overload",
     "redirect: it is not followed",
     "the call can't be forwarded",
-    "the dialog is gone",
-    "the node of this call is lost",
+    DIALOG_GONE,
+    NODE_LOST,
     "the target refused",
     "timers.session",
 ];

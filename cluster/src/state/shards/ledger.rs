@@ -150,7 +150,7 @@ impl Ledger<'_> {
                     }
                     self.deltas.push(Delta::Summary(summary));
                 }
-                ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused, false),
+                ShardEvent::Ended(cdr, refused) => self.end(cdr.clone(), *refused),
                 ShardEvent::HandedOver(record) => has_orphans |= self.take_orphan(record),
                 ShardEvent::HandedOverClosing(row) => has_orphans |= self.take_closing(row),
                 ShardEvent::Cleared(home, epoch) => {
@@ -260,7 +260,7 @@ impl Ledger<'_> {
         debug_assert_call(state, call);
     }
 
-    fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>, is_written_off: bool) {
+    fn end(&mut self, cdr: Arc<Cdr>, refused: Option<u16>) {
         let Some(summary) = self.remove(cdr.id) else {
             if planted("cdr-from-both-groups") {
                 self.state.commit_cdr(cdr, None, self.deltas);
@@ -268,7 +268,7 @@ impl Ledger<'_> {
             return;
         };
         if is_orphan(self.state, &summary) {
-            self.state.takeovers.note_late_end(&summary, is_written_off);
+            self.state.takeovers.note_late_end(&summary);
         }
         self.state.slots.release(summary.id, &summary.slots);
         self.state
@@ -374,7 +374,6 @@ impl Ledger<'_> {
             self.end(
                 Arc::new(Cdr::ended(record, &merged_end(record), None, (node, node))),
                 Some(MERGED),
-                false,
             );
             return false;
         }
@@ -444,7 +443,8 @@ impl Ledger<'_> {
             {
                 let cdr = summary.written_off(node);
                 let refused = summary.answered_at.is_none().then_some(cdr.sip_status);
-                self.end(Arc::new(cdr), refused, true);
+                self.end(Arc::new(cdr), refused);
+                self.state.takeovers.note_written_off(summary);
             }
         }
         self.change(id, |shard| shard.claims.clear());

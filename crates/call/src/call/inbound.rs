@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::Received;
 use machine::museum::planted;
+use record::reason::NO_ACK;
 use record::{Change, Flow, Ports, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::ClientInput;
@@ -518,10 +519,7 @@ impl Call {
     /// RFC 3261 §13.3.1.4: a caller that never acknowledges is sent BYE.
     pub(super) fn never_acknowledged(&mut self) {
         self.dialogs.stop_awaiting_ack();
-        self.hang_up(
-            self.dialogs
-                .backdated(Hangup::ours("no ACK"), Side::Ingress),
-        );
+        self.hang_up(self.dialogs.backdated(Hangup::ours(NO_ACK), Side::Ingress));
         self.end_setup();
         self.dialogs
             .send_queued(&mut self.cx, &mut self.media, Side::Ingress);

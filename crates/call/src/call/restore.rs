@@ -7,6 +7,7 @@ use std::time::Duration;
 use dialog::DialogState;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
+use record::reason::{NO_ACK, NO_PORTS, NODE_LOST};
 use record::{Attempt, AttemptEnd, CallRecord, CdrEvent, Confirm, HangupBy, Phase, Progress, Side};
 use sip::{Framing, OwnedMessage};
 
@@ -262,7 +263,7 @@ impl Call {
         }
         if has_expired {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
-            return self.hang_up(Hangup::ours("no ACK"));
+            return self.hang_up(Hangup::ours(NO_ACK));
         }
         self.resume_legs(record, confirm, (acked, lasted), to_rehome);
     }
@@ -407,7 +408,7 @@ impl Call {
             .and_then(|attempt| dialer.next_target(cx, attempt.target, 503, false))
         else {
             return self.end_unanswered(
-                FailureResponse::Local(LocalResponse::new(503, "the node of this call is lost")),
+                FailureResponse::Local(LocalResponse::new(503, NODE_LOST)),
                 HangupBy::System,
             );
         };
@@ -452,5 +453,3 @@ fn has_no_attempt_since_step(record: &CallRecord) -> bool {
             .as_ref()
             .is_some_and(|ivr| ivr.since > record.moments.attempt)
 }
-
-const NO_PORTS: &str = "media.ports: none is free after a takeover";

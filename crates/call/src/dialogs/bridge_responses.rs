@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use dialog::{Answered, ReliableOrder};
 use machine::Machine;
+use record::reason::{DIALOG_GONE, NO_ACK, REQUEST_UNANSWERED};
 use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{ClientInput, ServerInput};
@@ -121,7 +122,7 @@ impl Dialogs {
             // A 481 to our PRACK only means that no 18x awaits one (RFC 3262 §3).
             Some(Answered::Gone) if kind != Kind::Bye && (is_session || kind != Kind::Prack) => {
                 self.relay_response(cx, index, &view);
-                return Some(self.backdated(Hangup::of(side, "the dialog is gone"), side));
+                return Some(self.backdated(Hangup::of(side, DIALOG_GONE), side));
             }
             Some(Answered::Refused)
                 if is_session && self.refused_to_move(cx, index, side, &view) => {}
@@ -503,11 +504,10 @@ impl Dialogs {
                 *at != side || !matches!(queued, Queued::Digit(..) | Queued::EarlyDigit(..))
             });
             if is_session {
-                hangup.get_or_insert(
-                    self.backdated(Hangup::silent(side, "no answer to a request"), side),
-                );
+                hangup
+                    .get_or_insert(self.backdated(Hangup::silent(side, REQUEST_UNANSWERED), side));
             }
         }
-        hangup.or_else(|| timeouts.unacknowledged.then(|| Hangup::ours("no ACK")))
+        hangup.or_else(|| timeouts.unacknowledged.then(|| Hangup::ours(NO_ACK)))
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use machine::Instant;
 use record::Side;
+use record::reason::DIALOG_GONE;
 use sip::Method;
 use trunk::settings::DialogCheck;
 
@@ -88,7 +89,7 @@ impl Dialogs {
         }
         if state == CheckState::Denied {
             // The end is not dated back, or a caller could listen for free by sending no RTP.
-            return Some(Hangup::silent(side, "the dialog is gone"));
+            return Some(Hangup::silent(side, DIALOG_GONE));
         }
         self.send_check(cx, side);
         None

@@ -7,6 +7,7 @@ use std::time::Duration;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
 use record::Side;
+use record::reason::PROBE_UNANSWERED;
 
 use crate::base::call_context::CallContext;
 use crate::base::hangup::Hangup;
@@ -264,10 +265,7 @@ impl Dialogs {
                 }
                 // A peer on a stream that need not send media may just not have connected again.
                 Some(leg) if !leg.flow.is_reliable() || media.is_expected_from(side) => {
-                    return Some(self.backdated(
-                        Hangup::silent(side, "no media and no answer to a probe"),
-                        side,
-                    ));
+                    return Some(self.backdated(Hangup::silent(side, PROBE_UNANSWERED), side));
                 }
                 _ => liveness.received(cx, side),
             }

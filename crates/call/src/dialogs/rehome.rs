@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use dialog::NotNow;
 use machine::Instant;
+use record::reason::PEER_UNREACHABLE;
 use record::{CdrEvent, Change, Side};
 use sip::{Message, Method};
 use trunk::Party;
@@ -83,7 +84,7 @@ impl Dialogs {
             let role = state.role;
             let cseq = state.invite_cseq;
             if cx.flow_of(side, flow).is_none() {
-                return Some(Hangup::ours("no address of the new home reaches the peer"));
+                return Some(Hangup::ours(PEER_UNREACHABLE));
             }
             if cx.is_outside_region(side, media.is_anchored()) {
                 cx.note(CdrEvent::OutsideRegion);

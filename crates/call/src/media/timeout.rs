@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use machine::Instant;
 use record::Side;
+use record::reason::MEDIA_TIMEOUT;
 use sdp::{Direction, MediaKind, Session};
 
 use crate::base::call_context::{CallContext, CallTimer};
@@ -92,7 +93,7 @@ impl Media {
         }
         Some(Hangup {
             at: Some(cx.wall_at(inactivity.last_alive)),
-            ..Hangup::ours("media.timeout")
+            ..Hangup::ours(MEDIA_TIMEOUT)
         })
     }
 

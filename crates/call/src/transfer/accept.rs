@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dialog::Dialog;
 use machine::{Instant, Machine};
+use record::reason::NO_ACK;
 use record::{AddedLeg, Change, Flow, Link, Rehome, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::Answer2xx;
@@ -285,7 +286,7 @@ impl Transferring<'_> {
         };
         ok.handle_timeout(self.cx.now());
         if pump_ok(self.cx, ok, *side, invite, *flow) {
-            return Some(Hangup::ours("no ACK"));
+            return Some(Hangup::ours(NO_ACK));
         }
         self.state.acceptance = Some(acceptance);
         None
