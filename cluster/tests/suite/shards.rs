@@ -513,6 +513,8 @@ fn of_a_shard_that_is_lost_its_last_node_brings_the_calls_and_without_one_they_a
             assert_eq!(kept(&nodes), (live, 0));
             read(&nodes, |state| {
                 assert!(state.shards().get(ShardId(3)).is_none() && state.is_consistent());
+                let lost = state.takeovers().iter().map(|entry| entry.calls_lost);
+                assert_eq!(lost.sum::<u32>() as usize, written_off);
                 assert!(
                     state
                         .calls()

@@ -3,7 +3,8 @@
 use cluster::{Command, DrainedUntil, State, TakeoverCause, TakeoverEntry};
 use record::{CallCommand, CallId, Change, NodeId};
 
-use crate::support::end;
+use crate::shards::{ask, calls, read, sharded};
+use crate::support::{admit, end, pause, virtually};
 use crate::test_cluster::{TestCluster, floats};
 
 fn at_version(version: u32) -> TestCluster {
@@ -62,6 +63,36 @@ fn only_an_inherited_call_that_fails_soon_is_lost_also_after_a_snapshot() {
         let entry = last(&cluster, home);
         assert_eq!((entry.calls, entry.calls_lost), (3, 1), "{home}");
     }
+}
+
+#[test]
+fn the_last_admissions_and_ends_of_a_shard_correct_the_count() {
+    virtually(|| async {
+        let mut nodes = sharded(9, Vec::new()).await;
+        calls(&nodes, &[8], 0..1).await;
+        calls(&nodes, &[8], 1..10).await;
+        ask(&nodes, 8, 9, end(200, 1_800_000_002_000)).await;
+        for number in 10..13 {
+            let command = CallCommand::Admit(admit(number, "t", &["g"]).into());
+            ask(&nodes, 8, number, command).await;
+        }
+        let incarnation = nodes.node(8).booted().incarnation;
+        nodes.kill(8);
+        // The eviction overtakes the shard's next report.
+        assert_eq!(read(&nodes, |state| state.call_counts().all()), 10);
+        for node in nodes.all() {
+            node.died(NodeId(8), incarnation);
+        }
+        pause(2_000).await;
+        let counted: Vec<_> = read(&nodes, |state| {
+            state
+                .takeovers()
+                .iter()
+                .map(|entry| (entry.cause, entry.calls))
+                .collect()
+        });
+        assert_eq!(counted, [(TakeoverCause::Crashed, 12)]);
+    });
 }
 
 #[test]
