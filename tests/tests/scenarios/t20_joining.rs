@@ -2,6 +2,7 @@
 
 use std::net::UdpSocket;
 
+use api::Invitation;
 use tests::machines::{MACHINES, Machines, join_token};
 use tests::wait;
 
@@ -84,9 +85,12 @@ fn t20_a_refused_or_interrupted_join_loses_nothing() {
         "banyan get trunk easycall-ams; systemctl stop banyan; rm /etc/banyan/node.toml",
     );
 
-    // One attempt ends before it has written its node file, and one after.
+    // Two machines claim ids at once. One attempt ends before it has written its node file, and one after.
     let interrupted = format!("NO_SYSTEMD=1 {join}");
-    refused(second, &interrupted, "repeat this command");
+    std::thread::scope(|scope| {
+        scope.spawn(|| refused(second, &interrupted, "repeat this command"));
+        refused(third, &interrupted, "repeat this command");
+    });
     machines.sh(second, "rm /etc/banyan/node.toml");
     refused(second, &interrupted, "repeat this command");
     std::thread::scope(|scope| {
@@ -94,11 +98,7 @@ fn t20_a_refused_or_interrupted_join_loses_nothing() {
         machines.sh(third, &join);
     });
     wait::until("all vote", || machines.voters() == 3);
-    assert!(
-        machines
-            .sh(second, &join)
-            .contains("Node 2 is a member already")
-    );
+    assert!(machines.sh(second, &join).contains("is a member already"));
     machines.sh(second, "ls /var/lib/banyan/banyan-data/log-*");
     machines.sh("pbx", INSTALL);
     refused("pbx", &join, "used up");
@@ -107,7 +107,7 @@ fn t20_a_refused_or_interrupted_join_loses_nothing() {
 #[test]
 fn t20_a_join_needs_the_cluster_of_its_token_and_a_certificate_of_its_ca() {
     let machines = Machines::new(false);
-    let [first, second, _] = MACHINES;
+    let [first, second, third] = MACHINES;
     machines.sh(first, INSTALL);
     machines.sh(second, INSTALL);
     let foreign = join_line(&machines.sh(first, INIT));
@@ -146,4 +146,17 @@ fn t20_a_join_needs_the_cluster_of_its_token_and_a_certificate_of_its_ca() {
     machines.sh(second, "systemctl kill banyan");
     machines.sh(first, "banyan apply -f $DEPLOY/resources.toml");
     assert_eq!(machines.voters(), 1);
+
+    // It restarts without `peers`. Under a new key, it no longer knows the earlier token, even with the new pin.
+    let printed = machines.sh(first, "openssl rand -hex 32 > /etc/banyan/cluster.key; systemctl kill banyan; systemctl restart banyan; banyan cluster invite");
+    let read = |text: &str| Invitation::decode(join_token(text).unwrap()).unwrap();
+    let mut old = read(&join);
+    old.pin = read(&printed).pin;
+    machines.sh(third, INSTALL);
+    check_refused(
+        &machines,
+        third,
+        &join_line(&old.encode()),
+        "does not know this join token",
+    );
 }

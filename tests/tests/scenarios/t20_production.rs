@@ -156,7 +156,8 @@ fn t20_the_production_page_leads_to_a_call_that_survives_its_node() {
     pbx.await_audio(1, 25);
     carrier.await_audio(1, 10);
     wait::until("another node holds the virtual IP", || {
-        site.holder((killed + 1) % 3) != Some(killed)
+        site.holder((killed + 1) % 3)
+            .is_some_and(|holder| holder != killed)
     });
     assert!(pbx.hang_up().is_good());
     assert!(carrier.finish().is_good());

@@ -18,6 +18,11 @@ pub struct Invitation {
 }
 
 impl Invitation {
+    /// The digest that the cluster stores. It covers the pin, so that a token ends with the cluster's key.
+    pub fn digest(pin: &[u8; 32], secret: &[u8; 16]) -> [u8; 32] {
+        sha256(&[&pin[..], &secret[..]].concat())
+    }
+
     /// The token. It needs no quotes in a shell.
     pub fn encode(&self) -> String {
         let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();

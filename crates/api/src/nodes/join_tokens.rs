@@ -113,7 +113,7 @@ pub(crate) async fn create(
         members: members(&node),
     };
     let token = JoinToken {
-        digest: join_tls::sha256(&invitation.secret),
+        digest: Invitation::digest(&invitation.pin, &invitation.secret),
         made_at: now,
         ends_at,
         nodes_max: body.nodes.unwrap_or(1),

@@ -1,7 +1,8 @@
 //! The node of this machine, whose address and token a command finds in the package's node file.
 
 use std::fs;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
 use config::NodeFile;
@@ -17,6 +18,7 @@ use crate::{guard, package};
 pub fn for_command(args: &ClusterArgs, names_endpoint: bool) -> Client {
     if !names_endpoint && let Some(mut client) = find(args) {
         if let Some(token) = &args.token {
+            client.token_owner = None;
             client.token = Some(token.clone()).filter(|token| !token.is_empty());
         }
         return client;
@@ -33,7 +35,7 @@ fn find(args: &ClusterArgs) -> Option<Client> {
         .parse()
         .ok()?;
     // Such as a tunnel to another cluster.
-    if address(&file) != default && TcpStream::connect_timeout(&default, PROBE).is_ok() {
+    if !covers(file.http.listen, default) && TcpStream::connect_timeout(&default, PROBE).is_ok() {
         return None;
     }
     of_node(&file)
@@ -59,7 +61,59 @@ pub fn of_node(file: &NodeFile) -> Option<Client> {
         agent: connect::agent(config.build()),
         endpoints: Endpoints::new(&[format!("{scheme}://{at}")]),
         token: token(file),
+        token_owner: Some(at),
     })
+}
+
+/// Whether only the server's user listens at an address. While the node is stopped, any user can take its port.
+pub(super) fn is_served_by_node(at: SocketAddr) -> bool {
+    fs::metadata(package::state_dir()).is_ok_and(|state| is_served_by(state.uid(), at))
+}
+
+fn is_served_by(user: u32, at: SocketAddr) -> bool {
+    let mut is_served = false;
+    for path in ["/proc/net/tcp", "/proc/net/tcp6"] {
+        // A kernel without IPv6 has only the first.
+        let table = fs::read_to_string(path).unwrap_or_default();
+        for (listen, owner) in table.lines().filter_map(read_listener) {
+            if !covers(listen, at) {
+                continue;
+            }
+            if owner != user {
+                return false;
+            }
+            is_served = true;
+        }
+    }
+    is_served
+}
+
+/// The address and the user of a listening socket in /proc/net/tcp (proc_net(5)).
+fn read_listener(line: &str) -> Option<(SocketAddr, u32)> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [_, local, _, "0A", _, _, _, user, ..] = fields[..] else {
+        return None;
+    };
+    let (words, port) = local.split_once(':')?;
+    let mut octets: Vec<u8> = Vec::new();
+    for start in (0..words.len()).step_by(8) {
+        octets.extend(
+            u32::from_str_radix(words.get(start..start + 8)?, 16)
+                .ok()?
+                .to_ne_bytes(),
+        );
+    }
+    let ip = match octets.first_chunk::<16>() {
+        Some(all) => IpAddr::from(*all).to_canonical(),
+        None => IpAddr::from(*octets.first_chunk::<4>()?),
+    };
+    let port = u16::from_str_radix(port, 16).ok()?;
+    Some((SocketAddr::new(ip, port), user.parse().ok()?))
+}
+
+/// Whether a listener may receive the connections to an address.
+fn covers(listen: SocketAddr, at: SocketAddr) -> bool {
+    listen.port() == at.port() && (listen.ip().is_unspecified() || listen.ip() == at.ip())
 }
 
 fn token(file: &NodeFile) -> Option<String> {
@@ -82,6 +136,15 @@ const PROBE: Duration = Duration::from_secs(1);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_listener_of_another_user_is_not_the_node() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let at = listener.local_addr().unwrap();
+        let user = rustix::process::geteuid().as_raw();
+        assert!(is_served_by(user, at));
+        assert!(!is_served_by(user + 1, at));
+    }
 
     #[test]
     fn the_node_file_of_another_machine_gives_no_client() {

@@ -25,6 +25,8 @@ pub struct Client {
     agent: ureq::Agent,
     endpoints: Endpoints,
     token: Option<String>,
+    /// The address of this machine's node, if the token is from its file.
+    token_owner: Option<std::net::SocketAddr>,
 }
 
 type Outcome = std::result::Result<ureq::http::Response<ureq::Body>, Vec<FailedAttempt>>;
@@ -54,6 +56,7 @@ impl Client {
             agent: connect::agent(config.build()),
             endpoints,
             token: cluster.token.clone().filter(|token| !token.is_empty()),
+            token_owner: None,
         }
     }
 
@@ -296,6 +299,12 @@ impl Client {
     }
 
     fn with_token<B>(&self, request: ureq::RequestBuilder<B>) -> ureq::RequestBuilder<B> {
+        if self
+            .token_owner
+            .is_some_and(|at| !local::is_served_by_node(at))
+        {
+            return request;
+        }
         match &self.token {
             Some(token) => request.header("Authorization", format!("Bearer {token}")),
             None => request,
@@ -621,6 +630,7 @@ mod tests {
             agent,
             endpoints: Endpoints::new(&[url]),
             token: None,
+            token_owner: None,
         };
         let code = client
             .delete("/v1/numbers/1")
@@ -647,6 +657,7 @@ mod tests {
             agent: config.build().into(),
             endpoints: Endpoints::new(&[endpoint.to_owned()]),
             token: Some("wrong".to_owned()),
+            token_owner: None,
         }
     }
 

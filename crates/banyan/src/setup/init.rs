@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Args;
-use cluster::link::Identity;
+use cluster::link::{ClusterKey, Identity};
 use config::NodeFile;
 use ipnet::IpNet;
 use node::world::SystemEntropy;
@@ -18,7 +18,7 @@ use super::protocol::Secrets;
 use super::tokens::{self, TokenOutput};
 use super::{MachineArgs, service};
 use crate::failure::{Failure, Result};
-use crate::resources::files::read_config;
+use crate::resources::files::{self, read_config};
 use crate::{guard, package};
 
 #[derive(Debug, Args)]
@@ -38,6 +38,9 @@ pub struct InitArgs {
     /// The public address of the virtual IP, behind 1:1 NAT
     #[arg(long, value_name = "ADDRESS", requires = "advertise")]
     advertise_vip: Option<IpAddr>,
+    /// The key of a lost cluster, whose backup you will restore; left out: a new key
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     #[command(flatten)]
     machine: MachineArgs,
     #[command(flatten)]
@@ -59,7 +62,7 @@ pub(super) fn init(args: &InitArgs) -> Result {
                 ));
             }
             eprintln!(
-                "Continuing with {} as it is.",
+                "Continuing with {} as it is. Earlier join tokens stay valid: see `banyan cluster tokens`.",
                 package::node_file().display()
             );
             file.clone()
@@ -118,8 +121,9 @@ fn configure(host: &Host, args: &InitArgs) -> Result<NodeFile> {
     check_vip(args, &addresses)?;
     let own = addresses.choose(args.machine.address, args.vip)?;
     let at = SocketAddr::new(own.network.addr(), CLUSTER_PORT);
-    // A successor's announcement reaches the old holder only within one Ethernet segment.
+    // A successor's announcement reaches the old holder only within one Ethernet segment, and not across a cut between sites.
     let is_one_link = args.hook.is_none()
+        && args.machine.region.is_none()
         && own.is_ethernet
         && own.network.contains(&args.vip)
         && args
@@ -152,8 +156,14 @@ fn configure(host: &Host, args: &InitArgs) -> Result<NodeFile> {
         checked.map_err(|error| Failure::Usage(error.to_string()))?;
     }
     service::check_time_server();
+    let primary = match &args.secret_file {
+        Some(path) => ClusterKey::parse(&files::bytes(path)?)
+            .map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))?
+            .to_file(),
+        None => new_secret(),
+    };
     let secrets = Secrets {
-        primary: new_secret(),
+        primary,
         secondary: None,
         api_token: Some(new_secret()),
     };

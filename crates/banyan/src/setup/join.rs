@@ -16,6 +16,7 @@ use super::member::MemberClient;
 use super::network::{self, Addresses, ClusterPort};
 use super::node_file::{self, NewNode};
 use super::protocol::{Admission, Grant, Offer, Step};
+use super::sponsor::VOTERS_MIN;
 use super::{MachineArgs, service};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
@@ -47,7 +48,7 @@ pub(super) fn join(args: &JoinArgs) -> Result {
         Some(file) if file.cluster.is_some() => {
             if pin_of(file)? != Some(invitation.pin) {
                 return Err(in_use(
-                    "this machine is a node of another cluster than the join token's",
+                    "this machine is a node of another cluster than the join token's, or the token is older than its secret",
                 ));
             }
             eprintln!(
@@ -136,6 +137,18 @@ fn configure(
     })?;
     let text = node.file(grant.node, &offer.node_file)?;
     let file = node_file::parse(&text)?;
+    // Another member may have responded than the one whose file is the model.
+    let names_secondary = file
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| cluster.secondary_secret_file.is_some());
+    if (names_secondary && grant.secrets.secondary.is_none())
+        || (file.http.token_file.is_some() && grant.secrets.api_token.is_none())
+    {
+        return Err(Failure::Unreachable(
+            "a node has failed during the join, and the next has other secrets: repeat this command".to_owned(),
+        ));
+    }
     host.install(&text, &grant.secrets, certificates)?;
     Ok(file)
 }
@@ -191,7 +204,7 @@ fn describe(id: u64, admission: &Admission) -> String {
     let running = admission.running;
     if admission.is_voter {
         format!("Node {id} has joined, and votes. {running} nodes run.")
-    } else if running < 3 {
+    } else if running < VOTERS_MIN {
         format!(
             "Node {id} has joined as a learner. It votes once three nodes run; until then the cluster depends on its first node."
         )

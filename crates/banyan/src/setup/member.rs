@@ -114,7 +114,7 @@ fn explain(error: &io::Error) -> Refusal {
             "it rejects the handshake ({alert:?}); --certificate must be valid, and from the CA in its cluster.ca"
         )),
         (_, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => Refusal::Temporary(
-            "it has closed the connection, as a cluster without join tokens does; check `banyan cluster tokens` there, \
+            "it has closed the connection, as a cluster does whose join tokens have all expired; check `banyan cluster tokens` there, \
              and --certificate if you use one"
                 .to_owned(),
         ),

@@ -144,6 +144,13 @@ impl NewNode<'_> {
     fn set_homes(&self, root: &mut Table, model: &NodeFile) -> Result {
         let on_quorum_loss = model.cluster.as_ref().map(|cluster| cluster.on_quorum_loss);
         let keeps_floating = on_quorum_loss == Some(OnQuorumLoss::KeepFloating);
+        if keeps_floating && model.node.region.as_deref() != self.args.region.as_deref() {
+            return Err(Failure::General(
+                "the cluster's on_quorum_loss = \"keep-floating\" is not safe across regions: remove it from every node file, \
+                 and restart one node at a time"
+                    .to_owned(),
+            ));
+        }
         let tables = root
             .get_mut("home")
             .and_then(Value::as_array_mut)
@@ -170,7 +177,8 @@ impl NewNode<'_> {
                 (None, _) if keeps_floating => {
                     return Err(Failure::General(format!(
                         "no interface of this machine is in the network of the virtual IP {address}, and the cluster's \
-                         on_quorum_loss = \"keep-floating\" is safe only on one link: connect the machine to that link"
+                         on_quorum_loss = \"keep-floating\" is safe only on one link: connect the machine to that link, \
+                         or remove that setting from every node"
                     )));
                 }
                 (_, Some(name)) if guard::lacks_interface(name) => {

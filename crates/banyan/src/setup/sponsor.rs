@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use api::Invitation;
 use call::NodeId;
 use cluster::link::{ClusterKeys, join_tls};
 use cluster::{ChangeError, ClaimError, Deed, JoinClaim, JoinOrder, JoinToken, Member, State};
@@ -23,6 +24,7 @@ use crate::failure::Failure;
 /// Serves the machines that join with a token.
 pub(crate) struct Sponsor {
     acceptor: TlsAcceptor,
+    pin: [u8; 32],
     requires_certificate: bool,
     is_witness: bool,
     address: IpAddr,
@@ -53,6 +55,7 @@ impl Sponsor {
             .map_err(|error| Failure::General(error.to_string()))?;
         Ok(Some(Arc::new(Sponsor {
             acceptor: TlsAcceptor::from(Arc::new(tls)),
+            pin: join_tls::pin(&keys.primary.passwords()),
             requires_certificate: ca.is_some(),
             is_witness: file.node.witness,
             address: cluster.listen.ip(),
@@ -66,11 +69,13 @@ impl Sponsor {
         })))
     }
 
-    /// Serves a connection in a task of its own. A cluster that has never made a token closes it.
+    /// Serves a connection in a task of its own. A cluster without a recent token closes it.
     pub(crate) fn accept(self: Arc<Self>, node: NodeHandle, stream: TcpStream) {
-        if node
+        let since = node.wall().0 - EXPIRED_MS_MAX;
+        let is_recent = |token: &JoinToken| token.ends_at.0 > since;
+        if !node
             .cluster()
-            .read(|state| state.join_tokens().all().is_empty())
+            .read(|state| state.join_tokens().all().iter().any(is_recent))
         {
             return;
         }
@@ -117,6 +122,11 @@ impl Sponsor {
         from: IpAddr,
         certified: Option<u64>,
     ) -> Result<JoinClaim, Refusal> {
+        if self.is_witness {
+            return Err(Refusal::Temporary(
+                "it is a witness, which has no settings for another node: make the token on another node".to_owned(),
+            ));
+        }
         let at = request.at;
         let members = node.cluster().status().members;
         let running_as = match request.step {
@@ -128,7 +138,7 @@ impl Sponsor {
             None => node.cluster().read(|state| free_id(state, &members, at)),
         };
         let claim = JoinClaim {
-            digest: join_tls::sha256(&request.secret),
+            digest: Invitation::digest(&self.pin, &request.secret),
             node: id,
             at,
             now: node.wall(),
@@ -168,6 +178,9 @@ impl Sponsor {
                 env!("CARGO_PKG_VERSION")
             )));
         }
+        let is_reserved = node
+            .cluster()
+            .read(|state| state.join_tokens().reserved().contains_key(&id));
         let is_used = id.0 == 0
             || members.iter().any(|member| member.node == id)
             || node.cluster().read(|state| state.has_booted(id));
@@ -179,16 +192,14 @@ impl Sponsor {
                 member.node
             ))),
             None if is_used => Err(id_is_used()),
+            None if running_as.is_some() && !is_reserved => Err(Refusal::Final(format!(
+                "no join token has reserved the id {id}: add a node with a file of your own by `banyan node join {id}@{at}`"
+            ))),
             None => Ok(claim),
         }
     }
 
     async fn offer(&self, node: &NodeHandle, at: SocketAddr) -> Result<Offer, Refusal> {
-        if self.is_witness {
-            return Err(Refusal::Temporary(
-                "it is a witness, whose node file is no model for another node: make the token on another node".to_owned(),
-            ));
-        }
         if let Err(error) = self.probe(at).await {
             return Err(Refusal::Final(format!(
                 "the cluster cannot reach this machine at {at}: {error}; admit that port from the other nodes, for UDP and TCP"
@@ -268,7 +279,7 @@ async fn admit(node: &NodeHandle, claim: JoinClaim) -> Result<Admission, Refusal
     for _ in 0..PROMOTION_POLLS {
         let members = running(node);
         let voters = members.iter().filter(|member| member.is_voter).count();
-        if members.len() < 3 || voters >= members.len().min(5) {
+        if members.len() < VOTERS_MIN || voters >= members.len().min(VOTERS_MAX) {
             break;
         }
         sleep(POLL).await;
@@ -311,6 +322,11 @@ async fn audit(node: &NodeHandle, claim: JoinClaim, what: &str) {
     }
 }
 
+/// The number of running nodes at which newcomers begin to vote.
+pub(super) const VOTERS_MIN: usize = 3;
+const VOTERS_MAX: usize = 5;
+/// For this long, the holder of an expired token is told that it has expired.
+const EXPIRED_MS_MAX: i64 = 86_400_000;
 const CONNECTIONS_MAX: usize = 32;
 const PERMIT_REST: Duration = Duration::from_secs(1);
 const REQUEST_BYTES_MAX: u64 = 4_096;
