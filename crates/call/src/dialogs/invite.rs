@@ -135,6 +135,10 @@ impl ClientInvite {
         }
         if let Some(poll) = &mut self.poll {
             poll.start(now);
+            if response.method == Method::Cancel && response.status >= 200 {
+                // The INVITE has its final response now, which one copy fetches.
+                poll.limit(1);
+            }
         }
         response.method != Method::Cancel
     }
@@ -167,6 +171,7 @@ impl ClientInvite {
             cx.send(self.flow, self.message.bytes().clone());
             if self.cancel.is_some() {
                 // A callee that has forgotten the INVITE takes its copy for a new call.
+                poll.limit(CANCELLED_COPIES_MAX);
                 let cancel = write_cancel(&self.message.view(), &cx.reason_for(Side::Egress));
                 cx.send(self.flow, cancel);
             }
@@ -244,3 +249,5 @@ fn send_pending(cx: &mut CallContext, client: &mut NonInviteClient, flow: Flow) 
 
 /// The interval at which a withheld INVITE is tried on a stream.
 const LEASE_RETRY: Duration = Duration::from_millis(20);
+/// The copies of a cancelled INVITE end long before a callee that absorbs them forgets its transaction.
+const CANCELLED_COPIES_MAX: u32 = 7;

@@ -14,6 +14,7 @@ use sip::{Name, OwnedMessage};
 pub(super) struct ResponsePoll {
     next: Option<Instant>,
     copies: u32,
+    copies_max: Option<u32>,
     last_response: Bytes,
     /// How often that response has arrived again.
     repetitions: u32,
@@ -25,7 +26,16 @@ impl ResponsePoll {
         self.next.get_or_insert(now + INTERVAL);
     }
 
-    pub const fn poll_timeout(&self) -> Option<Instant> {
+    /// Allows at most so many further copies.
+    pub fn limit(&mut self, further: u32) {
+        let max = self.copies + further;
+        self.copies_max = Some(self.copies_max.map_or(max, |known| known.min(max)));
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        if self.copies_max == Some(self.copies) {
+            return None;
+        }
         self.next
     }
 
@@ -36,7 +46,7 @@ impl ResponsePoll {
 
     /// Returns whether a copy is due.
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
-        let is_due = self.next.is_some_and(|at| at <= now);
+        let is_due = self.poll_timeout().is_some_and(|at| at <= now);
         if is_due {
             self.copies += 1;
             self.next = Some(now + INTERVAL);

@@ -240,3 +240,21 @@ fn a_peer_whose_audio_stops_after_a_takeover_is_probed() {
     w.receive(CALLEE, &response(&probe, "481 Unknown", "", "", ""));
     w.expect(CALLER, "BYE");
 }
+
+#[test]
+fn a_cancelled_invite_is_repeated_only_a_few_times() {
+    for (is_accepted, copies) in [(true, 1), (false, 8)] {
+        let mut w = World::under_tls(&invite(OFFER, ""), |_, _| {});
+        ringing(&mut w);
+        w.take_over();
+        w.input(Input::Hangup("ended by the operator"));
+        w.commit_all();
+        let cancel = w.take("CANCEL").remove(0);
+        if is_accepted {
+            w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
+        }
+        w.sent.clear();
+        w.after(Duration::from_secs(40));
+        assert_eq!(w.take("INVITE").len(), copies);
+    }
+}
