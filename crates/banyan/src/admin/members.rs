@@ -425,6 +425,12 @@ fn drain(
             ));
         }
         let waited_s = polls / POLLS_PER_S;
+        // Behind a load balancer, the first responses may come from a node that lags.
+        if waited_s >= 2 && row.get("drained") == Some(&Value::Bool(false)) {
+            return Err(Failure::General(format!(
+                "node {node} has been resumed, and takes calls again"
+            )));
+        }
         if waited_s >= limit_s && is_empty {
             return Err(Failure::General(format!(
                 "node {node} has no call, but still keeps a shard after {limit_s} s: `banyan node status` shows why"
