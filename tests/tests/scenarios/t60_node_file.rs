@@ -33,6 +33,11 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ),
     (
         "[node]",
+        &["witness"],
+        "a_witness_passes_the_lead_on_under_a_call",
+    ),
+    (
+        "[node]",
         &["threads"],
         "t60_calls_are_shared_among_the_configured_number_of_threads",
     ),

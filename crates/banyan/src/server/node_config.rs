@@ -160,6 +160,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_witness_has_no_sip_address() {
+        for witness in [false, true] {
+            let mut file = NodeFile::new(1);
+            file.node.witness = witness;
+            let home = from_file(&file, None).own_home().unwrap();
+            assert_eq!(home.listen.is_empty(), witness);
+        }
+    }
+
+    #[test]
     fn the_node_file_and_the_node_have_the_same_overload_defaults() {
         assert_eq!(
             overload_limits(&OverloadSection::default()),
