@@ -36,12 +36,12 @@ fn examine(ladder: &Ladder) -> Value {
 fn assert_found(diagnosis: &Value, result: &str, check: &str, text: &str) {
     let is_found = diagnosis["findings"]
         .as_array()
-        .unwrap()
+        .expect("a list")
         .iter()
         .any(|finding| {
             finding["result"] == result
                 && finding["check"] == check
-                && finding["found"].as_str().unwrap().contains(text)
+                && finding["found"].as_str().expect("a text").contains(text)
         });
     assert!(is_found, "{result} {check} {text}: {diagnosis:#}");
 }

@@ -12,10 +12,11 @@ use super::{NUMBER, cluster, peers};
 #[track_caller]
 fn takeover(ladder: &Ladder, node: u64, kind: &str) -> Value {
     let list = ladder.api().get("/v1/takeovers");
-    let mut items = list["items"].as_array().unwrap().iter();
+    let mut items = list["items"].as_array().expect("a list").iter();
     let found = items
         .rfind(|item| item["from"] == node && item["kind"] == kind && item["planned"] == false);
-    found.unwrap_or_else(|| panic!("{list}")).clone()
+    assert!(found.is_some(), "{list}");
+    found.expect("it was found").clone()
 }
 
 fn calls(entry: &Value) -> Value {
@@ -25,7 +26,10 @@ fn calls(entry: &Value) -> Value {
 #[track_caller]
 fn assert_away(entry: &Value, accuracy: &str, ms: Range<u64>) {
     assert_eq!(entry["accuracy"], accuracy, "{entry}");
-    assert!(ms.contains(&entry["away_ms"].as_u64().unwrap()), "{entry}");
+    assert!(
+        ms.contains(&entry["away_ms"].as_u64().expect("a number")),
+        "{entry}"
+    );
 }
 
 #[test]

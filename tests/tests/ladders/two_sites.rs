@@ -20,7 +20,7 @@ fn address_of(site: usize) -> IpAddr {
 
 /// Each site has a floating home. A packet between any two places takes 20 ms.
 fn two_sites(addresses_move: bool) -> Ladder {
-    let name = |site: usize| Name::new(&format!("site-{site}")).unwrap();
+    let name = |site: usize| Name::new(&format!("site-{site}")).expect("a name");
     let ladder = Ladder::with_nodes(1, RESOURCES, 5, |config| {
         let home = |site: usize| FloatingHome {
             name: name(site),
