@@ -341,8 +341,8 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     let effects = &world.effects;
     let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
     let minority = SilentMinority::new(homes.clone(), detect / 2, effects.clone());
-    let commit_before_send = CommitBeforeSend::new(effects.clone(), plan.variety)
-        .keeping(plan.keeps_floating().is_some());
+    let keeps = plan.keeps_floating().is_some();
+    let commit_before_send = CommitBeforeSend::new(effects.clone(), plan.variety).keeping(keeps);
     let mut all = channel_invariants();
     all.extend(attempt_invariants(plan, world));
     all.extend::<[Box<dyn Invariant>; _]>([
@@ -364,10 +364,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
             keep_floating::is_ok_to_bye,
             commit_before_send,
         )),
-        Box::new(Sequence::new(
-            effects.clone(),
-            plan.keeps_floating().is_some(),
-        )),
+        Box::new(Sequence::new(effects.clone(), keeps)),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
         Box::new(OneOffer::new(effects.clone())),

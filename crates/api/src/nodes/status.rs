@@ -345,11 +345,8 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             .map(|(id, entry)| (id, entry.clone()))
             .collect()
     });
-    let mut ids: Vec<NodeId> = known
-        .keys()
-        .copied()
-        .chain(status.members.iter().map(|member| member.node))
-        .collect();
+    let members = status.members.iter().map(|member| member.node);
+    let mut ids: Vec<NodeId> = known.keys().copied().chain(members).collect();
     ids.sort_unstable();
     ids.dedup();
     let newest = reports
