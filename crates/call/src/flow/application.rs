@@ -20,6 +20,7 @@ use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
 use crate::base::order::OrderError;
+use crate::base::profile::leg_party::LegParty;
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
 use crate::flow::bot::Bot;
@@ -478,7 +479,8 @@ impl Runner<'_> {
 
     fn change_session(&mut self, index: usize, offer: &Bytes) {
         let Runner { cx, media, .. } = self;
-        let negotiated = cx.without_callee(|profile| {
+        // The application has no party, whichever callee is being tried.
+        let negotiated = cx.with_leg(Side::Egress, LegParty::default(), |profile| {
             media.without_callee(|media| {
                 let (ours, own) = session::negotiate(profile, media, offer)?;
                 media.sent(Side::Ingress, ours);

@@ -107,7 +107,8 @@ impl Transferring<'_> {
         may_secure: bool,
         describe: impl FnOnce(&mut Media, &CallProfile) -> T,
     ) -> T {
-        self.cx.assuming(side, added, |profile| {
+        let leg = self.cx.leg(side).replaced_by(added);
+        self.cx.with_leg(side, leg, |profile| {
             describe(
                 &mut self.media.fresh(profile, (side, flow), may_secure),
                 profile,

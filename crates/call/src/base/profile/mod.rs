@@ -1,6 +1,7 @@
 //! The ids and parties of a call, and the settings of its legs.
 
 mod flows;
+pub(crate) mod leg_party;
 pub(crate) mod policy;
 mod sources;
 
@@ -16,6 +17,7 @@ use trunk::settings::Settings;
 use trunk::{Caller, Gateway, Name, Party, PartyResource, Resources, Target, Trunk};
 
 use crate::base::credentials::DigestState;
+use crate::base::profile::leg_party::LegParty;
 use crate::base::sides::Sides;
 use crate::wire::context::{Context, Secret, settings};
 use crate::wire::ports::{Ranges, ranges};
@@ -27,16 +29,11 @@ use crate::wire::route::{Branch, Tag};
 pub(crate) struct CallProfile {
     id: CallId,
     context: Arc<Context>,
-    /// The trunks and gateways of the legs that are older than the resources in `context`.
-    retained: Option<Box<Sides<Option<PartyResource>>>>,
     /// Drawn by the node that admitted it: everything random in the call follows from it.
     seed: u64,
-    /// The calling party.
-    party: Party,
+    legs: Sides<LegParty>,
     /// The tenant in whose shares of the node's pools the call counts.
     admitted_tenant: Option<Name>,
-    /// The called party, from the first attempt on.
-    callee: Option<Party>,
     /// Whether the callee may not learn the caller's number.
     is_withheld: bool,
     /// The number of attempts started.
@@ -45,14 +42,8 @@ pub(crate) struct CallProfile {
     bye_reason: Vec<u8>,
     /// The digest state for carriers that have challenged us.
     pub(super) digests: Vec<DigestState>,
-    /// The legs that are internal, or have replaced the original ones.
-    added: Sides<Option<Box<AddedLeg>>>,
     /// The number of transfers in a row that have led to this call.
     transfers_before: u8,
-    /// The caller's and the callee's number; empty for a caller that has no right to its own.
-    numbers: Sides<Box<str>>,
-    /// Digests of the number and the name that each side has last asserted.
-    connected: Sides<[u32; 2]>,
     /// Whether the callee is a carrier to which a trunk has forwarded the call.
     is_forwarded_outside: bool,
     /// The trunks that forward the call to its callee, and that require a recording.
@@ -79,26 +70,20 @@ impl CallProfile {
         party: Party,
         ingress: Flow,
     ) -> CallProfile {
-        let added = Sides {
-            ingress: ingress.is_internal().then(Box::default),
-            egress: None,
-        };
         CallProfile {
             id,
             context,
-            retained: None,
             seed,
-            party,
+            legs: Sides {
+                ingress: LegParty::of_caller(party, ingress.is_internal()),
+                egress: LegParty::default(),
+            },
             admitted_tenant: None,
-            callee: None,
             is_withheld: false,
             attempts: 0,
             bye_reason: Vec::new(),
             digests: Vec::new(),
-            added,
             transfers_before: 0,
-            numbers: Sides::default(),
-            connected: Sides::default(),
             is_forwarded_outside: false,
             recording_forwarders: Box::default(),
             is_chosen: false,
@@ -123,7 +108,8 @@ impl CallProfile {
         profile.note_admission(admit);
         profile.attempts = record.attempt + 1;
         if !record.is_in_flow() {
-            profile.callee = record.attempts.last().map(|attempt| attempt.party.clone());
+            let callee = record.attempts.last().map(|attempt| attempt.party.clone());
+            profile.legs.egress.set_callee(callee);
         }
         profile.is_forwarded_outside = record
             .attempts
@@ -159,7 +145,7 @@ impl CallProfile {
                 .iter()
                 .find(|resource| resource.is_of(party))
                 .cloned();
-            self.retain(side, resource);
+            self.legs.of_mut(side).retain(resource);
         }
     }
 
@@ -191,7 +177,7 @@ impl CallProfile {
                 let resource = self
                     .party_of(side)
                     .and_then(|party| PartyResource::find(self.resources(), party));
-                self.retain(side, resource);
+                self.legs.of_mut(side).retain(resource);
             }
         }
         self.context = Arc::new(Context {
@@ -233,18 +219,7 @@ impl CallProfile {
     }
 
     fn retained(&self, side: Side) -> Option<&PartyResource> {
-        self.retained.as_ref()?.of(side).as_ref()
-    }
-
-    fn retain(&mut self, side: Side, resource: Option<PartyResource>) {
-        if resource.is_some() {
-            *self.retained.get_or_insert_default().of_mut(side) = resource;
-        }
-    }
-
-    /// Another leg takes a side, and has the present settings of its party.
-    fn release_retained(&mut self, side: Side) -> Option<PartyResource> {
-        self.retained.as_mut()?.of_mut(side).take()
+        self.leg(side).retained()
     }
 
     /// The settings of a party: those of its leg, if it has one.
@@ -290,15 +265,18 @@ impl CallProfile {
 
     /// The party that placed the call.
     pub const fn caller(&self) -> &Party {
-        &self.party
+        self.legs
+            .ingress
+            .original()
+            .expect("a call begins with its caller")
     }
 
     /// The tenant of the calling trunk, or else of the called one.
     pub fn tenant(&self) -> Option<&Name> {
         let trunk = self
-            .party
+            .caller()
             .trunk()
-            .or_else(|| self.callee.as_ref()?.trunk())?;
+            .or_else(|| self.legs.egress.original()?.trunk())?;
         self.trunk(trunk)?.tenant.as_ref()
     }
 
@@ -319,8 +297,8 @@ impl CallProfile {
     pub fn ranges(&self) -> Ranges {
         ranges(
             self.resources(),
-            &self.party,
-            self.callee.as_ref(),
+            self.caller(),
+            self.legs.egress.original(),
             self.is_emergency,
         )
     }
@@ -332,8 +310,7 @@ impl CallProfile {
 
     pub fn begin_attempt(&mut self, number: u16, target: &Target) {
         self.attempts = number + 1;
-        self.callee = Some(target.party.clone());
-        self.release_retained(Side::Egress);
+        self.legs.egress.set_callee(Some(target.party.clone()));
         self.is_forwarded_outside = target.forwarded.is_some() && target.party.trunk().is_none();
         self.note_forwarders(target);
         self.uses_former_source = target.from_former_source.is_some();
@@ -356,7 +333,7 @@ impl CallProfile {
             resources.number(self.number(Side::Egress))
         };
         let placing = if self.is_placed() {
-            self.party.trunk()
+            self.caller().trunk()
         } else {
             None
         };
@@ -370,23 +347,18 @@ impl CallProfile {
             .filter(|trunk| trunk.recording.is_required())
     }
 
-    pub const fn is_forwarded_outside(&self) -> bool {
-        self.is_forwarded_outside && self.added.egress.is_none()
+    pub fn is_forwarded_outside(&self) -> bool {
+        self.is_forwarded_outside && self.added(Side::Egress).is_none()
     }
 
     /// Notes the identity that a side asserts. Gives whether it has another number than before, or a new name.
     pub fn note_connected(&mut self, side: Side, party: &Caller) -> bool {
-        let [number, name] = self.connected.of_mut(side);
-        let before = (*number, *name);
-        *number = digest(&party.number) ^ u32::from(party.private);
-        *name = party.display.as_deref().map_or(*name, digest);
-        before != (*number, *name)
+        self.legs.of_mut(side).note_connected(party)
     }
 
     /// The application has the call, and no callee is being tried.
     pub fn forget_callee(&mut self) {
-        self.callee = None;
-        self.release_retained(Side::Egress);
+        self.legs.egress.set_callee(None);
     }
 
     pub const fn is_emergency(&self) -> bool {
@@ -412,7 +384,7 @@ impl CallProfile {
 
     /// Notes whether the original callee was sent an anonymous From (RFC 3323 §4.1.1.3).
     pub fn note_callee_dialog(&mut self, dialog: &DialogState) {
-        if self.added.egress.is_none() {
+        if self.added(Side::Egress).is_none() {
             self.is_withheld |= dialog.local.contains("@anonymous.invalid");
         }
     }
@@ -432,31 +404,23 @@ impl CallProfile {
 
     /// The leg of a side, if it is internal or has replaced the original one.
     pub fn added(&self, side: Side) -> Option<&AddedLeg> {
-        self.added.of(side).as_deref()
+        self.leg(side).added()
     }
 
-    /// Runs `work` as if this leg had the side already.
-    pub fn assuming<T>(
+    pub fn leg(&self, side: Side) -> &LegParty {
+        self.legs.of(side)
+    }
+
+    /// Runs `work` as if a side had this leg.
+    pub fn with_leg<T>(
         &mut self,
         side: Side,
-        added: AddedLeg,
+        leg: LegParty,
         work: impl FnOnce(&CallProfile) -> T,
     ) -> T {
-        let before = self.added.of_mut(side).replace(Box::new(added));
-        let retained = self.release_retained(side);
+        let present = std::mem::replace(self.legs.of_mut(side), leg);
         let result = work(self);
-        *self.added.of_mut(side) = before;
-        self.retain(side, retained);
-        result
-    }
-
-    /// Runs `work` as if no callee were being tried.
-    pub fn without_callee<T>(&mut self, work: impl FnOnce(&CallProfile) -> T) -> T {
-        let callee = self.callee.take();
-        let retained = self.release_retained(Side::Egress);
-        let result = work(self);
-        self.callee = callee;
-        self.retain(Side::Egress, retained);
+        *self.legs.of_mut(side) = present;
         result
     }
 
@@ -467,10 +431,8 @@ impl CallProfile {
         } else {
             ""
         };
-        self.numbers = Sides {
-            ingress: caller.into(),
-            egress: admit.plan.called.as_str().into(),
-        };
+        self.legs.ingress.set_number(caller);
+        self.legs.egress.set_number(admit.plan.called.as_str());
         self.is_withheld = admit.caller.private;
         self.admitted_tenant.clone_from(&admit.plan.tenant);
         self.is_chosen =
@@ -480,39 +442,27 @@ impl CallProfile {
         self.placed_by = admit.placed_by;
         self.day = u16::try_from(admit.started_at.0 / DAY_MS).unwrap_or_default();
         self.note_connected(Side::Ingress, &admit.caller);
-        self.connected.egress = [digest(&admit.plan.called), 0];
         self.transfers_before = admit.facts.link.map_or(0, |link| link.depth);
     }
 
     /// Another leg has a side from now on.
     pub fn replace_leg(&mut self, side: Side, added: AddedLeg) {
-        if added.party.is_none() && added.number > 0 {
-            *self.numbers.of_mut(side) = Box::default();
-        }
-        *self.added.of_mut(side) = Some(Box::new(added));
-        self.release_retained(side);
+        *self.legs.of_mut(side) = self.leg(side).replaced_by(added);
     }
 
     /// The number of the party of a side; empty if it is not known.
     pub fn number(&self, side: Side) -> &str {
-        self.numbers.of(side)
+        self.leg(side).number()
     }
 
     /// Whether the leg of a side leads to another call of the cluster.
     pub fn is_internal(&self, side: Side) -> bool {
-        self.added
-            .of(side)
-            .as_ref()
-            .is_some_and(|added| added.party.is_none())
+        self.added(side).is_some_and(|added| added.party.is_none())
     }
 
     /// The party of a side; the callee's is known from the first attempt on.
     pub fn party_of(&self, side: Side) -> Option<&Party> {
-        match self.added.of(side) {
-            Some(added) => added.party.as_ref(),
-            None if side == Side::Ingress => Some(&self.party),
-            None => self.callee.as_ref(),
-        }
+        self.leg(side).party()
     }
 
     /// The settings of the party of a side.
@@ -564,13 +514,6 @@ impl CallProfile {
     pub fn transaction_key(&self, request: &Message<'_>) -> u64 {
         route::transaction_key(&self.context.secret, request).unwrap_or_default()
     }
-}
-
-/// FNV-1a.
-fn digest(text: &str) -> u32 {
-    text.bytes().fold(0x811c_9dc5, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    })
 }
 
 const DAY_MS: i64 = 86_400_000;
