@@ -15,7 +15,7 @@ use crate::wire::interface::MediaInterface;
 use crate::wire::sdp_lines::c_address;
 
 /// A side's ports at the node's own address. They are in no record: a successor gives the peer the home's again.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Fallback {
     ports: Vec<u16>,
     interface: MediaInterface,
@@ -36,11 +36,11 @@ pub(crate) struct ForkPort {
 
 impl Media {
     fn fallback(&self, side: Side) -> Option<&Fallback> {
-        self.fallbacks.as_ref()?.of(side).as_ref()
+        self.legs.of(side).fallback.as_deref()
     }
 
     fn fallback_mut(&mut self, side: Side) -> Option<&mut Fallback> {
-        self.fallbacks.as_mut()?.of_mut(side).as_mut()
+        self.legs.of_mut(side).fallback.as_deref_mut()
     }
 
     /// The address that a side's RTP sockets are bound to, and the one in its SDP.
@@ -51,7 +51,9 @@ impl Media {
             .zip(profile.context().fallback.as_ref())
         {
             Some((fallback, own)) => own.media_addresses(fallback.interface),
-            None => profile.context().media_addresses(*self.interfaces.of(side)),
+            None => profile
+                .context()
+                .media_addresses(self.legs.of(side).interface),
         }
     }
 
@@ -106,7 +108,7 @@ impl Media {
         }
     }
 
-    /// Chooses the interface for the new leg of a side, by its flow and its SDP.
+    /// Chooses the interface for a leg that comes to the relay, by its flow and its SDP.
     pub(super) fn choose_interface(
         &mut self,
         profile: &CallProfile,
@@ -114,15 +116,14 @@ impl Media {
         flow: Flow,
         theirs: &[u8],
     ) {
-        *self.interfaces.of_mut(side) = profile.context().media_interface(flow, c_address(theirs));
-        if let Some(fallbacks) = &mut self.fallbacks {
-            *fallbacks.of_mut(side) = None;
-        }
+        self.legs.of_mut(side).interface =
+            profile.context().media_interface(flow, c_address(theirs));
+        self.legs.of_mut(side).fallback = None;
     }
 
     /// Chooses the interface for an attempt along `flow`, at the node's own address if the callee admits no virtual IP.
     pub(super) fn choose_callee_interface(&mut self, profile: &CallProfile, flow: Flow) {
-        self.interfaces.egress = profile.context().media_interface(flow, None);
+        self.legs.egress.interface = profile.context().media_interface(flow, None);
         if let Some(fallback) = self.fallback_mut(Side::Egress)
             && let Some(own) = &profile.context().fallback
         {
@@ -137,7 +138,8 @@ impl Media {
         if context.interfaces.len() > 1
             && let Some(offered) = c_address(offer).filter(|address| !address.is_unspecified())
         {
-            *self.interfaces.of_mut(side) = context.with_family(*self.interfaces.of(side), offered);
+            self.legs.of_mut(side).interface =
+                context.with_family(self.legs.of(side).interface, offered);
         }
     }
 
@@ -164,9 +166,9 @@ impl Media {
     }
 
     pub fn borrowed(&mut self, side: Side, ports: Vec<u16>) {
-        self.fallbacks
-            .get_or_insert_default()
+        self.legs
             .of_mut(side)
+            .fallback
             .get_or_insert_default()
             .ports
             .extend(ports);

@@ -204,7 +204,7 @@ impl Media {
             Described::new(to_caller, caller),
             Described::new(to_callee, callee),
         );
-        self.under_tls.egress = flow.is_confidential();
+        self.legs.egress.under_tls = flow.is_confidential();
     }
 
     /// Completes offer/answer at the callee's 2xx. `None`: its SDP is invalid or not allowed. `caller_has_answer`: the caller
@@ -287,11 +287,11 @@ impl Media {
         } else {
             SdpRole::Answer(&caller)
         };
-        let version = self.versions.ingress;
+        let version = self.legs.ingress.version;
         let to_caller = self.describe(profile, Side::Ingress, &callee, role).ok()?;
         if self.agreed.is_some() {
             // A caller that is answered already is not sent this SDP.
-            self.versions.ingress = version;
+            self.legs.ingress.version = version;
         }
         Some(Agreed {
             callee,

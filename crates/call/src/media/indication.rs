@@ -27,7 +27,8 @@ impl Indication {
 impl Media {
     /// Notes whether the INVITE or 2xx that makes a side's leg has the option tag.
     pub fn note_record_aware(&mut self, side: Side, message: &Message<'_>) {
-        *self.is_record_aware.of_mut(side) = message.has_token(Name::Supported, b"record-aware");
+        self.legs.of_mut(side).is_record_aware =
+            message.has_token(Name::Supported, b"record-aware");
     }
 
     /// Sets the state for SDP that is written from now on. A call that was never recorded has none.
@@ -67,7 +68,7 @@ impl Media {
     }
 
     fn indication_for(&self, side: Side) -> Option<Indication> {
-        if *self.is_record_aware.of(side) {
+        if self.legs.of(side).is_record_aware {
             self.indication
         } else {
             None

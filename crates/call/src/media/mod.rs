@@ -7,6 +7,7 @@ pub(crate) mod digits;
 pub(crate) mod early_session;
 pub(crate) mod indication;
 pub(crate) mod latch;
+mod leg_media;
 mod offers;
 pub(crate) mod playback;
 mod relay;
@@ -29,15 +30,13 @@ use smallvec::SmallVec;
 
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
-use crate::media::addresses::Fallback;
 use crate::media::early_session::EarlySession;
 use crate::media::latch::Latch;
+use crate::media::leg_media::LegMedia;
 use crate::media::samples::Samples;
 use crate::media::security::SdpRole;
 use crate::media::timeout::Inactivity;
-use crate::wire::interface::MediaInterface;
 use crate::wire::reject::{self, LocalResponse};
-use crate::wire::sdp_lines::{c_address, o_address, o_version};
 
 /// The media state of a call.
 #[derive(Debug, Default)]
@@ -45,24 +44,15 @@ pub(crate) struct Media {
     /// Our RTP ports; absent where media goes directly. Once released, they stay for any SDP sent while the call ends.
     ports: Option<Ports>,
     relay: Relay,
-    /// The interface of each side's ports.
-    interfaces: Sides<MediaInterface>,
-    /// Ports at the node's own address, while or since the home's address was on its way.
-    fallbacks: Option<Box<Sides<Option<Fallback>>>>,
+    legs: Sides<LegMedia>,
     /// The current SDP at both ends of the bridge, from the answer on.
     agreed: Option<Box<Sides<Described>>>,
     /// Present while callees are tried, which a flow also does for an answered caller.
     offers: Option<Offers>,
-    /// The version of the `o=` line that each side saw last.
-    versions: Sides<u64>,
     /// Whether this owner of the call has written SDP for each side.
     has_written: Sides<bool>,
-    /// The address in our `o=` lines, where it is that of an earlier home: it stays (RFC 3264 §8).
-    origins: Sides<Option<IpAddr>>,
     /// Whether media may be secured.
     secures: bool,
-    /// Whether a side's signalling uses TLS; SRTP keys are sent only over TLS.
-    under_tls: Sides<bool>,
     /// Whether callees are invited without an offer, so that a 2xx has theirs.
     asks_offer: bool,
     /// The number of offers that the current target has refused: the next is in clear, then has other codecs. Until the caller's ACK.
@@ -77,9 +67,7 @@ pub(crate) struct Media {
     samples: Samples,
     /// Whether this is an emergency call. Kept until the caller's ACK.
     is_emergency: bool,
-    /// Whether each peer supports `record-aware`.
-    is_record_aware: Sides<bool>,
-    /// The state that such a peer is sent, from the first recording on.
+    /// The state that a `record-aware` peer is sent, from the first recording on.
     indication: Option<indication::Indication>,
     /// A message that waits for ports.
     held: Option<Box<(OwnedMessage, Flow)>>,
@@ -148,27 +136,21 @@ impl Described {
 impl Media {
     /// The media of a call that is admitted.
     pub fn new(profile: &CallProfile, admit: &Admit, offer: Bytes, secures: bool) -> Media {
-        let ingress = profile
-            .context()
-            .media_interface(admit.ingress, c_address(&offer));
-        let under_tls = Sides {
-            ingress: admit.ingress.is_confidential(),
-            egress: false,
+        let ingress = LegMedia::new(profile, admit.ingress, &offer);
+        let egress = LegMedia {
+            interface: ingress.interface,
+            ..LegMedia::default()
         };
         let asks_offer = offer.is_empty();
         let is_emergency = admit.emergency;
         Media {
             ports: admit.ports.clone(),
-            interfaces: Sides {
-                ingress,
-                egress: ingress,
-            },
+            legs: Sides { ingress, egress },
             offers: Some(Offers {
                 invited: offer,
                 ..Offers::default()
             }),
             secures,
-            under_tls,
             asks_offer,
             is_emergency,
             may_time_out: !is_emergency,
@@ -203,25 +185,19 @@ impl Media {
             return media;
         };
         let leg = |side| confirm.leg(side);
-        let is_in_flow = record.is_in_flow();
         media.asks_offer = confirm.delayed_offer;
-        media.interfaces = Sides::from_fn(|side| {
-            profile
-                .context()
-                .media_interface(leg(side).flow, c_address(&leg(side).remote_sdp))
+        media.legs = Sides::from_fn(|side| {
+            let leg = leg(side);
+            LegMedia {
+                is_record_aware: record.services.is_some()
+                    && indication::attribute(&leg.local_sdp).is_some(),
+                ..LegMedia::negotiated(profile, leg.flow, &leg.local_sdp, &leg.remote_sdp)
+            }
         });
-        media.under_tls = Sides::from_fn(|side| {
-            leg(side).flow.is_confidential() && !(side == Side::Egress && is_in_flow)
-        });
-        if record.services.is_some() {
-            media.is_record_aware =
-                Sides::from_fn(|side| indication::attribute(&leg(side).local_sdp).is_some());
-        }
-        media.versions = Sides::from_fn(|side| o_version(&leg(side).local_sdp));
-        media.origins = Sides::from_fn(|side| o_address(&leg(side).local_sdp));
-        if is_in_flow {
-            // That origin is the application's. A callee gets the one of its own interface.
-            media.origins.egress = None;
+        if record.is_in_flow() {
+            // That leg is the application's. A callee gets the origin of its own interface.
+            media.legs.egress.origin = None;
+            media.legs.egress.under_tls = false;
         }
         if confirm.ingress.latched.or(confirm.egress.latched).is_some() {
             media.latches = Some(Box::new(Sides::from_fn(|side| {
@@ -403,17 +379,57 @@ impl Media {
         let Some(offers) = self.offers.take() else {
             return work(self);
         };
-        let version = self.versions.egress;
-        let interface = self.interfaces.egress;
-        let under_tls = std::mem::take(&mut self.under_tls.egress);
+        let application = LegMedia {
+            under_tls: false,
+            ..self.legs.egress.clone()
+        };
+        let callee = std::mem::replace(&mut self.legs.egress, application);
         let is_recoding = std::mem::take(&mut self.is_recoding);
         let result = work(self);
         self.offers = Some(offers);
-        self.versions.egress = version;
-        self.interfaces.egress = interface;
-        self.under_tls.egress = under_tls;
+        self.legs.egress = callee;
         self.is_recoding = is_recoding;
         result
+    }
+
+    /// A session without history, for a new leg's first offer or answer. `may_secure`: keys may be sent on that leg.
+    pub fn fresh(
+        &self,
+        profile: &CallProfile,
+        (side, flow): (Side, Flow),
+        may_secure: bool,
+    ) -> Media {
+        let mut legs = self.legs.clone();
+        *legs.of_mut(side) = LegMedia {
+            under_tls: may_secure,
+            ..LegMedia::new(profile, flow, &[])
+        };
+        Media {
+            ports: self.ports.clone(),
+            legs,
+            secures: self.secures,
+            samples: self.samples,
+            offers: Some(Offers::default()),
+            ..Media::default()
+        }
+    }
+
+    /// A new leg has a side. Nothing that was learned of the old peer holds for it.
+    pub fn replace(
+        &mut self,
+        profile: &CallProfile,
+        (side, flow): (Side, Flow),
+        described: Described,
+    ) {
+        *self.legs.of_mut(side) =
+            LegMedia::negotiated(profile, flow, &described.ours, &described.theirs);
+        self.marks.retain(|mark| mark.side != side);
+        if let Some(latches) = &mut self.latches {
+            *latches.of_mut(side) = Latch::default();
+        }
+        if let Some(known) = self.described_mut(side) {
+            *known = described;
+        }
     }
 
     /// Resets the session for a new callee.
@@ -423,8 +439,8 @@ impl Media {
             offers.early = Vec::new();
             offers.relayed = None;
         }
-        self.versions.egress = 0;
-        self.under_tls.egress = false;
+        self.legs.egress.version = 0;
+        self.legs.egress.under_tls = false;
         self.is_recoding = false;
     }
 
@@ -439,12 +455,12 @@ impl Media {
         self.restart();
         if self.refusals > 0 {
             // The callee has refused another offer of this session (RFC 3264 §8).
-            self.versions.egress = earlier.into();
+            self.legs.egress.version = earlier.into();
         }
         self.choose_callee_interface(profile, flow);
         let offer = self.invited();
         self.asks_offer = offer.is_empty();
-        self.under_tls.egress = flow.is_confidential();
+        self.legs.egress.under_tls = flow.is_confidential();
         let ours = if self.asks_offer && self.needs_offer(profile, Side::Egress) {
             self.asks_offer = false;
             self.first_offer(profile)?

@@ -6,19 +6,17 @@
 
 use bytes::Bytes;
 use env::{SideKeys, SrtpKey, SrtpSuite};
-use record::{CallId, Flow, Side};
+use record::{CallId, Side};
 use sdp::{Crypto, Security, Session, Streams};
 use smallvec::SmallVec;
 use trunk::Features;
 use trunk::settings::{Settings, Srtp};
 
 use crate::base::profile::CallProfile;
-use crate::media::latch::Latch;
-use crate::media::{Described, Media};
+use crate::media::Media;
 use crate::wire::context::Context;
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
-use crate::wire::sdp_lines::{o_address, o_version};
 
 impl Media {
     /// The SRTP setting of each stream when the far side's SDP is sent to `to`.
@@ -188,50 +186,9 @@ impl Media {
         }) || Session::parse(&theirs).is_ok_and(has_avp_keys)
     }
 
-    /// The media state for a new leg's first offer or answer. `may_secure`: keys may be sent on it.
-    pub fn fresh(
-        &self,
-        profile: &CallProfile,
-        (side, flow): (Side, Flow),
-        may_secure: bool,
-    ) -> Media {
-        let mut media = Media {
-            ports: self.ports.clone(),
-            secures: self.secures,
-            samples: self.samples,
-            under_tls: self.under_tls,
-            offers: Some(super::Offers::default()),
-            ..Media::default()
-        };
-        *media.under_tls.of_mut(side) = may_secure;
-        media.choose_interface(profile, side, flow, &[]);
-        media
-    }
-
-    /// A new leg has a side. Nothing that was learned of the old peer holds for it.
-    pub fn replace(
-        &mut self,
-        profile: &CallProfile,
-        (side, flow): (Side, Flow),
-        described: Described,
-    ) {
-        self.choose_interface(profile, side, flow, &described.theirs);
-        *self.versions.of_mut(side) = o_version(&described.ours);
-        *self.origins.of_mut(side) = o_address(&described.ours);
-        *self.under_tls.of_mut(side) = flow.is_confidential();
-        *self.is_record_aware.of_mut(side) = false;
-        self.marks.retain(|mark| mark.side != side);
-        if let Some(latches) = &mut self.latches {
-            *latches.of_mut(side) = Latch::default();
-        }
-        if let Some(known) = self.described_mut(side) {
-            *known = described;
-        }
-    }
-
     /// Whether SRTP keys may be sent on this leg.
     pub(super) fn can_secure(&self, side: Side) -> bool {
-        self.secures && *self.under_tls.of(side)
+        self.secures && self.legs.of(side).under_tls
     }
 
     /// Whether a callee has refused an offer of RTP/SAVP (488) that is now made in clear.

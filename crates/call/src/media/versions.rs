@@ -17,7 +17,7 @@ const VERSIONS_OF_AN_ATTEMPT: u64 = 10_000_000;
 impl Media {
     /// The `o=` line that a side sees.
     pub(super) fn origin(&self, profile: &CallProfile, to: Side, version: u64) -> Origin {
-        let known = *self.origins.of(to);
+        let known = self.legs.of(to).origin.as_deref().copied();
         Origin {
             id: session_id(profile.id()),
             version,
@@ -34,14 +34,14 @@ impl Media {
     /// Our newest SDP for a side that began with direct media, under the `o=` line that the side knows.
     pub(super) fn with_known_origin(&mut self, to: Side, body: &Bytes) -> Bytes {
         let before = self.ours(to);
-        let version = self.versions.of_mut(to);
+        let version = &mut self.legs.of_mut(to).version;
         *version = o_version(&before).saturating_add(1).max(*version);
         with_version(&with_origin_of(&before, body), *version)
     }
 
     /// The next version of a side's `o=` line.
     pub(super) fn next_version(&mut self, side: Side) -> u64 {
-        let version = self.versions.of_mut(side);
+        let version = &mut self.legs.of_mut(side).version;
         *version = version.saturating_add(1);
         *version
     }
@@ -57,7 +57,7 @@ impl Media {
         if body == before {
             return body;
         }
-        let last = self.versions.of_mut(to);
+        let last = &mut self.legs.of_mut(to).version;
         *last = o_version(&before).max(*last).saturating_add(1);
         with_version(&body, *last)
     }
@@ -65,7 +65,7 @@ impl Media {
     /// Returns to the SDP that a side had before an offer which it has refused. Its version rises all the same.
     pub fn revert(&mut self, side: Side, earlier: &Bytes) {
         let refused = o_version(&self.ours(side));
-        let last = self.versions.of_mut(side);
+        let last = &mut self.legs.of_mut(side).version;
         *last = refused.max(*last).saturating_add(1);
         let earlier = with_version(earlier, *last);
         self.sent(side, earlier);
@@ -73,14 +73,14 @@ impl Media {
 
     /// Skips `o=` versions that the previous owner may have sent without committing them.
     pub(super) fn skip_versions(&mut self, side: Side) {
-        *self.versions.of_mut(side) += UNKNOWN_VERSIONS;
+        self.legs.of_mut(side).version += UNKNOWN_VERSIONS;
     }
 
     /// The SDP sent to the callee, with the highest `o=` version that the callee may have received. A new owner of the
     /// answered call continues from that version.
     pub(super) fn numbered(&self, ours: Bytes) -> Bytes {
-        if self.versions.egress > o_version(&ours) {
-            with_version(&ours, self.versions.egress)
+        if self.legs.egress.version > o_version(&ours) {
+            with_version(&ours, self.legs.egress.version)
         } else {
             ours
         }
@@ -95,18 +95,18 @@ impl Media {
         for side in Side::BOTH {
             if record.transfers.is_some() && self.has_foreign_origin(record.id, side) {
                 // These versions began with a peer's, which may be any number.
-                let version = self.versions.of_mut(side);
+                let version = &mut self.legs.of_mut(side).version;
                 *version = version.saturating_add(passed);
             }
         }
-        self.versions.ingress = self.versions.ingress.max(before + passed);
+        self.legs.ingress.version = self.legs.ingress.version.max(before + passed);
         if self.offers().is_none()
             || self
                 .early()
                 .iter()
                 .any(|session| !session.callee.is_empty())
         {
-            self.versions.egress = self.versions.egress.max(passed);
+            self.legs.egress.version = self.legs.egress.version.max(passed);
         }
     }
 }
