@@ -142,13 +142,14 @@ impl Sockets {
     /// Closes the further pairs that no recorder needs, and discards what has arrived at the others.
     pub(super) fn sweep(&self, session: &RelaySession) {
         let mut further = lock(&self.further);
-        // The stream's previous thread may still hold a pair.
         further.retain(|pair| {
-            Arc::strong_count(pair) > 1 || session.fork_ports().any(|local| local == pair.local)
-        });
-        for pair in further.iter() {
+            // The sockets of the stream's previous or next entry have it too, perhaps as a side's pair with packets to relay.
+            if Arc::strong_count(pair) > 1 {
+                return true;
+            }
             pair.discard();
-        }
+            session.fork_ports().any(|local| local == pair.local)
+        });
     }
 
     /// The pairs that nothing else uses.
