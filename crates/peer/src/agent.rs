@@ -129,6 +129,7 @@ impl Agent {
         let call = match &message.start {
             Start::Response(_) => match self.local.call_of_branch(&message.branch) {
                 Some(call) => call,
+                None if self.closes_earlier_call(&message) => return,
                 None => return self.outputs.push_back(Output::Stray(Violation::ForeignVia)),
             },
             Start::Request(method, _) if message.to_tag.is_empty() => {
@@ -297,10 +298,22 @@ impl Agent {
                 bytes: respond(message, 481, "none", None, None),
             });
         }
+        if self.closes_earlier_call(message) {
+            return;
+        }
         self.outputs
             .push_back(Output::Stray(Violation::UnexpectedRequest {
                 method: method.as_str(),
             }));
+    }
+
+    /// Whether this is the BYE or the refusal of a call of an earlier run at our address. A node that takes over
+    /// repeats those whose delivery was not recorded.
+    fn closes_earlier_call(&self, message: &Message) -> bool {
+        match message.status() {
+            Some(status) => status >= 300 && self.local.is_of_other_run(&message.from_tag),
+            None => message.cseq.1 == Method::Bye && self.local.is_of_other_run(&message.to_tag),
+        }
     }
 
     fn is_alive(&self, call: CallRef) -> bool {
@@ -420,5 +433,45 @@ fn disarm<M>(slot: Option<&mut Option<Slot<M>>>, at: Instant) -> bool {
             true
         }
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{NoMedia, Transport};
+
+    #[test]
+    fn of_unknown_dialogs_only_the_bye_of_an_earlier_run_is_no_stray() {
+        let at = "127.0.0.1:5070".parse().unwrap();
+        for (method, tag, is_stray) in [
+            ("BYE", "s00000001-0", false),
+            ("INFO", "s00000001-0", true),
+            ("BYE", "other", true),
+        ] {
+            let local = Local::new(Transport::Udp, at, 2, true);
+            let mut agent = Agent::new(
+                local,
+                Mix::default(),
+                Rng::from_u64(1),
+                Box::new(NoMedia(at)),
+            );
+            let request = format!(
+                "{method} sip:b@{at} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK1\r\nMax-Forwards: 70\r\n\
+                 From: <sip:a@{at}>;tag=a\r\nTo: <sip:b@{at}>;tag={tag}\r\nCall-ID: 1\r\nCSeq: 2 {method}\r\n\
+                 Content-Length: 0\r\n\r\n"
+            );
+            agent.receive(Instant::ZERO, Flow::Datagram(at), request.as_bytes());
+            let response = agent.poll_output();
+            assert!(
+                matches!(&response, Some(Output::Send { bytes, .. }) if bytes.starts_with(b"SIP/2.0 481"))
+            );
+            let stray = Output::Stray(Violation::UnexpectedRequest { method });
+            assert_eq!(
+                agent.poll_output(),
+                is_stray.then_some(stray),
+                "{method} {tag}"
+            );
+        }
     }
 }

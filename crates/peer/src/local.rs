@@ -214,21 +214,13 @@ impl Local {
 
     /// The call that one of our tags names.
     pub fn call_of_tag(&self, tag: &str) -> Option<CallRef> {
-        let (stem, number) = tag.split_once('-')?;
-        let side = match stem.get(..1)? {
-            "c" => Side::Caller,
-            "s" => Side::Callee,
-            _ => return None,
-        };
-        if u32::from_str_radix(stem.get(1..)?, 16).ok()? != self.run {
-            return None;
-        }
-        // A suffix after a dot marks another fork of the same callee.
-        let number = number.split('.').next()?;
-        Some(CallRef {
-            side,
-            number: number.parse().ok()?,
-        })
+        let (run, call) = read_tag(tag)?;
+        (run == self.run).then_some(call)
+    }
+
+    /// Whether another run of this program has made the tag.
+    pub(crate) fn is_of_other_run(&self, tag: &str) -> bool {
+        read_tag(tag).is_some_and(|(run, _)| run != self.run)
     }
 
     /// The call that one of our branches names.
@@ -256,6 +248,20 @@ impl Local {
             Transport::Tls => format!("sip:{user}@{address};transport=tls"),
         }
     }
+}
+
+/// The run and the call that a tag names.
+fn read_tag(tag: &str) -> Option<(u32, CallRef)> {
+    let (stem, number) = tag.split_once('-')?;
+    let side = match stem.get(..1)? {
+        "c" => Side::Caller,
+        "s" => Side::Callee,
+        _ => return None,
+    };
+    let run = u32::from_str_radix(stem.get(1..)?, 16).ok()?;
+    // A suffix after a dot marks another fork of the same callee.
+    let number = number.split('.').next()?.parse().ok()?;
+    Some((run, CallRef { side, number }))
 }
 
 /// The host and port that a SIP URI names, where the host is an address (RFC 3261 §19.1.1).
