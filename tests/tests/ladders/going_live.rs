@@ -23,6 +23,7 @@ const UNPREPARED: &str = "
     trunk = [
         { name = 'open', access.networks = ['192.0.2.1/32'] },
         { name = 'narrow', access.networks = ['192.0.2.2/32'], limits.concurrent = 2 },
+        { name = 'warm', access = { networks = ['192.0.2.4/32'], methods = ['INVITE', 'ACK', 'BYE', 'CANCEL', 'OPTIONS', 'REFER', 'NOTIFY'] }, limits.concurrent = 2 },
         { name = 'unpriced', access.networks = ['192.0.2.3/32'], tenant = 'bakery' },
     ]";
 
@@ -101,7 +102,11 @@ fn each_fault_of_an_unprepared_cluster_is_named() {
             "spending",
             "does not limit these trunks: unpriced",
         ),
-        ("failed", "spending", "are limited for these trunks: open"),
+        (
+            "failed",
+            "spending",
+            "are limited for these trunks: open, warm",
+        ),
         ("todo", "spending", ": narrow"),
     ] {
         assert_found(&diagnosis, result, check, text);

@@ -44,7 +44,7 @@ pub(super) fn findings(node: &NodeHandle, trunk: &Trunk) -> Vec<Finding> {
         );
         let mut advice = "let the PBX list the nodes' own addresses as a fallback".to_owned();
         if can_be_kept {
-            advice += "; if the nodes share one link and the address is not routed, \
+            advice += "; if the nodes share one link at one site and the address is not routed, \
                        set cluster.on_quorum_loss = \"keep-floating\" on all of them";
         }
         findings.push(Finding::new("majority", Outcome::Todo, found, advice));

@@ -44,7 +44,7 @@ pub(super) fn spending(resources: &Resources) -> Vec<Finding> {
             if trunk.tariff.is_none() {
                 unpriced.push(&trunk.name);
             }
-        } else if trunk.limits.concurrent.is_some() {
+        } else if has_bounded_legs(trunk) {
             uncapped.push(&trunk.name);
         } else {
             unbounded.push(&trunk.name);
@@ -73,7 +73,9 @@ pub(super) fn spending(resources: &Resources) -> Vec<Finding> {
             "spending",
             Outcome::Failed,
             found,
-            format!("set limits.concurrent; {CAP_ADVICE}"),
+            format!(
+                "set limits.concurrent, and limits.paid_legs where REFER is allowed; {CAP_ADVICE}"
+            ),
         ));
     }
     if !uncapped.is_empty() {
@@ -88,6 +90,12 @@ pub(super) fn spending(resources: &Resources) -> Vec<Finding> {
         findings.push(Finding::new("spending", Outcome::Ok, found, ""));
     }
     findings
+}
+
+/// A transfer frees its channel, while its legs to carriers continue.
+fn has_bounded_legs(trunk: &Trunk) -> bool {
+    let may_transfer = trunk.access.methods.iter().any(|method| method == "REFER");
+    trunk.limits.concurrent.is_some() && (!may_transfer || trunk.limits.paid_legs.is_some())
 }
 
 fn has_capped_tenant(resources: &Resources, trunk: &Trunk) -> bool {
