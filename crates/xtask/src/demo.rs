@@ -1,11 +1,14 @@
 //! `cargo xtask demo`: builds the node and runs `banyan demo`.
 
-use crate::shell::{self, Failure, Run};
+use crate::shell::{self, Failure, PROFILE, Run};
 use crate::suite;
 
 /// Builds the node and hands the rest of the line to `banyan demo`.
 pub fn run(arguments: &[String]) -> Result<(), Failure> {
-    suite::product()?;
+    Run::cargo("build")
+        .args(["--profile", PROFILE, "--package", "banyan"])
+        .args(["--config", ".cargo/demo.toml"])
+        .run()?;
     Run::new(shell::banyan())
         .args(["demo"])
         .args(arguments)
