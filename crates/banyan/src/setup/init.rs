@@ -69,13 +69,8 @@ pub(super) fn init(args: &InitArgs) -> Result {
         }
         _ => configure(&host, args)?,
     };
-    let at = file
-        .cluster
-        .as_ref()
-        .expect("both files have [cluster]")
-        .listen;
     let client = service::client(&file)?;
-    service::start(at)?;
+    let at = service::start(&file)?;
     let status = service::retry("founding the cluster", service::WAIT_MAX, || {
         let status = client.get("/v1/status")?;
         // A new cluster takes a moment to reach the version that has join tokens.

@@ -60,13 +60,8 @@ pub(super) fn join(args: &JoinArgs) -> Result {
         _ => configure(&host, args, &invitation, certificates.as_ref())?,
     };
     let id = file.node.id;
-    let at = file
-        .cluster
-        .as_ref()
-        .expect("both files have [cluster]")
-        .listen;
     let client = service::client(&file)?;
-    service::start(at)?;
+    let at = service::start(&file)?;
     let members = MemberClient::new(&invitation, at, certificates.as_ref())?;
     // A node serves its API only as a member. Such a node needs no token, so its own may have expired.
     if client.get("/v1/status").is_err() {

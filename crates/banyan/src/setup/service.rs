@@ -15,11 +15,16 @@ use crate::client::{Client, local};
 use crate::failure::{Failure, Result};
 use crate::package;
 
-/// Restarts the service, unless a node listens at this cluster address already.
-pub(super) fn start(at: SocketAddr) -> Result {
+/// Restarts the service, unless a node listens at the file's cluster address already. Returns that address.
+pub(super) fn start(file: &NodeFile) -> Result<SocketAddr> {
+    let at = file
+        .cluster
+        .as_ref()
+        .expect("the file of a cluster's node")
+        .listen;
     let is_listening = || TcpStream::connect_timeout(&at, Duration::from_secs(2)).is_ok();
     if is_listening() {
-        return Ok(());
+        return Ok(at);
     }
     let failed = |why: &str| {
         Failure::General(format!(
@@ -39,7 +44,7 @@ pub(super) fn start(at: SocketAddr) -> Result {
     }
     retry("starting the service", WAIT_MAX, || {
         if is_listening() {
-            return Ok(());
+            return Ok(at);
         }
         Err(Failure::Unreachable(format!(
             "the service does not listen on {at}: `journalctl -u banyan` shows why. Then repeat this command"
