@@ -193,11 +193,11 @@ groups:
         annotations:
           summary: "{{ $labels.gateway }}: its audio is poor (MOS below 3.6)"
       - alert: BanyanLimitIsNear
-        expr: max by (trunk, gateway) (banyan_limit_used{limit="concurrent"} / banyan_limit) >= 0.9
+        expr: max by (trunk, gateway, tenant) (banyan_limit_used{limit="concurrent"} / banyan_limit) >= 0.9
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.trunk }}{{ $labels.gateway }}: 90 % of its limit on concurrent calls is in use"
+          summary: "{{ $labels.trunk }}{{ $labels.gateway }}{{ $labels.tenant }}: 90 % of its limit on concurrent calls is in use"
       - alert: BanyanCertificateEnds
         # A short-lived certificate is overdue with a sixth of its lifetime left.
         expr: >-

@@ -1,4 +1,4 @@
-//! The limits of a world beside its trunk's channels: paid legs, and the rates of the trunk and of its first gateway.
+//! The limits of a world beside its trunk's channels: paid legs, its tenant's channels, and the rates of the trunk and of its first gateway.
 
 use machine::Rng;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,8 @@ pub struct Limits {
     pub gateway_per_second: Option<u32>,
     /// The first gateway's `limits.per_minute`.
     pub gateway_per_minute: Option<u32>,
+    /// The `concurrent` of a tenant that has the trunk, and the trunk that forwards.
+    pub tenant_channels: Option<u32>,
 }
 
 /// Gives two worlds in five limits that their calls reach, and each world with shards.
@@ -36,9 +38,14 @@ pub(crate) fn draw(plan: &mut Plan) {
         per_second: sometimes(per_second * 3 / 4, per_second / 2),
         gateway_per_second: sometimes(per_second / 4, per_second / 2),
         gateway_per_minute: sometimes(calls / 5, calls / 3),
+        tenant_channels: None,
     };
     for tenant in &mut plan.tenants {
         tenant.paid_legs = sometimes(1, 2);
+    }
+    if rng.below(3) == 0 {
+        let most = u64::from(plan.limit).min(calls / 3);
+        plan.limits.tenant_channels = Some((most - rng.below(most / 2 + 1)).max(1) as u32);
     }
 }
 

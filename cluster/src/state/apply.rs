@@ -602,6 +602,7 @@ impl State {
                 self.deleted_parties
                     .follow(&self.calls, &self.closing, before, &self.resources);
             }
+            self.slots.follow(before, &self.resources);
             self.calls.queues_mut().follow(before, &self.resources);
             Succession { state: self }.follow(before, &trunks);
             self.outbound_registrations.follow(before, &self.resources);

@@ -51,7 +51,9 @@ mod stage;
 mod step;
 mod succession;
 mod takeovers;
+mod tenant_channels;
 mod tenant_ids;
+mod tenant_limit;
 mod tenant_shares;
 mod third_release;
 mod tokens;
@@ -388,6 +390,20 @@ impl State {
         channels.map(|(scope, held)| (scope, held.len()))
     }
 
+    /// The channels in use over all trunks of a tenant; `None` if it has no limit on them.
+    pub fn tenant_channels(&self, tenant: &Name) -> Option<u32> {
+        self.resources.tenants.get(tenant)?.concurrent?;
+        Some(self.slots.tenants().used(tenant) as u32)
+    }
+
+    /// The free channels under the limit of a trunk's tenant; `None` without such a limit.
+    pub fn tenant_room(&self, trunk: &Name) -> Option<u32> {
+        if self.slots.tenants().is_empty() {
+            return None;
+        }
+        Some(tenant_limit::TenantLimit::over(self, &Scope::Trunk(trunk.clone()))?.free())
+    }
+
     /// Every slot that is held.
     pub fn slots(&self) -> impl Iterator<Item = (&Scope, CallId, Side)> {
         self.slots
@@ -410,9 +426,12 @@ impl State {
 
     /// The callers in queues whose turn has come.
     pub fn queue_turns(&self) -> Vec<CallId> {
-        self.calls
-            .queues()
-            .turns(|scope| self.slots.free(scope, &self.resources))
+        let queues = self.calls.queues();
+        if machine::museum::planted("queue-in-any-order") {
+            return queues.callers();
+        }
+        let due = queues.due(|scope| self.slots.free(scope, &self.resources));
+        tenant_limit::turns(self, due)
     }
 
     /// Whether the next free channel of a limit goes to a caller in a queue.

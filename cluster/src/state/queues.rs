@@ -143,11 +143,9 @@ impl Queues {
             .is_some_and(|callers| callers.values().rev().any(|has_channel| !has_channel))
     }
 
-    /// The callers whose turn has come. `free` gives the free channels of a limit; without a limit, one caller is served at a time.
-    pub(super) fn turns(&self, free: impl Fn(&Scope) -> Option<usize>) -> Vec<CallId> {
-        if planted("queue-in-any-order") {
-            return self.callers();
-        }
+    /// The callers for whom a limit has room, with that limit. `free` gives the free channels of a limit; without a limit, one
+    /// caller is served at a time.
+    pub(super) fn due(&self, free: impl Fn(&Scope) -> Option<usize>) -> Vec<(&Scope, Rank)> {
         let limits: BTreeSet<&Scope> = self.open.iter().chain(&self.unchecked).collect();
         debug_assert!(
             machine::museum::chosen().is_some()
@@ -169,7 +167,7 @@ impl Queues {
                     .take(looked_at)
                     .filter(|(_, has_channel)| !**has_channel)
                     .take(served)
-                    .map(|((_, call), _)| *call),
+                    .map(|(rank, _)| (scope, *rank)),
             );
         }
         turns

@@ -9,11 +9,13 @@ use record::CallId;
 use trunk::{Resources, Scope, Side, Slot};
 
 use super::digest::Mixer;
+use super::tenant_channels::TenantChannels;
 
 /// All slots that live calls hold.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slots {
     by_scope: BTreeMap<Scope, OrdSet<(CallId, Side)>>,
+    tenants: TenantChannels,
     /// The sum of the digests of all slots.
     digest: u64,
 }
@@ -21,6 +23,16 @@ pub(super) struct Slots {
 impl Slots {
     pub(super) fn digest(&self) -> u64 {
         self.digest
+    }
+
+    pub(super) fn tenants(&self) -> &TenantChannels {
+        &self.tenants
+    }
+
+    /// Follows a change of the resources, which may give a tenant a limit or another trunk.
+    pub(super) fn follow(&mut self, before: &Resources, after: &Resources) {
+        let used = |scope: &Scope| self.by_scope.get(scope).map_or(0, OrdSet::len);
+        self.tenants.follow(before, after, used);
     }
 
     /// The first slot of `wanted` that has no room, for a call that would release all of `held` in the same step.
@@ -64,6 +76,7 @@ impl Slots {
                     .insert((call, slot.side)),
             };
             assert!(before.is_none(), "{call} takes a slot that it holds");
+            self.tenants.take(&slot.scope);
             self.digest = self.digest.wrapping_add(digest(call, slot));
         }
     }
@@ -76,6 +89,7 @@ impl Slots {
                 .get_mut(&slot.scope)
                 .is_some_and(|all| all.remove(&(call, slot.side)).is_some());
             assert!(held, "{call} gives back a slot that it does not hold");
+            self.tenants.release(&slot.scope);
             if self.used(&slot.scope) == 0 {
                 self.by_scope.remove(&slot.scope);
             }

@@ -255,6 +255,7 @@ impl SectionReader {
         let mut state = self.state;
         let mut resources = self.draft.into_unchecked();
         resources.former_tenants = self.former_tenants;
+        state.slots.follow(&trunk::Resources::default(), &resources);
         state.resources = Arc::new(resources);
         let window_time = state.window_time();
         state.balances.spending_mut().set_time(window_time);
@@ -532,9 +533,11 @@ impl State {
         for call in live.iter() {
             slots.take(call.id(), call.slots());
         }
+        slots.follow(&trunk::Resources::default(), &self.resources);
         let held = live.iter().map(|call| call.slots().len()).sum::<usize>();
 
         slots.digest() == self.slots.digest()
+            && slots.tenants() == self.slots.tenants()
             && self.slots().count() == held
             && self.calls.is_consistent()
             && self.closing.is_consistent()

@@ -228,6 +228,49 @@ fn a_lower_limit_holds_once_acknowledged_and_an_unused_loan_is_returned() {
 }
 
 #[test]
+fn a_tenants_limit_is_exact_over_its_trunks_and_their_loans() {
+    let house = |concurrent| {
+        Resource::Tenant(Box::new(trunk::Tenant {
+            name: name("house"),
+            concurrent,
+            ..Default::default()
+        }))
+    };
+    let owned = |text| trunk(text, |trunk| trunk.tenant = Some(name("house")));
+    // The limit is there from the start, or comes while `t` has calls and loans.
+    for first_limit in [Some(100), None] {
+        virtually(|| async move {
+            let nodes = sharded(6, vec![house(first_limit), owned("t"), owned("u")]).await;
+            assert_eq!(count_admitted(&calls(&nodes, &[1, 6], 0..60).await), 60);
+            assert!(kept(&nodes).1 > 0);
+            assert!(read(&nodes, |state| state.shards().lent(&pbx())) > 0);
+            nodes
+                .node(1)
+                .put(vec![house(Some(100))])
+                .await
+                .unwrap()
+                .unwrap();
+            assert!(read(&nodes, |state| state.shards().lent(&pbx())) <= 40);
+            let mut replies = Vec::new();
+            for number in 60..105 {
+                let command = CallCommand::Admit(admit(number, "u", &["g"]).into());
+                replies.push(ask(&nodes, 6, number, command).await);
+            }
+            assert_eq!(count_admitted(&replies), 40);
+            assert_eq!(count_admitted(&calls(&nodes, &[1, 6], 105..110).await), 0);
+            nodes.agree().await;
+            let snapshot: Vec<u8> = read(&nodes, State::clone)
+                .into_snapshot(Vec::new())
+                .flatten()
+                .collect();
+            let restored = State::from_snapshot(&snapshot).unwrap().1;
+            assert_eq!(restored.tenant_channels(&name("house")), Some(100));
+            assert!(read(&nodes, State::is_consistent));
+        });
+    }
+}
+
+#[test]
 fn a_loan_lasts_for_seconds() {
     // 200 calls a second are 20 or 21 per event batch. A quota is refilled when half of it is left.
     let tokens = 16 * 20..=32 * 21;

@@ -538,6 +538,15 @@ fn write_limits(state: &State, out: &mut String) {
             let _ = writeln!(limits, "banyan_limit{labels} {value}");
         }
     }
+    for (name, tenant) in resources.tenants.iter() {
+        if let Some(value) = tenant.concurrent
+            && let Some(count) = state.tenant_channels(name)
+        {
+            let labels = format!("{{tenant=\"{name}\",limit=\"concurrent\"}}");
+            let _ = writeln!(used, "banyan_limit_used{labels} {count}");
+            let _ = writeln!(limits, "banyan_limit{labels} {value}");
+        }
+    }
     header(
         out,
         "limit_used",
@@ -545,7 +554,12 @@ fn write_limits(state: &State, out: &mut String) {
         "gauge",
     );
     out.push_str(&used);
-    header(out, "limit", "limits of trunks and gateways", "gauge");
+    header(
+        out,
+        "limit",
+        "limits of trunks, gateways and tenants",
+        "gauge",
+    );
     out.push_str(&limits);
 }
 

@@ -180,7 +180,7 @@ pub enum Outcome {
 pub struct Limited {
     /// Which kind.
     pub kind: LimitedBy,
-    /// The owner of the limit: a trunk or gateway, or a tenant for credit.
+    /// The owner of the limit: a trunk, a gateway or a tenant.
     pub scope: Name,
     /// Its value.
     pub limit: u32,
@@ -215,6 +215,8 @@ pub enum LimitedBy {
     Second,
     /// A trunk's legs to carriers.
     PaidLegs,
+    /// The channels of all trunks of a tenant. Since version 17.
+    TenantConcurrent,
 }
 
 impl LimitedBy {
@@ -223,6 +225,7 @@ impl LimitedBy {
         match self {
             LimitedBy::Concurrent => "concurrent",
             LimitedBy::PaidLegs => "paid_legs",
+            LimitedBy::TenantConcurrent => "tenant_concurrent",
             LimitedBy::Second => "per_second",
             LimitedBy::Minute => "per_minute",
             LimitedBy::Hour => "per_hour",

@@ -1,7 +1,7 @@
 //! The status and reason with which a limit refuses a call. `apply` writes them into the CDR, and `call` into the response.
 
 use trunk::settings::Answers;
-use trunk::{Plan, Reject, Resources, Scope, Side};
+use trunk::{Plan, Reject, Resources, Scope, Side, Slot};
 
 use crate::{Limited, LimitedBy};
 
@@ -62,6 +62,7 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
                 _ => full(text, side, &Answers::default()),
             }
         }
+        LimitedBy::TenantConcurrent => full_tenant(limited, resources, plan),
         LimitedBy::PaidLegs => Refusal::new(
             503,
             format!("limits.paid_legs: {scope} has {limit} legs to carriers already"),
@@ -104,13 +105,34 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
 
 /// The owner of a limit. The plan shows whether the name is a trunk's or a gateway's.
 fn owner<'a>(limited: &Limited, side: Side, plan: &'a Plan) -> Option<&'a Scope> {
-    let mut slots = plan
-        .slots
-        .iter()
-        .chain(plan.targets.iter().flat_map(|target| &target.slots));
-    slots
+    slots(plan)
         .find(|slot| slot.side == side && *slot.scope.name() == limited.scope)
         .map(|slot| &slot.scope)
+}
+
+/// The slots of the caller and of all targets.
+fn slots(plan: &Plan) -> impl Iterator<Item = &Slot> {
+    let of_targets = plan.targets.iter().flat_map(|target| &target.slots);
+    plan.slots.iter().chain(of_targets)
+}
+
+/// A tenant's limit is reached. The response is that of the trunk that needs the channel.
+fn full_tenant(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal {
+    let Limited { scope, limit, .. } = limited;
+    let side = if limited.egress {
+        Side::Egress
+    } else {
+        Side::Ingress
+    };
+    let text = format!("tenant.concurrent: {scope} has {limit} channels in use already");
+    let trunk = slots(plan)
+        .filter(|slot| slot.side == side && matches!(slot.scope, Scope::Trunk(_)))
+        .filter_map(|slot| resources.trunks.get(slot.scope.name()))
+        .find(|trunk| trunk.tenant.as_ref() == Some(scope));
+    match trunk {
+        Some(trunk) => full(text, side, &trunk.settings.answers),
+        None => full(text, side, &Answers::default()),
+    }
 }
 
 /// A concurrency limit is reached. By default without Retry-After, which would stop the whole PBX.

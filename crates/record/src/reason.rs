@@ -10,7 +10,7 @@ pub fn for_tenant(reason: &str, is_shared: bool, is_own: impl Fn(&str) -> bool) 
     let (rule, detail) = reason.split_once(": ").unwrap_or((reason, ""));
     match subject(rule, detail) {
         Some(name) if is_own(name) => reason.into(),
-        Some(_) if rule.contains("limits.") => {
+        Some(_) if rule.contains("limits.") || rule == "tenant.concurrent" => {
             format!("{rule}: the destination takes no more calls").into()
         }
         Some(_) if rule == "account" => "account: the destination asks for credentials".into(),
@@ -100,6 +100,7 @@ mod tests {
             "gateway.limits.concurrent: NAME carries 30 calls already",
             "limits.paid_legs: NAME has 2 legs to carriers already",
             "limits.per_minute: NAME had 5 calls in a minute",
+            "tenant.concurrent: NAME has 2 channels in use already",
             "tenant.credit: NAME has no money left for this call",
             "tenant.credit: the tariff of NAME has no rate for this number in the currency of the balance",
             "account: gateway NAME asks for credentials, and this node has none for it",

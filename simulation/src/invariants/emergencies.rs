@@ -49,7 +49,14 @@ impl Invariant for EmergencyCallsPass {
     }
 }
 
-const RULES: [&str; 5] = ["limits.", "destinations.", "identity.", "access.", DIVERTED];
+const RULES: [&str; 6] = [
+    "limits.",
+    "tenant.concurrent",
+    "destinations.",
+    "identity.",
+    "access.",
+    DIVERTED,
+];
 
 #[cfg(test)]
 mod tests {

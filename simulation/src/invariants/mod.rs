@@ -59,6 +59,7 @@ mod shards;
 mod slots;
 mod stalled_shards;
 mod takeovers;
+mod tenant_limit;
 mod topology_hiding;
 pub mod two_way_audio;
 mod unknown_sources;
@@ -407,6 +408,9 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     }
     if plan.limits != crate::limits::Limits::default() {
         all.push(Box::new(rates::Rates::new(plan, effects.clone())));
+    }
+    if plan.limits.tenant_channels.is_some() {
+        all.push(Box::new(tenant_limit::TenantLimit));
     }
     if plan.limits.paid_legs.is_some()
         || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())

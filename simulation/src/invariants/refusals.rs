@@ -52,7 +52,7 @@ fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
         let limit = state.resources().concurrent(scope);
         limit.is_some_and(|limit| state.usage(scope).concurrent + lent(scope) >= limit)
     });
-    has_full || is_spent(state)
+    has_full || is_spent(state) || super::tenant_limit::is_full(state, lent)
 }
 
 /// The progress of a node's replica.
@@ -132,7 +132,10 @@ impl Invariant for NoFalseRefusal {
         };
         let number = message.number?;
         let contains = |text: &[u8]| sent.bytes.windows(text.len()).any(|window| window == text);
-        if !contains(LIMITED) && !contains(PAID_LEGS) && !contains(UNPAID) {
+        if ![LIMITED, TENANT, PAID_LEGS, UNPAID]
+            .into_iter()
+            .any(contains)
+        {
             return None;
         }
         self.effects.limit(number);
@@ -177,6 +180,7 @@ impl Invariant for NoFalseRefusal {
 }
 
 const LIMITED: &[u8] = b"limits.concurrent";
+const TENANT: &[u8] = b"tenant.concurrent";
 const PAID_LEGS: &[u8] = b"limits.paid_legs";
 const UNPAID: &[u8] = b"tenant.credit";
 /// Entries that a replica applies between two checks when it is not catching up.

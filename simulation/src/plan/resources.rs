@@ -28,6 +28,9 @@ impl Plan {
         if let Some(prepaid) = self.prepaid() {
             resources.extend(prepaid.resources());
         }
+        if let Some(limit) = self.limits.tenant_channels {
+            self.limit_tenant(&mut resources, limit);
+        }
         if self.deployment.sinks {
             resources.push(crate::export::resource());
         }
@@ -47,6 +50,28 @@ impl Plan {
             }
         }
         resources
+    }
+
+    /// Puts the callers' trunk and the trunk that forwards under one tenant's limit.
+    fn limit_tenant(&self, resources: &mut Vec<Resource>, limit: u32) {
+        if self.prepaid().is_none() {
+            resources.push(Resource::Tenant(Box::new(trunk::Tenant {
+                name: prepaid::tenant(),
+                ..Default::default()
+            })));
+        }
+        let trunks = [trunk_name(), crate::redirects::forwarder()];
+        for resource in resources {
+            match resource {
+                Resource::Tenant(tenant) if tenant.name == prepaid::tenant() => {
+                    tenant.concurrent = Some(limit);
+                }
+                Resource::Trunk(trunk) if trunks.contains(&trunk.name) => {
+                    trunk.tenant = Some(prepaid::tenant());
+                }
+                _ => {}
+            }
+        }
     }
 
     /// The callers' trunk.

@@ -1,7 +1,7 @@
 //! Quotas: the main group grants call capacity, money and the first use of nonces to shards while there is plenty, and
 //! revokes them when it needs them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use machine::ClusterTime;
@@ -13,6 +13,7 @@ use super::Grant;
 use crate::model::shard::{Nonce, Order, ShardId, free_tokens, tokens_for};
 use crate::model::windows::Windows;
 use crate::state::placed_channel::PlacedChannel;
+use crate::state::tenant_limit::{self, TenantLimit};
 use crate::state::{Delta, State};
 
 /// Grants and revokes the quotas of shards.
@@ -54,7 +55,15 @@ impl Quotas<'_> {
         let state = &mut *self.state;
         let parts = state.shards.all.len() as u64 * 2;
 
-        let unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
+        let mut unlent = room(state, scope).saturating_sub(state.shards.lent(scope));
+        if let Some(limit) = TenantLimit::over(state, scope) {
+            // Loans count twice, so that the half stays however many trunks borrow.
+            unlent = unlent.min(
+                limit
+                    .room(None)
+                    .saturating_sub(limit.lent().saturating_mul(2)),
+            );
+        }
         let free =
             trunk_of(scope).and_then(|trunk| state.balances.free_for(trunk, &state.resources));
         let Some(shard) = state
@@ -191,11 +200,25 @@ impl Quotas<'_> {
             return;
         }
         self.revoke_all(|state, _, scope, _| state.shards.lent(scope) > room(state, scope));
+        let lent = grants(self.state).map(|(_, scope, _)| (scope, 0));
+        let tenants = tenant_limit::overdrawn(self.state, lent);
+        self.recall_channels(&tenants);
+    }
+
+    /// Recalls the quotas of all trunks of these tenants. Returns whether any is worth waiting for.
+    fn recall_channels(&mut self, tenants: &BTreeSet<Name>) -> bool {
+        !tenants.is_empty()
+            && self.revoke_all(|state, _, scope, _| {
+                let tenant = state.slots.tenants().tenant_of(scope);
+                tenant.is_some_and(|tenant| tenants.contains(tenant))
+            })
     }
 
     /// Recalls the quotas that are in the way of a call that takes these tokens. Returns whether it should wait for them.
     pub(in crate::state) fn make_room(&mut self, tokens: &BTreeMap<Scope, u32>) -> bool {
-        let mut waits = false;
+        let needed = tokens.iter().map(|(scope, needed)| (scope, *needed));
+        let tenants = tenant_limit::overdrawn(self.state, needed);
+        let mut waits = self.recall_channels(&tenants);
         for (scope, needed) in tokens {
             let lent = self.state.shards.lent(scope);
             if lent > 0 && room(self.state, scope) < lent + needed {

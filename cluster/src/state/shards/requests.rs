@@ -12,7 +12,7 @@ use crate::model::shard::{
 };
 use crate::state::consistency::debug_assert_call;
 use crate::state::step::slot_limited;
-use crate::state::{Delta, State};
+use crate::state::{Delta, State, tenant_limit};
 
 /// The state, as it serves one call of a shard.
 pub(super) struct ShardCall<'a> {
@@ -146,10 +146,16 @@ impl<'a> ShardCall<'a> {
             if planted("shard-caller-takes-a-busy-channel") {
                 return Ok(candidate);
             }
-            let Some((slot, limit)) = full else {
+            let full = full
+                .map(|(slot, limit)| slot_limited(slot, limit))
+                .or_else(|| {
+                    let held = &self.summary.slots;
+                    tenant_limit::refusal(self.state, &candidate.slots, held, rank, counts_loans)
+                });
+            let Some(limited) = full else {
                 return Ok(candidate);
             };
-            refusal.get_or_insert_with(|| slot_limited(slot, limit));
+            refusal.get_or_insert(limited);
         }
         Err(refusal.map_or(Ruling::Unknown, |limited| {
             Ruling::Made(Err(Box::new(limited)))

@@ -7,6 +7,8 @@ use trunk::{Rating, Scope, Side, Slot, Target};
 use super::{CallStep, rated};
 use crate::model::windows::Windows;
 use crate::state::placed_channel::PlacedChannel;
+use crate::state::queues::Rank;
+use crate::state::tenant_limit;
 
 /// The call that goes on to another target, and its attempt. There is none at admission.
 pub(super) type Ongoing<'a> = Option<(&'a CallRecord, &'a Attempt)>;
@@ -88,6 +90,20 @@ impl CallStep<'_> {
                     self.lent(scope, grants) + self.reserved_for_queue(scope, record)
                 });
             let full = full.map(|(slot, limit)| slot_limited(slot, limit));
+            let full = full.or_else(|| {
+                // A passed channel stays with its trunk while the call fails over to another.
+                let is_kept = passed
+                    .as_ref()
+                    .is_some_and(|slot| target.flow().is_none() && !wanted.contains(slot));
+                let held = if is_kept { &[][..] } else { held };
+                tenant_limit::refusal(
+                    self.state,
+                    &wanted,
+                    held,
+                    rank(record),
+                    grants == Grants::Count,
+                )
+            });
             // A call that a trunk forwards counts in its windows, too.
             let attempts = record.map_or(&[][..], |record| &record.attempts);
             let forwarder_window = || {
@@ -195,11 +211,10 @@ impl CallStep<'_> {
 
     /// The channels of a scope that are kept for the callers in queues before this call.
     fn reserved_for_queue(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
-        let rank = record.and_then(|record| Some((record.queue()?.since, record.id)));
         self.state
             .calls
             .queues()
-            .ahead(scope, rank, &self.state.resources)
+            .ahead(scope, rank(record), &self.state.resources)
     }
 
     /// Reserves the money for the first minute of a call.
@@ -313,6 +328,12 @@ pub(in crate::state) fn slot_limited(slot: &Slot, limit: u32) -> Limited {
         egress: slot.side == Side::Egress,
         retry_after_s: 0,
     }
+}
+
+/// The rank of a call that waits in a queue.
+fn rank(record: Option<&CallRecord>) -> Option<Rank> {
+    let record = record?;
+    Some((record.queue()?.since, record.id))
 }
 
 /// Whether no limit applies to a call.

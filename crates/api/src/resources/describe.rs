@@ -21,9 +21,13 @@ pub(super) fn status(
         }) => (Scope::Trunk(trunk.clone()), Some(trunk.clone())),
         Resource::Sink(sink) => return crate::resources::sinks::status(node, sink),
         Resource::Tenant(tenant) => {
+            let channels = node
+                .cluster()
+                .read(|state| state.tenant_channels(&tenant.name));
             return crate::billing::balances::of(node, &tenant.name)
                 .map(|balance| ("balance", json!(balance)))
                 .into_iter()
+                .chain(channels.map(|slots| ("in_use", json!({ "slots": slots }))))
                 .collect();
         }
         _ => return Vec::new(),

@@ -229,7 +229,8 @@ impl Application {
         self.was_limited = limit.is_some();
         // Waiting for a channel is what a queue is for.
         if let Some(limit) = limit
-            && (limit != LimitedBy::Concurrent || self.ivr.state.queue.is_none())
+            && (!matches!(limit, LimitedBy::Concurrent | LimitedBy::TenantConcurrent)
+                || self.ivr.state.queue.is_none())
         {
             cx.note_with(CdrEvent::FlowLimited, limit.word());
         }

@@ -82,6 +82,7 @@ pub static PLANTS: &[Plant] = &[
     plant("limit-reached-too-early", "the last slot is never given", "I-2").within("--busy"),
     plant("paid-legs-unlimited", "legs to carriers take no slot of `limits.paid_legs`", "I-1"),
     plant("second-too-short", "`limits.per_second` counts a tenth of a second", "I-1"),
+    plant("tenant-limit-passed", "a tenant gets one channel more than its limit", "I-1"),
     plant("gateway-rate-ignored", "a gateway's rate limits refuse nothing", "futel/asteriskserver#212"),
     plant("lowered-limit-drops-calls", "a limit lowered below its use ends calls", "I-6"),
     plant("call-counted-twice", "a call counts twice in its trunk's rate windows", "OpenSIPS/opensips#2900"),

@@ -165,7 +165,7 @@ impl Replica {
             .propose(home, epoch, call, command, urgency);
     }
 
-    /// Whether a call holds a slot of a trunk or gateway that is at least 90 % full. Its end is then urgent.
+    /// Whether a call holds a slot of a trunk, gateway or tenant that is at least 90 % full. Its end is then urgent.
     fn is_near_limit(&self, call: CallId) -> bool {
         self.cluster.read(|state| {
             let Some(call) = state.live_call(call) else {
@@ -177,6 +177,13 @@ impl Replica {
                 // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
                 if matches!(call, cluster::LiveCall::Summary(_)) && state.is_awaited(&slot.scope) {
                     return false;
+                }
+                if let trunk::Scope::Trunk(trunk) = &slot.scope
+                    && let Some(room) = state.tenant_room(trunk)
+                    && let Some((_, limit)) = state.resources().tenant_limit(trunk)
+                    && room <= limit.div_ceil(10)
+                {
+                    return true;
                 }
                 let limit = state
                     .resources()

@@ -379,6 +379,8 @@ settings! {
         42 spending_factor: u32 = 3, Within(0, 1_000), since 14;
         /// The `country` of those of its trunks that have none.
         8 country: Option<String> = None, Text(TextKind::Country), since 15;
+        /// Channels at once, over all its trunks. See [Limits](../billing/limits.md#tenants).
+        9 concurrent: Option<u32> = None, Any, since 17;
     }
 }
 

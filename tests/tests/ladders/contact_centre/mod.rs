@@ -10,6 +10,7 @@ mod orders;
 mod queue_statistics;
 mod recorders;
 mod storage;
+mod tenant_limit;
 mod waiting;
 
 use std::time::Duration;

@@ -5,7 +5,7 @@ export const KINDS = {
   tenants: {
     title: "customer",
     hasPage: true,
-    common: { name: "Name", display_name: "Company", credit: "Credit", cap_per_day: "Spending cap a day", balance_alert: "Low balance alert", reference: "Reference", note: "Note" },
+    common: { name: "Name", display_name: "Company", credit: "Credit", cap_per_day: "Spending cap a day", concurrent: "Channels over all trunks", balance_alert: "Low balance alert", reference: "Reference", note: "Note" },
   },
   trunks: {
     title: "trunk",

@@ -12,7 +12,7 @@ import { table } from "../parts/table.js";
 export default async function view(page) {
   const name = page.params.name ?? client.me.tenant;
   /** @type {[import("../lib/api.js").Resource, Api.Balance]} */
-  const [tenant, balance] = await Promise.all([get(path`tenants/${name}`, { brief: true }), get(path`balances/${name}`)]);
+  const [tenant, balance] = await Promise.all([get(path`tenants/${name}`, { brief: true, describe: true }), get(path`balances/${name}`)]);
   const own = queryString({ tenant: name });
   const month = () => get("usage", { tenant: name, since: isoDate(new Date(now())).slice(0, 7), zone: ZONE });
   const links = [link("Statement", path`statements/${name}`, "button"), link("Numbers", `numbers${own}`, "button"), link("Past calls", `records${own}`, "button")];
@@ -25,7 +25,7 @@ export default async function view(page) {
       deleteButton("tenants", name, "Its balance, users and tokens are deleted too."),
     ),
     tenant.suspended && notice("bad", "This account is suspended. Only emergency calls pass."),
-    section(page, month, (it) => tiles(balance, it.items)),
+    section(page, month, (it) => tiles(tenant, balance, it.items)),
     el("div", { class: "actions" }, links, providerMay("admin") && link("Users", `users${queryString({ search: name })}`, "button")),
     el(
       "div",
@@ -37,13 +37,14 @@ export default async function view(page) {
   ];
 }
 
-/** @type {(balance: Api.Balance, usage: Api.Usage[]) => HTMLElement} */
-function tiles({ balance, credit, free, currency, spent_last_day }, usage) {
+/** @type {(tenant: import("../lib/api.js").Resource, balance: Api.Balance, usage: Api.Usage[]) => HTMLElement} */
+function tiles({ concurrent, in_use }, { balance, credit, free, currency, spent_last_day }, usage) {
   const priced = usage.filter((it) => it.currency);
   return el(
     "div",
     { class: "tiles" },
     credit === null ? tile("Balance", "Postpaid") : [tile("Balance", rounded(balance, currency)), tile("Available for calls", rounded(free, currency))],
+    in_use && tile("Channels in use", figure(in_use.slots), `of ${figure(concurrent)}`),
     tile("Calls this month", figure(usage.reduce((sum, it) => sum + it.calls, 0))),
     priced.map((it) => tile("Charges this month", rounded(it.amount, it.currency))),
     spent_last_day !== null && tile("Spent in 24 hours", rounded(spent_last_day, currency ?? priced[0]?.currency ?? null)),

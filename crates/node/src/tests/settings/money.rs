@@ -96,6 +96,9 @@ fn tenant() -> Table {
             ],
             |setting| who(&format!("{IT}{KNOWN}{setting}name = 'acme'\n"), &ASKED),
         )
+        .key("concurrent", [("1", "100"), ("0", "503")], |setting| {
+            at_node::answer(&format!("{AT}{setting}name = 'acme'\n"), str::to_owned)
+        })
         .key("credit", [("'10'", "100"), ("'0'", "402")], |setting| {
             at_node::answer(&format!("{AT}{setting}name = 'acme'\n"), str::to_owned)
         })

@@ -364,6 +364,12 @@ impl Resources {
         }
     }
 
+    /// A trunk's tenant and its `concurrent`, if it has that limit.
+    pub fn tenant_limit(&self, trunk: &Name) -> Option<(&Name, u32)> {
+        let tenant = self.trunks.get(trunk)?.tenant.as_ref()?;
+        Some((tenant, self.tenants.get(tenant)?.concurrent?))
+    }
+
     /// The limits of a scope that has rate windows.
     pub fn rate_limits(&self, scope: &Scope) -> Option<&crate::settings::Limits> {
         match scope {

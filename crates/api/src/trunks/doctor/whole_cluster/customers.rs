@@ -44,7 +44,7 @@ pub(super) fn spending(resources: &Resources) -> Vec<Finding> {
             if trunk.tariff.is_none() {
                 unpriced.push(&trunk.name);
             }
-        } else if has_bounded_legs(trunk) {
+        } else if has_bounded_legs(resources, trunk) {
             uncapped.push(&trunk.name);
         } else {
             unbounded.push(&trunk.name);
@@ -93,9 +93,11 @@ pub(super) fn spending(resources: &Resources) -> Vec<Finding> {
 }
 
 /// A transfer frees its channel, while its legs to carriers continue.
-fn has_bounded_legs(trunk: &Trunk) -> bool {
+fn has_bounded_legs(resources: &Resources, trunk: &Trunk) -> bool {
     let may_transfer = trunk.access.methods.iter().any(|method| method == "REFER");
-    trunk.limits.concurrent.is_some() && (!may_transfer || trunk.limits.paid_legs.is_some())
+    let has_channel_limit =
+        trunk.limits.concurrent.is_some() || resources.tenant_limit(&trunk.name).is_some();
+    has_channel_limit && (!may_transfer || trunk.limits.paid_legs.is_some())
 }
 
 fn has_capped_tenant(resources: &Resources, trunk: &Trunk) -> bool {

@@ -26,7 +26,15 @@ pub(super) fn finding(node: &NodeHandle, resources: &Resources) -> Finding {
 
     let mut channels = 0_u64;
     let mut unlimited = Vec::new();
+    let mut left_by_tenant = std::collections::BTreeMap::new();
     for trunk in resources.trunks.values() {
+        if let Some((tenant, limit)) = resources.tenant_limit(&trunk.name) {
+            let left = left_by_tenant.entry(tenant).or_insert(limit);
+            let share = trunk.limits.concurrent.unwrap_or(limit).min(*left);
+            *left -= share;
+            channels += u64::from(share);
+            continue;
+        }
         match trunk.limits.concurrent {
             Some(limit) => channels += u64::from(limit),
             None => unlimited.push(&trunk.name),
