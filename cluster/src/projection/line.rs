@@ -153,6 +153,8 @@ struct Visit<'a> {
     trunk: &'a str,
     flow: &'a str,
     step: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<&'a str>,
     tenant_id: Option<Id<'a>>,
     joined_at: Timestamp,
     wait_ms: u64,
@@ -165,6 +167,7 @@ impl Visit<'_> {
             trunk: &visit.queue.trunk,
             flow: &visit.queue.flow,
             step: visit.queue.step_number(),
+            name: visit.name.as_deref(),
             tenant_id: visit.tenant.as_ref().map(Id),
             joined_at: Timestamp(visit.joined_at),
             wait_ms: visit.wait_ms,

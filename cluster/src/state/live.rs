@@ -205,6 +205,18 @@ impl<'a> LiveCall<'a> {
         }
     }
 
+    /// The name of the queue in which it waits. A shard reports that shortly after the place is granted.
+    pub fn queue_name(self) -> Option<&'a Name> {
+        match self {
+            LiveCall::Full(record) => record.queue().and(record.ivr.as_ref()?.queue_name.as_ref()),
+            LiveCall::Summary(summary) => {
+                let queue = &summary.queued()?.queue;
+                let mut visits = self.queue_visits()?.iter();
+                visits.rfind(|visit| visit.queue == *queue)?.name.as_ref()
+            }
+        }
+    }
+
     /// Its place in a queue.
     pub fn queued(self) -> Option<QueuedCaller> {
         match self {

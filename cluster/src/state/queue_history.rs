@@ -6,7 +6,7 @@ use imbl::OrdMap;
 use machine::{ClusterTime, WallTime};
 use record::{Cdr, QueueId, QueueOutcome, QueueVisit, WAIT_BOUNDS_MS};
 use serde::{Deserialize, Serialize};
-use trunk::TenantId;
+use trunk::{Name, TenantId};
 
 /// The figures of all queues in the last days. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +23,9 @@ pub struct QueueInterval {
     pub tenant: Option<TenantId>,
     /// The queue.
     pub queue: QueueId,
+    /// Its name. A snapshot has it beside the interval.
+    #[serde(skip)]
+    pub name: Option<Name>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -50,14 +53,15 @@ impl QueueHistory {
         until: WallTime,
     ) -> impl Iterator<Item = (&QueueInterval, &QueueFigures)> {
         let least = QueueId {
-            trunk: trunk::Name::least(),
-            flow: trunk::Name::least(),
+            trunk: Name::least(),
+            flow: Name::least(),
             step: 0,
         };
         let first = QueueInterval {
             start: QueueHistory::interval_of(since),
             tenant: None,
             queue: least,
+            name: None,
         };
         let rows = self
             .rows
@@ -73,6 +77,7 @@ impl QueueHistory {
                 start: QueueHistory::interval_of(visit.joined_at),
                 tenant: visit.tenant.clone(),
                 queue: visit.queue.clone(),
+                name: visit.name.clone(),
             };
             let row = self.rows.entry(interval).or_default();
             row.figures.count(visit);
@@ -91,8 +96,8 @@ impl QueueHistory {
         }
     }
 
-    pub(super) fn put(&mut self, interval: QueueInterval, row: Row) {
-        self.rows.insert(interval, row);
+    pub(super) fn put(&mut self, interval: QueueInterval, name: Option<Name>, row: Row) {
+        self.rows.insert(QueueInterval { name, ..interval }, row);
     }
 
     pub(super) fn into_rows(self) -> impl Iterator<Item = (QueueInterval, Row)> + Send {

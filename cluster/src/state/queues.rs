@@ -6,8 +6,8 @@ use std::ops::Bound;
 use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
-use record::{CallId, Limited, LimitedBy, QueueId};
-use trunk::{Resources, Scope, changed_keys};
+use record::{CallId, Limited, LimitedBy, QueueId, QueueKey};
+use trunk::{Name, Resources, Scope, changed_keys};
 
 use super::LiveCall;
 
@@ -20,7 +20,7 @@ pub(super) struct Queues {
     /// For each limit and caller: whether a target of the caller rings already.
     by_scope: OrdMap<Scope, OrdMap<Rank, bool>>,
     /// The number of callers in each queue that has any.
-    lengths: OrdMap<QueueId, u32>,
+    lengths: OrdMap<QueueKey, u32>,
     /// The limits of `by_scope` that were not full when they were last checked. A poll for turns reads no full limit.
     open: OrdSet<Scope>,
     /// The limits whose callers, channels or settings have changed since.
@@ -30,7 +30,8 @@ pub(super) struct Queues {
 impl Queues {
     pub(super) fn add(&mut self, call: LiveCall<'_>) {
         let Some(caller) = call.queued() else { return };
-        *self.lengths.entry(caller.queue).or_default() += 1;
+        let key = caller.queue.key(call.queue_name());
+        *self.lengths.entry(key).or_default() += 1;
         for scope in caller.scopes {
             self.unchecked.insert(scope.clone());
             self.by_scope
@@ -46,12 +47,13 @@ impl Queues {
             self.recheck(&slot.scope);
         }
         let Some(caller) = call.queued() else { return };
+        let key = caller.queue.key(call.queue_name());
         debug_assert!(
-            self.lengths.contains_key(&caller.queue),
+            self.lengths.contains_key(&key),
             "a queue counts each of its callers"
         );
-        if let Some(length @ 2..) = self.lengths.remove(&caller.queue) {
-            self.lengths.insert(caller.queue, length - 1);
+        if let Some(length @ 2..) = self.lengths.remove(&key) {
+            self.lengths.insert(key, length - 1);
         }
         for scope in &caller.scopes {
             let Some(callers) = self.by_scope.get_mut(scope) else {
@@ -103,11 +105,16 @@ impl Queues {
 
     /// The refusal of a further caller, if a queue has its `max_length`.
     pub(super) fn refuses(&self, queue: &QueueId, resources: &Resources) -> Option<Limited> {
-        let length = *self.lengths.get(queue)?;
-        let max_length = resources
-            .flows
-            .get(&queue.flow)?
-            .max_length(usize::from(queue.step))?;
+        let flow = resources.flows.get(&queue.flow)?;
+        let step = usize::from(queue.step);
+        let count = |name: Option<&Name>| self.lengths.get(&queue.key(name)).copied().unwrap_or(0);
+        let name = flow.queue_name(step).and_then(|name| Name::new(name).ok());
+        // Some callers may have joined before the queue had its name, or before their shard has reported it.
+        let length = count(None) + name.map_or(0, |name| count(Some(&name)));
+        if length == 0 {
+            return None;
+        }
+        let max_length = flow.max_length(step)?;
         (length >= max_length).then(|| Limited {
             kind: LimitedBy::Concurrent,
             scope: queue.flow.clone(),

@@ -122,6 +122,11 @@ enum Section {
     /// Since version 17.
     JoinTokens(Box<super::JoinTokens>),
     Takeover(super::takeovers::TakeoverPart),
+    NamedQueueInterval(
+        Name,
+        Box<super::QueueInterval>,
+        Box<super::queue_history::Row>,
+    ),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -197,7 +202,10 @@ impl SectionReader {
                 .ok_or(damaged)?,
             Section::Health(health) => state.health = *health,
             Section::Quality(gateway, quality) => state.qualities.restore(&gateway, &quality),
-            Section::QueueInterval(interval, row) => state.queue_history.put(interval, *row),
+            Section::QueueInterval(interval, row) => state.queue_history.put(interval, None, *row),
+            Section::NamedQueueInterval(name, key, row) => {
+                state.queue_history.put(*key, Some(name), *row)
+            }
             Section::Balances(balances) => state.balances = *balances,
             Section::Billing(part) => state.billing.take(part),
             Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
@@ -390,7 +398,10 @@ impl State {
             .chain(routes.map(Section::RegistrationRoutes))
             .chain(health.map(Box::new).map(Section::Health))
             .chain(qualities.map(|(gateway, quality)| Section::Quality(gateway, quality)))
-            .chain(intervals.map(|(key, row)| Section::QueueInterval(key, row.into())))
+            .chain(intervals.map(|(key, row)| match key.name.clone() {
+                Some(name) => Section::NamedQueueInterval(name, key.into(), row.into()),
+                None => Section::QueueInterval(key, row.into()),
+            }))
             .chain(balances.map(Box::new).map(Section::Balances))
             .chain(spent.map(|(tenant, spent)| Section::Spent(tenant, spent)))
             .chain(pins.map(|(call, pins)| Section::Pins(call, pins)))

@@ -49,6 +49,9 @@ pub struct IvrState {
     /// version 17.
     #[serde(index = 13, skip_serializing_if = "Option::is_none")]
     pub granted_place: Option<Box<(QueueId, ClusterTime)>>,
+    /// The name of the queue at `step`, once the caller has joined it. Since version 17, before which no queue has a name.
+    #[serde(index = 14, skip_serializing_if = "Option::is_none")]
+    pub queue_name: Option<Name>,
 }
 
 impl IvrState {
@@ -76,6 +79,7 @@ impl IvrState {
             offer: None,
             queued_at: None,
             granted_place: None,
+            queue_name: None,
         }
     }
 }

@@ -56,7 +56,7 @@ pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
 pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners, TrunkOwner};
 pub use crate::queue::{
-    QueueId, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
+    QueueId, QueueKey, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
 };
 pub use crate::services::{
     DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession,

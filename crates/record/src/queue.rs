@@ -40,6 +40,31 @@ impl QueueId {
     pub fn step_number(&self) -> u32 {
         u32::from(self.step) + 1
     }
+
+    /// What the visits to a queue with this name have in common, wherever its step was.
+    pub fn key(&self, name: Option<&Name>) -> QueueKey {
+        QueueKey {
+            trunk: self.trunk.clone(),
+            flow: self.flow.clone(),
+            name: name.cloned(),
+            step: name.is_none().then_some(self.step),
+        }
+    }
+
+    /// The number of the step at which a queue with this name is now, or else that of this step.
+    pub fn present_step_number(&self, name: Option<&Name>, resources: &trunk::Resources) -> u32 {
+        let present = name.and_then(|name| resources.flows.get(&self.flow)?.queue_position(name));
+        u32::from(present.unwrap_or(self.step)) + 1
+    }
+}
+
+/// The identity of a queue across edits of its flow: its name, or else its step.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct QueueKey {
+    trunk: Name,
+    flow: Name,
+    name: Option<Name>,
+    step: Option<u16>,
 }
 
 /// How a caller has left a queue.
@@ -107,6 +132,9 @@ pub struct QueueVisit {
     /// The tenant of the queue's trunk. Only a CDR has it.
     #[serde(index = 6, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<TenantId>,
+    /// The queue's name. Since version 17.
+    #[serde(index = 7, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Name>,
 }
 
 impl QueueVisit {
@@ -120,6 +148,7 @@ impl QueueVisit {
             outcome: None,
             wait_ms: 0,
             tenant: None,
+            name: ivr.queue_name.clone(),
         })
     }
 

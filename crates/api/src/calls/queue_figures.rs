@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
-use call::{QueueId, QueueOutcome, WAIT_BOUNDS_MS};
-use cluster::{QueueFigures, QueueHistory};
+use call::{QueueOutcome, WAIT_BOUNDS_MS};
+use cluster::{QueueFigures, QueueHistory, QueueInterval};
 use machine::WallTime;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::TenantId;
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -36,6 +35,8 @@ pub(crate) struct QueueReportQuery {
     trunk: Option<String>,
     /// The queues in this flow
     flow: Option<String>,
+    /// The queues with this name
+    name: Option<String>,
     /// The threshold of the service level in seconds: 5, 10, 15, 20 (the default), 30, 45, 60, 90, 120 or 300
     within_s: Option<u64>,
     /// quarter, hour or day: the length of the `intervals`, which count from `since`. Left out: no intervals
@@ -58,8 +59,10 @@ pub(crate) struct QueueReport {
 pub(crate) struct QueueSummary {
     trunk: String,
     flow: String,
-    /// Counted from 1
+    /// Counted from 1. A queue with a name has its present step
     step: u32,
+    /// The queue's name, if it has one
+    name: Option<String>,
     /// The id of the tenant that had the trunk
     tenant_id: Option<String>,
     #[serde(flatten)]
@@ -130,17 +133,21 @@ pub(crate) async fn report(
     let (since, until) = query.period(node.wall())?;
     let within_ms = query.within_ms()?;
     let interval_ms = query.interval_ms()?;
-    let history = node.cluster().read(|state| state.queue_history().clone());
+    let (history, resources) = node
+        .cluster()
+        .read(|state| (state.queue_history().clone(), state.resources().clone()));
 
-    let mut queues: BTreeMap<(&QueueId, Option<&TenantId>), Sums> = BTreeMap::new();
+    let mut queues = BTreeMap::new();
     for (interval, figures) in history.between(since, until) {
         let is_visible = tenant.is_none() || interval.tenant == tenant;
-        if !is_visible || !query.includes(&interval.queue) {
+        if !is_visible || !query.includes(interval) {
             continue;
         }
-        let sums = queues
-            .entry((&interval.queue, interval.tenant.as_ref()))
-            .or_default();
+        let key = interval.queue.key(interval.name.as_ref());
+        let (latest, sums) = queues
+            .entry((key, interval.tenant.as_ref()))
+            .or_insert_with(|| (interval, Sums::default()));
+        *latest = interval;
         sums.total.add(figures);
         if let Some(interval_ms) = interval_ms {
             let start = WallTime(interval.start.0 - (interval.start.0 - since.0) % interval_ms);
@@ -152,11 +159,14 @@ pub(crate) async fn report(
         start: start.to_rfc3339(),
         sums: QueueSums::new(figures, within_ms),
     };
-    let items = queues.iter().map(|((queue, tenant), sums)| QueueSummary {
-        trunk: queue.trunk.to_string(),
-        flow: queue.flow.to_string(),
-        step: queue.step_number(),
-        tenant_id: tenant.map(ToString::to_string),
+    let items = queues.values().map(|(latest, sums)| QueueSummary {
+        trunk: latest.queue.trunk.to_string(),
+        flow: latest.queue.flow.to_string(),
+        step: latest
+            .queue
+            .present_step_number(latest.name.as_ref(), &resources),
+        name: latest.name.as_ref().map(ToString::to_string),
+        tenant_id: latest.tenant.as_ref().map(ToString::to_string),
         sums: QueueSums::new(&sums.total, within_ms),
         intervals: sums.intervals.iter().map(interval).collect(),
     });
@@ -175,7 +185,8 @@ struct Sums {
 }
 
 impl QueueReportQuery {
-    fn includes(&self, queue: &QueueId) -> bool {
+    fn includes(&self, interval: &QueueInterval) -> bool {
+        let queue = &interval.queue;
         self.trunk
             .as_deref()
             .is_none_or(|trunk| queue.trunk.as_str() == trunk)
@@ -183,6 +194,7 @@ impl QueueReportQuery {
                 .flow
                 .as_deref()
                 .is_none_or(|flow| queue.flow.as_str() == flow)
+            && (self.name.is_none() || self.name.as_deref() == interval.name.as_deref())
     }
 
     /// The period, widened to whole intervals.

@@ -25,6 +25,8 @@ pub(crate) struct CallerQueue {
     trunk: String,
     /// Counted from 1
     step: u32,
+    /// The queue's name, if it has one
+    name: Option<String>,
     waiting: u32,
     /// The callers for whom a target rings
     ringing: u32,
@@ -45,18 +47,28 @@ pub(crate) async fn list(
     Extension(client): Extension<Client>,
     Query(query): Query<QueueQuery>,
 ) -> Json<QueueList> {
-    let callers = node.cluster().read(cluster::State::queued);
+    let (callers, resources) = node.cluster().read(|state| {
+        let named = state.queued().into_iter().map(|(call, queued)| {
+            let name = state
+                .live_call(call)
+                .and_then(cluster::LiveCall::queue_name);
+            (call, queued, name.cloned())
+        });
+        (named.collect::<Vec<_>>(), state.resources().clone())
+    });
     let visible = VisibleCalls::of(&node, &client);
     let now = node.cluster().time();
     let mut queues = BTreeMap::new();
-    for (call, queued) in callers
+    for (call, queued, name) in callers
         .iter()
-        .filter(|(call, queued)| visible.has_trunk(*call, &queued.queue.trunk))
+        .filter(|(call, queued, _)| visible.has_trunk(*call, &queued.queue.trunk))
     {
-        let queue = queues.entry(&queued.queue).or_insert_with(|| CallerQueue {
+        let key = queued.queue.key(name.as_ref());
+        let queue = queues.entry(key).or_insert_with(|| CallerQueue {
             flow: queued.queue.flow.to_string(),
             trunk: queued.queue.trunk.to_string(),
-            step: queued.queue.step_number(),
+            step: queued.queue.present_step_number(name.as_ref(), &resources),
+            name: name.as_ref().map(ToString::to_string),
             longest_wait_ms: u64::try_from(now.since(queued.since).as_millis()).unwrap_or(u64::MAX),
             ..CallerQueue::default()
         });

@@ -148,6 +148,8 @@ pub(crate) struct RecordQueue {
     flow: String,
     /// Counted from 1
     step: u32,
+    /// The queue's name, if it has one
+    name: Option<String>,
     /// The id of the trunk's tenant
     tenant_id: Option<String>,
     joined_at: String,

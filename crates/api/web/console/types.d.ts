@@ -82,11 +82,11 @@ declare namespace Api {
     mean_wait_ms: Maybe<number>; longest_wait_ms: number;
   }
   interface QueueSummary extends QueueSums {
-    trunk: string; flow: string; step: number; tenant_id: Maybe<string>; intervals: (QueueSums & { start: string })[];
+    trunk: string; flow: string; step: number; name: Maybe<string>; tenant_id: Maybe<string>; intervals: (QueueSums & { start: string })[];
   }
   interface QueueReport { since: string; within_s: number; items: QueueSummary[] }
   interface Queue {
-    flow: string; trunk: Maybe<string>; step: number; waiting: number; ringing: number; longest_wait_ms: number;
+    flow: string; trunk: Maybe<string>; step: number; name: Maybe<string>; waiting: number; ringing: number; longest_wait_ms: number;
     calls: string[];
   }
   interface Attempt { target: string; gateway: Maybe<string>; status: Maybe<number>; started_at: string }

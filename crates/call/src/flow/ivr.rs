@@ -56,6 +56,9 @@ pub(crate) enum IvrAction {
 pub(crate) struct Ivr {
     steps: Vec<Step>,
     has_fallout: bool,
+    /// The position of the named queue in which the call was restored. If an edit has moved it, `state.step` stays as it was
+    /// until the caller goes on, because its place and its visit are known by that.
+    queue_position: Option<u16>,
     pub(super) state: IvrState,
     pub(super) answered: bool,
 }
@@ -101,10 +104,7 @@ impl Ivr {
 
     /// Whether the current step is a queue.
     pub fn is_at_queue(&self) -> bool {
-        matches!(
-            self.steps.get(usize::from(self.state.step)),
-            Some(Step::Queue(_))
-        )
+        matches!(self.step(), Some(Step::Queue(_)))
     }
 
     /// Whether the targets are those of a step. The fallout, and the targets after a bot without a flow, are the trunk's own.
@@ -150,6 +150,10 @@ impl Ivr {
         Ivr {
             steps,
             has_fallout: flow.is_some_and(|flow| flow.fallout.is_some()),
+            queue_position: state
+                .queue_name
+                .as_ref()
+                .and_then(|name| flow?.queue_position(name)),
             state,
             answered,
         }
@@ -179,10 +183,20 @@ impl Ivr {
     }
 
     fn step(&self) -> Option<&Step> {
-        self.steps.get(usize::from(self.state.step))
+        self.steps
+            .get(usize::from(self.queue_position.unwrap_or(self.state.step)))
+    }
+
+    /// Forgets the current step's queue, before the call goes to another step.
+    fn leave_step(&mut self) {
+        self.state.queue_name = None;
+        if let Some(position) = self.queue_position.take() {
+            self.state.step = position;
+        }
     }
 
     fn next_step(&mut self) -> IvrAction {
+        self.leave_step();
         if matches!(self.step(), Some(Step::Gather(_))) {
             self.state.tries = 0;
         }
@@ -195,6 +209,7 @@ impl Ivr {
     fn enter(&mut self) -> IvrAction {
         if !matches!(self.step(), Some(Step::Queue(_))) {
             self.state.queue = None;
+            self.state.queue_name = None;
         }
         match self.step().cloned() {
             Some(Step::Answer | Step::Play(_) | Step::Gather(_) | Step::Queue(_))
@@ -292,6 +307,7 @@ impl Ivr {
 
     /// The flow can't handle the call: tries its fallout once, and ends the call otherwise.
     fn fall_out(&mut self) -> IvrAction {
+        self.leave_step();
         let has_fallen_out = usize::from(self.state.step) > self.steps.len();
         if has_fallen_out || !self.has_fallout {
             return IvrAction::Hangup(UNCONNECTED_STATUS);

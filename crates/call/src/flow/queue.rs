@@ -67,6 +67,7 @@ impl Runner<'_> {
         let state = &mut self.app.ivr.state;
         if state.queue.is_none() {
             self.app.wait = None;
+            state.queue_name = queue.name.clone();
             state.queued_at = self
                 .cx
                 .context()

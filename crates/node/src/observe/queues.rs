@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use call::{Cdr, QueueId, QueueOutcome, WAIT_BOUNDS_MS};
-use trunk::Resources;
+use trunk::{Name, Resources};
 
 use crate::observe::metrics::header;
 use crate::observe::traffic::Histogram;
@@ -12,7 +12,7 @@ use crate::observe::traffic::Histogram;
 /// The visits to all queues.
 #[derive(Debug, Default)]
 pub(crate) struct QueueMetrics {
-    queues: BTreeMap<QueueId, Visits>,
+    queues: BTreeMap<(QueueId, Option<Name>), Visits>,
 }
 
 #[derive(Debug, Default)]
@@ -28,7 +28,8 @@ impl QueueMetrics {
             let Some(outcome) = visit.outcome else {
                 continue;
             };
-            let visits = self.queues.entry(visit.queue.clone()).or_default();
+            let key = (visit.queue.clone(), visit.name.clone());
+            let visits = self.queues.entry(key).or_default();
             visits.outcomes[outcome as usize] += 1;
             if outcome == QueueOutcome::Answered {
                 visits.answered_after.add(&WAIT_BOUNDS_MS, visit.wait_ms);
@@ -38,7 +39,7 @@ impl QueueMetrics {
 
     /// Appends the metrics of existing queues, and drops those of deleted trunks and flows.
     pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
-        self.queues.retain(|queue, _| {
+        self.queues.retain(|(queue, _), _| {
             resources.trunks.contains_key(&queue.trunk) && resources.flows.contains_key(&queue.flow)
         });
         header(
@@ -47,8 +48,8 @@ impl QueueMetrics {
             "callers that have left each queue, by outcome",
             "counter",
         );
-        for (queue, visits) in &self.queues {
-            let labels = labels(queue);
+        for ((queue, queue_name), visits) in &self.queues {
+            let labels = labels(queue, queue_name.as_ref());
             for (outcome, count) in QueueOutcome::ALL.iter().zip(visits.outcomes) {
                 let outcome = outcome.word();
                 let _ = writeln!(
@@ -64,18 +65,22 @@ impl QueueMetrics {
             "the wait of each queue's answered callers",
             "histogram",
         );
-        for (queue, visits) in &self.queues {
-            visits
-                .answered_after
-                .write(out, name, &labels(queue), &WAIT_BOUNDS_MS);
+        for ((queue, queue_name), visits) in &self.queues {
+            visits.answered_after.write(
+                out,
+                name,
+                &labels(queue, queue_name.as_ref()),
+                &WAIT_BOUNDS_MS,
+            );
         }
     }
 }
 
 /// Names of resources need no escapes.
-fn labels(queue: &QueueId) -> String {
+fn labels(queue: &QueueId, name: Option<&Name>) -> String {
+    let name = name.map_or_else(String::new, |name| format!(",queue=\"{name}\""));
     format!(
-        "trunk=\"{}\",flow=\"{}\",step=\"{}\"",
+        "trunk=\"{}\",flow=\"{}\",step=\"{}\"{name}",
         queue.trunk,
         queue.flow,
         queue.step_number()

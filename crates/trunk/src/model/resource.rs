@@ -220,6 +220,13 @@ impl Resource {
             {
                 Some("queue.max_length".to_owned())
             }
+            Resource::Flow(flow)
+                if version < 17
+                    && (0..flow.steps.len())
+                        .any(|position| flow.queue_name(position).is_some()) =>
+            {
+                Some("queue.name".to_owned())
+            }
             Resource::Flow(flow) => flow.key_newer_than(version),
             Resource::Tariff(tariff) => tariff
                 .key_newer_than(version)

@@ -147,3 +147,75 @@ fn a_wait_across_a_takeover_is_one_visit_that_only_the_queues_tenant_sees() {
         assert_eq!((records.len(), visits(&records).len()), (1, count));
     }
 }
+
+#[test]
+fn a_named_queue_keeps_its_callers_and_figures_when_its_step_moves() {
+    let keys = "name = 'sales', max_length = 2, max_wait = '30s'";
+    let ladder = with_queue(keys);
+    let [carrier, desk] = peers(&ladder);
+    let first = joins(carrier);
+    let agent = desk.is_called().responds(200).receives("ACK");
+    let before = joins(carrier);
+    ladder.wait(seconds(10));
+    ladder.set(
+        "flow line",
+        &format!("steps = [{{ answer = {{}} }}, {{ queue = {{ targets = ['{AGENT}'], {keys} }} }}, {{ hangup = {{}} }}]"),
+    );
+    let after = joins(carrier);
+    joins(carrier).receives("BYE").responds(200);
+    ladder.take_over();
+    let row = |queue: &Value, count: &str| json!([queue["name"], queue["step"], queue[count]]);
+    let live = ladder.api().get("/v1/queues");
+    assert_eq!(row(&live[0], "waiting"), json!(["sales", 2, 2]), "{live}");
+
+    // The earlier caller's wait is not restarted, and leads to the step after the queue.
+    ladder.wait(seconds(17));
+    before.receives("BYE").responds(200);
+    first.hangs_up_on(agent);
+    after.hangs_up_on(desk.is_called().responds(200).receives("ACK"));
+    let records = ladder.records();
+    assert!(visits(&records).contains(&("overflowed".to_owned(), 30)));
+    assert!(
+        records
+            .iter()
+            .all(|record| record["queues"][0]["name"] == "sales")
+    );
+
+    let figures = |name: &str| ladder.api().get(&format!("/v1/queues/figures?name={name}"));
+    assert_eq!(
+        row(&figures("sales")["items"][0], "offered"),
+        json!(["sales", 2, 4])
+    );
+    assert_eq!(figures("other")["items"], json!([]));
+    let metrics = ladder.at(ladder.holder(), |node| node.metrics());
+    assert!(metrics.contains(r#"step="2",queue="sales",outcome="answered"} 1"#));
+
+    let state = ladder
+        .node(ladder.holder())
+        .cluster()
+        .read(::cluster::State::clone);
+    let snapshot: Vec<u8> = state.into_snapshot(Vec::new()).flatten().collect();
+    let restored = ::cluster::State::from_snapshot(&snapshot).unwrap().1;
+    let [since, until] = [0, i64::MAX].map(machine::WallTime);
+    let (interval, _) = restored
+        .queue_history()
+        .between(since, until)
+        .next()
+        .unwrap();
+    assert_eq!(interval.name.as_deref(), Some("sales"));
+}
+
+#[test]
+fn a_queues_name_must_be_valid_unique_and_known_to_every_node() {
+    let ladder = Ladder::with_versions(1, RESOURCES, [16; 3]);
+    for (names, error) in [
+        (["a", "b c"], "`name` takes"),
+        (["a", "a"], "another queue named `a`"),
+        (["a", "b"], "queue.name, which not every node knows yet"),
+    ] {
+        let steps = names.map(|name| json!({ "queue": { "name": name, "targets": [AGENT] } }));
+        let flow = json!({ "name": "line", "steps": steps }).to_string();
+        let refused = ladder.api().at(1).request("PUT", "/v1/flows/line", &flow);
+        assert!(refused.body.contains(error), "{}", refused.body);
+    }
+}

@@ -19,6 +19,8 @@ pub(crate) struct QueueEvent {
     flow: String,
     /// Counted from 1
     step: u32,
+    /// The queue's name, if it has one
+    name: Option<String>,
     from: String,
     to: String,
     /// The target that rings or has answered
@@ -64,6 +66,7 @@ impl VisitChange<'_> {
             trunk: visit.queue.trunk.to_string(),
             flow: visit.queue.flow.to_string(),
             step: visit.queue.step_number(),
+            name: visit.name.as_ref().map(ToString::to_string),
             from: from.to_owned(),
             to: to.to_owned(),
             target: target.map(|target| target.address.clone()),

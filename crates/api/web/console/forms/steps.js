@@ -154,6 +154,7 @@ function queuePart(queue, catalogue) {
     retry: timePart("Pause between rounds", queue.retry, "5s"),
     max_wait: timePart("Longest wait", queue.max_wait, "10m"),
     max_length: countPart("Most callers", queue.max_length, "no limit"),
+    name: namePart(queue.name),
   };
   /** @type {(label: string, node: HTMLElement) => HTMLElement} */
   const group = (label, node) => el("div", { class: "rows", role: "group", "aria-label": label }, el("span", { class: "caption" }, label), node);
@@ -168,6 +169,12 @@ function queuePart(queue, catalogue) {
     const chosen = Object.entries(readAll(prompts, path)).filter(([, name]) => name);
     return { targets: agents.read(`${path}.targets`), ...Object.fromEntries(chosen), ...readAll(numbers, path), ...(overflow.length !== 0 && { overflow }) };
   });
+}
+
+/** @type {(value: unknown) => Part} */
+function namePart(value) {
+  const box = el("input", { value, placeholder: "none", autocomplete: "off", spellcheck: "false" });
+  return part("time", captioned("Name in statistics", box), () => box.value.trim() || undefined);
 }
 
 /** @type {(value: any) => Part} */

@@ -26,6 +26,7 @@ export const CHOICE_LABELS = { next: "Go on to the next step", again: "Ask again
 /** The settings of a menu and of a queue in words. `*` stands for the value. */
 const GATHER_PHRASES = { timeout: "* for the first key", between: "* for each further key", digits: "* keys", terminator: "ends with “*”" };
 const QUEUE_PHRASES = {
+  name: "named *",
   max_wait: "at most *", max_length: "up to * callers", music: "with *", announce: "announces *", every: "every *", ring: "each rings for *", retry: "* between rounds",
 };
 const GATHER_KEYS = [...Object.keys(GATHER_PHRASES), "default"];

@@ -57,7 +57,7 @@ export default function view(page) {
 function queues(all) {
   if (!all?.length) return null;
   return card("Queues", table("Queues", all, [
-    ["Flow", (it) => it.flow],
+    ["Flow", (it) => (it.name ? `${it.flow}: ${it.name}` : it.flow)],
     ["Step", (it) => it.step, "number wide"],
     ["Trunk", (it) => named("trunks", it.trunk), "wide"],
     ["Waiting", (it) => figure(it.waiting), "number"],

@@ -43,7 +43,7 @@ export default function view(page) {
     if (!chosen) return empty("No call that waited in a queue has ended in this period.");
     return [
       card("All queues", totals(page, report)),
-      el("h2", {}, `${chosen.flow}, step ${chosen.step}, of ${chosen.trunk}`),
+      el("h2", {}, `${chosen.flow}, ${chosen.name ?? `step ${chosen.step}`}, of ${chosen.trunk}`),
       charts(report, chosen, period),
     ];
   }
@@ -60,7 +60,7 @@ export default function view(page) {
 }
 
 /** @param {Api.QueueSummary} queue */
-const keyOf = (queue) => [queue.tenant_id ?? "", queue.trunk, queue.flow, queue.step].join(",");
+const keyOf = (queue) => [queue.tenant_id ?? "", queue.trunk, queue.flow, queue.name ? `:${queue.name}` : queue.step].join(",");
 
 /** @param {Maybe<number>} ms */
 const wait = (ms) => (typeof ms === "number" ? duration(ms / 1000) : null);
@@ -78,7 +78,7 @@ function firstStart({ count, lengthMs }) {
 /** @type {(page: Page, report: Api.QueueReport) => Child} */
 function totals(page, report) {
   return table("Queues", report.items, [
-    ["Flow", (queue) => link(queue.flow, `queues${queryString({ ...page.query, queue: keyOf(queue) })}`)],
+    ["Flow", (queue) => link(queue.name ? `${queue.flow}: ${queue.name}` : queue.flow, `queues${queryString({ ...page.query, queue: keyOf(queue) })}`)],
     ["Step", (queue) => queue.step, "number wide"],
     ["Trunk", (queue) => named("trunks", queue.trunk), "wide"],
     ["Offered", (queue) => figure(queue.offered), "number"],

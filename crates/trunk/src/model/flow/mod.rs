@@ -78,6 +78,27 @@ impl Flow {
         })
     }
 
+    /// The `name` of the step at a position, if it is a queue that has one. Its targets are not parsed.
+    pub fn queue_name(&self, position: usize) -> Option<&str> {
+        fn entry<'a>(table: &'a FlowValue, key: &str) -> Option<&'a FlowValue> {
+            let FlowValue::Table(entries) = table else {
+                return None;
+            };
+            let found = entries.iter().find(|(known, _)| known == key);
+            found.map(|(_, value)| value)
+        }
+        match entry(entry(self.steps.get(position)?, "queue")?, "name")? {
+            FlowValue::Text(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// The position of the queue with this name.
+    pub fn queue_position(&self, name: &str) -> Option<u16> {
+        let position = (0..self.steps.len()).find(|at| self.queue_name(*at) == Some(name))?;
+        u16::try_from(position).ok()
+    }
+
     /// The `max_length` of the step at a position, if it is a queue that has one.
     pub fn max_length(&self, position: usize) -> Option<u32> {
         match Reader::new(&[]).step(position, self.steps.get(position)?)? {

@@ -8,6 +8,7 @@ use super::{Mistake, Outline, is_prompt_name};
 use crate::model::resource::FlowValue;
 use crate::model::target::TargetSpec;
 use crate::value::field_path::FieldPath;
+use crate::value::name::Name;
 use crate::value::span;
 
 /// Parses steps and collects their outline. A method that finds a mistake records it and returns a placeholder.
@@ -15,6 +16,7 @@ pub(super) struct Reader<'a> {
     /// The addresses that a tenant has written.
     restricted: &'a [TargetSpec],
     outline: Outline,
+    queue_names: Vec<Name>,
 }
 
 impl<'a> Reader<'a> {
@@ -22,6 +24,7 @@ impl<'a> Reader<'a> {
         Reader {
             restricted,
             outline: Outline::default(),
+            queue_names: Vec::new(),
         }
     }
 
@@ -142,6 +145,7 @@ impl<'a> Reader<'a> {
                     };
                 }
                 "ring" => queue.connect.ring = Some(self.duration(&at, value)),
+"name" => queue.name = self.queue_name(&at, value),
                 "music" => queue.music = self.prompt(&at, key, value),
                 "announce" => queue.announce = self.prompt(&at, key, value),
                 "every" => queue.every = self.duration(&at, value).max(Duration::from_secs(1)),
@@ -157,7 +161,7 @@ impl<'a> Reader<'a> {
                 _ => self.report_unknown_key(
                     &at,
                     key,
-                    "targets, ring, music, announce, every, retry, max_wait, max_length, overflow",
+                    "targets, ring, music, announce, every, retry, max_wait, max_length, overflow, name",
                 ),
             }
         }
@@ -165,6 +169,26 @@ impl<'a> Reader<'a> {
             self.report(at, "a queue needs `targets`", hint);
         }
         Some(queue)
+    }
+
+    fn queue_name(&mut self, at: &FieldPath, value: &FlowValue) -> Option<Name> {
+        let name = match value {
+            FlowValue::Text(text) => Name::new(text).ok(),
+            _ => None,
+        };
+        match &name {
+            None => self.report(
+                at,
+                "`name` takes up to 63 letters, digits, `.`, `_` and `-`",
+                "such as \"sales\"",
+            ),
+            Some(name) if self.queue_names.contains(name) => {
+                let message = format!("this flow has another queue named `{name}`");
+                self.report(at, &message, "give each queue its own name");
+            }
+            Some(name) => self.queue_names.push(name.clone()),
+        }
+        name
     }
 
     fn gather(&mut self, at: &FieldPath, value: &FlowValue) -> Option<Gather> {

@@ -37,6 +37,8 @@ pub struct Connect {
 /// A queue of callers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queue {
+    /// What identifies it in its flow; absent: its position does.
+    pub name: Option<crate::Name>,
     /// The targets that the callers wait for.
     pub connect: Connect,
     /// The prompt that is repeated meanwhile; absent: the ringing tone.
@@ -115,6 +117,7 @@ impl Step {
 impl Default for Queue {
     fn default() -> Queue {
         Queue {
+            name: None,
             connect: Connect::default(),
             music: None,
             announce: None,
