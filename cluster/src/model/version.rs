@@ -162,6 +162,8 @@ gates! {
         keeps_granted_places,
         /// Whether commands, attempts and the admissions of shards carry the ids of their tenants.
         carries_tenant_ids,
+        /// Whether the state of a flow can have a note.
+        records_flow_notes,
         /// Whether `Change::Foreign` can be proposed.
         records_foreign_streams,
         /// Whether CDRs name the sources of dropped media, which an older node would show to tenants.
@@ -231,6 +233,7 @@ impl Version {
             checks_dialogs: self.checks_dialogs(),
             anchors_on_demand: self.anchors_on_demand(),
             carries_tenant_ids: self.carries_tenant_ids(),
+            records_flow_notes: self.records_flow_notes(),
             matching: self.matching(),
         }
     }

@@ -1,7 +1,9 @@
 //! A CDR as a line of JSON, with the documented field names. An absent value is null.
 
 use machine::WallTime;
-use record::{CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality, QueueOutcome, QueueVisit};
+use record::{
+    CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality, MenuKey, QueueOutcome, QueueVisit,
+};
 use serde::{Serialize, Serializer};
 use trunk::{TenantId, Word as _};
 
@@ -123,6 +125,10 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
         gateway: attempt.gateway.as_deref(),
         ringing_at: attempt.ringing_at.map(Timestamp),
         forwarded: attempt.forwarded_by.is_some(),
+        keys: attempt
+            .keys
+            .as_deref()
+            .map(|keys| keys.iter().map(Key::of).collect()),
     });
     attempts.collect()
 }
@@ -146,6 +152,25 @@ struct Attempt<'a> {
     gateway: Option<&'a str>,
     ringing_at: Option<Timestamp>,
     forwarded: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<Vec<Key<'a>>>,
+}
+
+#[derive(Serialize)]
+struct Key<'a> {
+    at: Timestamp,
+    result: &'static str,
+    key: Option<&'a str>,
+}
+
+impl Key<'_> {
+    fn of(key: &MenuKey) -> Key<'_> {
+        Key {
+            at: Timestamp(key.at),
+            result: key.input.word(),
+            key: key.input.keys(),
+        }
+    }
 }
 
 #[derive(Serialize)]

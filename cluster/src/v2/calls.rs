@@ -104,7 +104,7 @@ frozen! { Rehome = record::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
 frozen! { IvrState = record::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
-} + queue, without_flow, offer, queued_at, granted_place, queue_name }
+} + queue, without_flow, offer, queued_at, granted_place, queue_name, note }
 
 frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
@@ -119,7 +119,7 @@ frozen! { CallRecord = record::CallRecord {
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
-} }
+} + keys }
 
 frozen_enum! { Phase = record::Phase {
     Ringing { early: Vec<Progress>, cancelled: bool }, Answered { confirm: Box<Confirm>, acked: bool }
@@ -135,7 +135,7 @@ frozen! { Cdr = record::Cdr {
 } + callee, cost, later_tenant, owners, queues }
 
 frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
-+ gateway, ringing_at, forwarded_by }
++ gateway, ringing_at, forwarded_by, keys }
 
 frozen! { CdrRedirect = record::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }
 

@@ -10,8 +10,8 @@ use crate::id::{CallId, NodeId};
 use crate::live::{CallRecord, Phase, Tried};
 use crate::owners::CdrOwners;
 use crate::{
-    Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, QueueOutcome, QueueVisits, Refuse,
-    Side, limit,
+    Admit, CdrEvent, End, Facts, HangupBy, LegQuality, Limited, MenuKey, QueueOutcome, QueueVisits,
+    Refuse, Side, limit,
 };
 
 /// One attempt of a call.
@@ -38,6 +38,9 @@ pub struct CdrAttempt {
     /// The trunk that forwarded the call to it. The attempt is then also in the record of that leg.
     #[serde(index = 7, skip_serializing_if = "Option::is_none")]
     pub forwarded_by: Option<Name>,
+    /// The caller's inputs to its menus, if it is a flow. Since version 17.
+    #[serde(index = 30, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Box<[MenuKey]>>,
 }
 
 /// A redirect that was followed.
@@ -390,6 +393,29 @@ impl Cdr {
         cdr
     }
 
+    /// The record of a live call up to `now`. Its current attempt and its visit to a queue have no end.
+    pub fn so_far(record: &CallRecord, now: WallTime, node: NodeId) -> Cdr {
+        let end = End {
+            status: 200,
+            reason: String::new(),
+            by: HangupBy::System,
+            at: now,
+            ingress_quality: None,
+            egress_quality: None,
+            events: Vec::new(),
+            owed: None,
+        };
+        let mut cdr = Cdr::ended(record, &end, None, (node, node));
+        cdr.queues = record.queues.clone();
+        if let (Some(attempt), Some(tried)) = (cdr.attempts.last_mut(), record.attempts.last())
+            && tried.ended.is_none()
+        {
+            attempt.status = None;
+            attempt.ended_at = None;
+        }
+        cdr
+    }
+
     /// An attempt of this call. `status` is its result if it was in progress at the call's end.
     fn attempt(&self, tried: &Tried, status: Option<u16>) -> CdrAttempt {
         let ended_at = tried.ended.map_or(self.ended_at, |end| end.at);
@@ -409,6 +435,7 @@ impl Cdr {
                 .forwarded
                 .as_ref()
                 .map(|forwarded| forwarded.trunk.clone()),
+            keys: tried.keys.clone(),
         }
     }
 

@@ -212,6 +212,7 @@ mod tests {
                 gateway: Name::new(words[0]).ok(),
                 ringing_at: words.contains(&"180").then_some(WallTime(at + 1_000)),
                 forwarded_by: None,
+                keys: None,
             });
         }
         if cdr.sip_status == 200 {

@@ -4,7 +4,7 @@ use machine::{ClusterTime, WallTime};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Name;
 
-use crate::{QueueId, QueuePlace};
+use crate::{FlowNote, QueueId, QueuePlace};
 
 /// The progress of a call in an IVR flow.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -52,6 +52,9 @@ pub struct IvrState {
     /// The name of the queue at `step`, once the caller has joined it. Since version 17, before which no queue has a name.
     #[serde(index = 14, skip_serializing_if = "Option::is_none")]
     pub queue_name: Option<Name>,
+    /// What has led to this state. The record keeps it until the next attempt. Since version 17.
+    #[serde(index = 30, skip_serializing_if = "Option::is_none")]
+    pub note: Option<Box<FlowNote>>,
 }
 
 impl IvrState {
@@ -79,6 +82,7 @@ impl IvrState {
             offer: None,
             queued_at: None,
             granted_place: None,
+            note: None,
             queue_name: None,
         }
     }

@@ -17,8 +17,8 @@ use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
     Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, ForeignStream, IvrState,
-    LegState, Mark, OwnInvite, PendingInvite, Progress, QueueOutcome, QueueVisits, Rehome, Side,
-    Update,
+    LegState, Mark, MenuKey, OwnInvite, PendingInvite, Progress, QueueOutcome, QueueVisits, Rehome,
+    Side, Update,
 };
 
 /// The phase of a call.
@@ -64,6 +64,15 @@ pub struct Tried {
     /// The result; absent while the attempt is in progress.
     #[serde(index = 7, skip_serializing_if = "Option::is_none")]
     pub ended: Option<AttemptEnd>,
+    /// The caller's inputs to its menus, if it is a flow. Since version 17.
+    #[serde(index = 30, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Box<[MenuKey]>>,
+}
+
+impl Tried {
+    fn has_failed(&self) -> bool {
+        self.ended.is_some_and(|end| end.status >= 300)
+    }
 }
 
 /// The commit times from which a call's deadlines count, in cluster time: the nodes' wall clocks differ and can jump.
@@ -346,6 +355,9 @@ impl CallRecord {
     /// A caller keeps its place for as long as it stays in one step.
     fn apply_ivr(&mut self, ivr: &IvrState, at: ClusterTime) {
         self.queues.follow(self.ivr.as_deref(), ivr, at);
+        if let Some(note) = &ivr.note {
+            note.apply(ivr.flow.as_str(), &mut self.attempts);
+        }
         let before = self.ivr.as_ref().filter(|before| {
             (&before.flow, before.flows, before.step) == (&ivr.flow, ivr.flows, ivr.step)
         });
@@ -519,12 +531,20 @@ impl CallRecord {
                 forwarded: chosen.forwarded.clone(),
                 started_at: at,
                 ended: None,
+                keys: None,
             });
         }
     }
 
     fn apply_attempt(&mut self, attempt: &Attempt, granted: Option<u16>, at: ClusterTime) {
-        if let Some(last) = self.attempts.last_mut() {
+        // A flow may dial long after its last attempt, whose failure it has then reported already.
+        let note = self.ivr.as_mut().and_then(|ivr| ivr.note.take());
+        let started_at = note
+            .as_ref()
+            .map_or(attempt.ended.at, |note| note.at.max(attempt.ended.at));
+        if let Some(last) = self.attempts.last_mut()
+            && !(note.is_some() && last.has_failed())
+        {
             last.ended = Some(attempt.ended);
         }
         self.order = attempt.order.or(self.order);
@@ -537,7 +557,7 @@ impl CallRecord {
         self.session_expires = attempt.session_expires;
         self.challenge.clone_from(&attempt.challenge);
         self.admit = attempt.admit(&self.admit);
-        self.start_attempt(target, attempt.ended.at);
+        self.start_attempt(target, started_at);
         self.queues.note_attempt(
             attempt.number,
             self.admit.plan.targets.get(usize::from(target)),
@@ -637,7 +657,12 @@ impl CallRecord {
         self.moments.answered = at;
         self.moments.ingress = at;
         self.moments.egress = at;
-        if let Some(last) = self.attempts.last_mut() {
+        // A flow's own answer is not that of the target which has failed before it.
+        let keeps_failure = self.ivr.as_ref().is_some_and(|ivr| ivr.note.is_some())
+            && confirm.egress.flow.is_of_application();
+        if let Some(last) = self.attempts.last_mut()
+            && !(keeps_failure && last.has_failed())
+        {
             last.ended = Some(AttemptEnd {
                 status: confirm.status,
                 at: confirm.answered_at,

@@ -12,7 +12,8 @@ use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::{
-    Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Change, IvrState, LimitedBy, Phase, Side,
+    Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Change, FlowNote, IvrState, LimitedBy, Phase,
+    Side,
 };
 use sip::Method;
 use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
@@ -311,7 +312,7 @@ impl Runner<'_> {
             return None;
         }
         let action = self.app.ivr.handle(event);
-        if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
+        if self.app.recorded.as_ref() != Some(&self.app.ivr.state) || self.app.ivr.input.is_some() {
             self.record(Waiting::Lazy);
         }
         let next = self.perform(action);
@@ -321,8 +322,22 @@ impl Runner<'_> {
 
     pub(super) fn record(&mut self, waiting: Waiting) {
         self.app.recorded = Some(self.app.ivr.state.clone());
-        self.cx
-            .propose(Change::Ivr(Box::new(self.app.ivr.state.clone())), waiting);
+        let mut state = Box::new(self.app.ivr.state.clone());
+        let input = self.app.ivr.input.take();
+        if self.cx.context().features().records_flow_notes {
+            // The next attempt has the result of the last, if there is one.
+            let ended = if state.connecting {
+                None
+            } else {
+                self.app.ended
+            };
+            state.note = Some(Box::new(FlowNote {
+                at: self.cx.wall(),
+                input,
+                failure: ended.filter(|end| end.status >= 300),
+            }));
+        }
+        self.cx.propose(Change::Ivr(state), waiting);
     }
 
     /// Handles the end of a playback.

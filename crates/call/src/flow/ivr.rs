@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use record::IvrState;
+use record::{IvrState, MenuInput};
 use trunk::{Choice, Connect, Flow, Gather, Name, Queue, Step};
 
 /// The most times that a caller is prompted for the same input.
@@ -61,6 +61,8 @@ pub(crate) struct Ivr {
     queue_position: Option<u16>,
     pub(super) state: IvrState,
     pub(super) answered: bool,
+    /// The input that a menu has decided on, until it is reported.
+    pub(super) input: Option<MenuInput>,
 }
 
 impl Ivr {
@@ -156,6 +158,7 @@ impl Ivr {
                 .and_then(|name| flow?.queue_position(name)),
             state,
             answered,
+            input: None,
         }
     }
 
@@ -263,22 +266,19 @@ impl Ivr {
             return IvrAction::Wait;
         };
         let typed = std::mem::take(&mut self.state.typed);
-        let choice = |digits: &str| {
-            gather
-                .choices
-                .iter()
-                .find(|(known, _)| known == digits)
-                .map(|(_, choice)| choice)
-        };
+        let choice = |digits: &str| gather.choices.iter().find(|(known, _)| known == digits);
         // A choice may have the terminator in it.
         let without = gather
             .terminator
             .and_then(|end| typed.strip_suffix(end))
             .unwrap_or(&typed);
-        match choice(&typed)
-            .or_else(|| choice(without))
-            .unwrap_or(&gather.default)
-        {
+        let chosen = choice(&typed).or_else(|| choice(without));
+        self.input = Some(match chosen {
+            Some((keys, _)) => MenuInput::chosen(keys),
+            None if typed.is_empty() => MenuInput::Timeout,
+            None => MenuInput::Other,
+        });
+        match chosen.map_or(&gather.default, |(_, choice)| choice) {
             Choice::Connect(connect) => self.connect(connect.clone()),
             Choice::Next => self.next_step(),
             Choice::Again => self.prompt_again(),

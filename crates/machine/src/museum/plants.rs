@@ -309,6 +309,7 @@ pub static PLANTS: &[Plant] = &[
     plant("last-second-free", "a second that has begun is not charged", "I-71").within(CONVERSATIONS),
     plant("events-forgotten", "a successor drops the committed events of a call", "I-72")
         .within(CONVERSATIONS),
+    plant("menu-key-forgotten", "the key that a caller has chosen is not recorded", "I-72").within(CONVERSATIONS),
     plant("prompt-for-the-other-leg", "the API's prompt is played to the wrong party", "I-73")
         .within(CONVERSATIONS),
     plant("tenant-id-reused", "a new tenant has the id of the deleted one of its name", "I-80")

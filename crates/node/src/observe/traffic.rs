@@ -348,6 +348,7 @@ mod tests {
             gateway: None,
             ringing_at: None,
             forwarded_by: None,
+            keys: None,
         };
         Cdr {
             gateway: Some(name("carrier")),

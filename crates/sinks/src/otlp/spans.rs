@@ -383,6 +383,7 @@ mod tests {
             gateway: None,
             ringing_at: None,
             forwarded_by: None,
+            keys: None,
         };
         let mut cdr = refused();
         cdr.attempts = vec![

@@ -39,6 +39,8 @@ pub struct Features {
     pub anchors_on_demand: bool,
     /// An attempt has the owners of the trunks that it adds.
     pub carries_tenant_ids: bool,
+    /// A flow reports the inputs to its menus, and the times and failures of its attempts.
+    pub records_flow_notes: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -63,6 +65,7 @@ impl Features {
         checks_dialogs: true,
         anchors_on_demand: true,
         carries_tenant_ids: true,
+        records_flow_notes: true,
         matching: Matching::ByForm,
     };
 }

@@ -98,6 +98,7 @@ mod tests {
             redirected: None,
             forwarded: None,
             started_at: WallTime(0),
+            keys: None,
             ended: status.map(|status| AttemptEnd {
                 status,
                 at: WallTime(0),
