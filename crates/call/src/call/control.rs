@@ -1,7 +1,7 @@
 //! Connects a call to its services: starts recordings at the answer, dispatches orders, and completes a placed call.
 
 use record::Side;
-use trunk::{Party, TargetSpec};
+use trunk::Party;
 
 use crate::base::order::{Action, Control, OrderError};
 use crate::call::Call;
@@ -171,6 +171,9 @@ impl Call {
         {
             return;
         }
+        if self.postpone_for_queue(order) {
+            return;
+        }
         let result = match &order.action {
             Action::Transfer(transfer) => self
                 .transferring()
@@ -191,14 +194,6 @@ impl Call {
         };
         self.begin_services()
             .decide(order.id, order.tenant.as_ref(), order.action.word(), result);
-    }
-
-    /// Takes the caller from its flow or bot to the target of an order.
-    fn connect_by_order(&mut self, order: &Control, spec: &TargetSpec) -> Result<(), OrderError> {
-        let mut runner = self.runner().ok_or(OrderError::NoApplication)?;
-        let next = runner.connect(order.id, spec, order.tenant.is_some())?;
-        self.run(|_| Some(next));
-        Ok(())
     }
 
     /// The first target of a placed call has answered. Its empty leg is transferred to the second one, and acknowledges the 200.

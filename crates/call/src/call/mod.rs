@@ -6,6 +6,7 @@ mod control;
 mod dispatch;
 mod ending;
 mod flow;
+mod hand_over;
 mod inbound;
 mod restore;
 mod ringing;

@@ -10,6 +10,7 @@ impl Call {
     /// Lets the application, the transfers and the services react to the call's new state.
     pub(super) fn drive(&mut self) {
         self.connect_placed();
+        self.retry_order();
         self.run(|runner| runner.drive());
         self.run_ringing_checks();
         pending_invite::acknowledge_inherited(&mut self.dialogs, &mut self.cx, &self.media);

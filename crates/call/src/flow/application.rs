@@ -16,11 +16,11 @@ use record::{
     Side,
 };
 use sip::Method;
-use trunk::{Chosen, InFlow, Name, Target, TargetSpec};
+use trunk::{InFlow, Name, Target, TargetSpec};
 
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
-use crate::base::order::OrderError;
+use crate::base::order::Control;
 use crate::base::profile::leg_party::LegParty;
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
@@ -69,6 +69,8 @@ pub(crate) struct Application {
     pub(super) was_limited: bool,
     /// The target that is to be called again, after a move to another home.
     again: Option<u16>,
+    /// An order that waits for a queue. It is not stored, because the API repeats it.
+    pub(super) order: Option<Box<Control>>,
 }
 
 impl Application {
@@ -115,6 +117,7 @@ impl Application {
             wait: None,
             was_limited: false,
             again: None,
+            order: None,
         })
     }
 
@@ -152,6 +155,7 @@ impl Application {
                 .map(|place| Box::new(Wait::new(cx.now(), time.since(place.since)))),
             was_limited: false,
             again: None,
+            order: None,
             // Playback begins with the ACK.
             played: if is_acked {
                 time.since(state.since)
@@ -214,6 +218,11 @@ impl Application {
     /// Whether no target is being dialled or has just failed.
     pub(super) const fn is_idle(&self) -> bool {
         !self.ivr.state.connecting && self.next.is_none()
+    }
+
+    /// Takes the order that has waited for a queue, to be tried again.
+    pub const fn take_order(&mut self) -> Option<Box<Control>> {
+        self.order.take()
     }
 
     pub const fn has_bot(&self) -> bool {
@@ -527,42 +536,6 @@ impl Runner<'_> {
         Some(trunk.tenant.as_ref()?.to_string())
     }
 
-    /// Takes the caller to a target that the API names. If that does not answer, the next step follows.
-    pub fn connect(
-        &mut self,
-        order: u64,
-        spec: &TargetSpec,
-        is_restricted: bool,
-    ) -> Result<Next, OrderError> {
-        if !self.cx.is_answered()
-            || !self.app.ivr.answered
-            || self.dialer.is_some()
-            || self.app.next.is_some()
-        {
-            return Err(OrderError::AlreadyDialling);
-        }
-        let targets = Chosen {
-            spec,
-            is_restricted,
-        }
-        .targets(self.cx.resources(), &self.in_flow(false));
-        if targets.is_empty() {
-            return Err(OrderError::NoTarget);
-        }
-        self.leave_bot();
-        self.cx.timers().clear(CallTimer::Digits);
-        self.app.ivr.state.connecting = true;
-        self.app.ivr.state.queue = None;
-        self.app.wait = None;
-        self.record(Waiting::Lazy);
-        let order = self.cx.context().features().records_events.then_some(order);
-        let attempt = Attempt {
-            order,
-            ..self.attempt_at(targets)
-        };
-        Ok(self.begin_dialling(attempt, None))
-    }
-
     /// The context that decides where the IVR may route the call.
     pub(super) fn in_flow(&self, is_before_queue: bool) -> InFlow<'_> {
         let admit = &self.app.admit;
@@ -607,7 +580,7 @@ impl Runner<'_> {
     }
 
     /// The attempt that adds these targets to the plan.
-    fn attempt_at(&mut self, mut onward: Vec<Target>) -> Attempt {
+    pub(super) fn attempt_at(&mut self, mut onward: Vec<Target>) -> Attempt {
         // The header fields of a look-up are for whoever answers in the end.
         let reached = self.app.admit.plan.targets.iter().rfind(|target| {
             match &self.app.ivr.state.without_flow {

@@ -3,5 +3,6 @@
 pub(crate) mod application;
 mod bot;
 pub(crate) mod ivr;
+mod orders;
 mod queue;
 mod session;

@@ -1,0 +1,72 @@
+//! Takes a caller from its flow or bot by an order of the API.
+
+use record::{Attempt, AttemptEnd, Change, HangupBy};
+use trunk::TargetSpec;
+
+use crate::base::order::{Action, Control, OrderError};
+use crate::call::Call;
+use crate::dialogs::failure_response::FailureResponse;
+use crate::wire::reject;
+
+impl Call {
+    /// Lets an order that takes the caller from a queue wait until its target is cancelled. Gives whether it waits.
+    pub(super) fn postpone_for_queue(&mut self, order: &Control) -> bool {
+        let Some(mut runner) = self.runner() else {
+            return false;
+        };
+        let takes_caller = match &order.action {
+            // An order that is going to be refused must not disturb the target.
+            Action::Connect(spec) => runner.ordered_targets(spec, order.tenant.is_some()).is_ok(),
+            _ => false,
+        };
+        if !takes_caller || !runner.postpone(order) {
+            return false;
+        }
+        self.cancel_queue_target();
+        true
+    }
+
+    /// Ends the round of a queue, as `max_wait` does. A target that has no INVITE yet is cancelled at a later try.
+    fn cancel_queue_target(&mut self) {
+        let (Some(dialer), Some(application)) = (&self.dialer, &mut self.application) else {
+            return;
+        };
+        let (Some(number), Some(_)) = (dialer.open_attempt(), dialer.invite()) else {
+            return;
+        };
+        let ended = AttemptEnd {
+            status: 487,
+            at: self.cx.wall(),
+        };
+        application.attempt_ended(ended);
+        // No target has this index, so only the result is recorded.
+        self.cx
+            .lazy(Change::Attempt(Attempt::plain(number + 1, u16::MAX, ended)));
+        self.end_unanswered(
+            FailureResponse::Local(reject::cancelled()),
+            HangupBy::System,
+        );
+    }
+
+    /// Tries the postponed order again, before the queue can call its next target.
+    pub(super) fn retry_order(&mut self) {
+        if let Some(application) = &mut self.application
+            && let Some(order) = application.take_order()
+        {
+            self.control(&order);
+        }
+    }
+
+    /// Takes the caller to the target of an order.
+    pub(super) fn connect_by_order(
+        &mut self,
+        order: &Control,
+        spec: &TargetSpec,
+    ) -> Result<(), OrderError> {
+        let mut runner = self.runner().ok_or(OrderError::NoApplication)?;
+        let targets = runner.ordered_targets(spec, order.tenant.is_some())?;
+        let next = runner.connect(order.id, targets)?;
+        self.run(|_| Some(next));
+        Ok(())
+    }
+}
