@@ -190,6 +190,8 @@ gates! {
         notes_unreported_terms,
         /// Whether a refusal prefers a limit that calls have reached to one whose rest is lent to shards.
         names_reached_limits,
+        /// Whether the API can hold a party, and join the caller of a flow or bot to another call.
+        hands_over,
         /// Whether a drain can have options.
         has_drain_options,
         /// Whether a node without homes is a witness.

@@ -74,7 +74,7 @@ impl ServiceRecord {
 }
 
 /// Each tag of the cluster begins with the id of its call.
-fn linked_call(leg: &LegState) -> Option<CallId> {
+pub(crate) fn linked_call(leg: &LegState) -> Option<CallId> {
     if !leg.flow.is_internal() {
         return None;
     }

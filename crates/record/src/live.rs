@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
 
+use crate::conversation::linked_call;
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
@@ -603,6 +604,7 @@ impl CallRecord {
             transfers,
             link,
             anchor,
+            joined_at,
         } = replacement;
         let released = self.slots_released_by(*side, transfers);
         let Some(current) = self.leg(*side) else {
@@ -624,6 +626,41 @@ impl CallRecord {
         if let Some(anchor) = anchor {
             self.apply_rehome(anchor);
         }
+        if let (Some(joined_at), Some(other)) = (joined_at, linked_call(leg)) {
+            self.leave_application(other, *joined_at);
+        }
+    }
+
+    /// The caller of a flow or a bot is joined to another call. That counts as an answered attempt at the flow's trunk,
+    /// because bills and tenants' rights take the last attempt for the callee.
+    fn leave_application(&mut self, other: CallId, at: WallTime) {
+        let Some(ivr) = self.ivr.take() else {
+            return;
+        };
+        let has_answered = self.target().is_some_and(Target::is_application);
+        if let Some(last) = self.attempts.last_mut() {
+            let status = if has_answered { 200 } else { 487 };
+            last.ended.get_or_insert(AttemptEnd { status, at });
+        }
+        self.attempt = self.attempt.saturating_add(1);
+        self.attempts.push(Tried {
+            target: u16::try_from(self.admit.plan.targets.len()).unwrap_or(u16::MAX),
+            party: Party::Trunk {
+                name: ivr.owner,
+                account: None,
+            },
+            uri: format!("call:{other}"),
+            started_at: at,
+            ended: Some(AttemptEnd { status: 200, at }),
+            redirected: None,
+            forwarded: None,
+            keys: None,
+        });
+        self.challenge = None;
+        self.queues.end(QueueOutcome::Overflowed, at);
+        let admit = Arc::make_mut(&mut self.admit);
+        admit.invite = Bytes::new();
+        admit.plan.targets = Vec::new();
     }
 
     fn apply_progress(&mut self, progress: &Progress) {

@@ -1,6 +1,7 @@
 //! The committed state of a call's transfers.
 
 use bytes::Bytes;
+use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Party;
@@ -143,6 +144,9 @@ pub struct Replacement {
     /// The ports that a call with direct media has taken for the new leg. Since version 17.
     #[serde(index = 5, skip_serializing_if = "Option::is_none")]
     pub anchor: Option<Rehome>,
+    /// Present if the new leg takes the place of a flow or a bot: the time of its answer. Since version 17.
+    #[serde(index = 6, skip_serializing_if = "Option::is_none")]
+    pub joined_at: Option<WallTime>,
 }
 
 /// The call that was transferred to this one.

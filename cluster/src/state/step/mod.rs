@@ -195,6 +195,10 @@ impl CallStep<'_> {
             }
             Change::Replace(replacement) => {
                 let released = record.slots_released_by(replacement.side, &replacement.transfers);
+                if replacement.joined_at.is_some() {
+                    // The flow's last target may have been a forwarded leg, which has not answered.
+                    self.state.balances.release(self.call.forwarded());
+                }
                 self.state.slots.release(self.call, &released);
                 self.update(change, None);
                 record::Outcome::Done

@@ -335,10 +335,15 @@ pub(crate) fn parse_target(
 }
 
 pub(super) fn check_version(node: &NodeHandle) -> Result<(), Problem> {
-    let is_known = node
-        .cluster()
-        .read(|state| state.version().has_numbered_fields());
-    if !is_known {
+    check_gate(node, |state| state.version().has_numbered_fields())
+}
+
+/// Refuses an order that the cluster's version does not have.
+pub(super) fn check_gate(
+    node: &NodeHandle,
+    gate: fn(&cluster::State) -> bool,
+) -> Result<(), Problem> {
+    if !node.cluster().read(gate) {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which can't do this: upgrade all nodes first",
         ));

@@ -23,7 +23,7 @@ use crate::view::VisibleCalls;
 pub(crate) struct Transfer {
     /// The number to call, as the trunk of the leaving leg would dial it, or a target as in `delivery`. That trunk pays for the new call
     to: Option<String>,
-    /// The id of another answered call of that trunk. Its far party is joined, and the trunk leaves both calls
+    /// The id of another answered call of that trunk. Its far party is joined, and the trunk leaves both calls. The caller of a flow or bot can also take the place of a placed call's `to`
     call: Option<String>,
     /// The leg that leaves. Default: a tenant's own; the callee if it is a trunk, else the caller; or the target to which that trunk has passed the call
     leg: Option<Leg>,
@@ -87,10 +87,9 @@ pub(crate) async fn transfer(
         .and_then(|owner| resources.trunks.get(owner))
         .filter(|trunk| is_own(&trunk.name));
     if let Some(owner) = owner
-        && let Some(to) = &body.to
+        && let Some(action) = out_of_flow(&node, &client, owner, &body).await?
     {
-        let target = control::parse_target(&node, &client, owner, "to", to)?;
-        let _ordered = control::submit(&request, Action::Connect(target)).await?;
+        let _ordered = control::submit(&request, action).await?;
         return Ok(Json(Transferring {
             id,
             state: "transferring",
@@ -135,6 +134,60 @@ pub(crate) async fn transfer(
         id,
         state: "transferring",
     }))
+}
+
+/// The order that takes the caller from a flow or a bot of the trunk `owner`.
+async fn out_of_flow(
+    node: &NodeHandle,
+    client: &Client,
+    owner: &trunk::Trunk,
+    body: &Transfer,
+) -> Result<Option<Action>, Problem> {
+    if let Some(to) = &body.to {
+        let target = control::parse_target(node, client, owner, "to", to)?;
+        return Ok(Some(Action::Connect(target)));
+    }
+    let Some(id) = &body.call else {
+        return Ok(None);
+    };
+    control::check_gate(node, |state| state.version().hands_over())?;
+    if matches!(body.leg, Some(Leg::Caller)) {
+        return Err(Problem::conflict(
+            "the caller can't leave a call that a flow or bot has; leave `leg` out",
+        ));
+    }
+    // A bot may have heard the other call's answer before this node has applied it.
+    for _ in 0..LAG_POLLS {
+        let visible = VisibleCalls::of(node, client);
+        let other = visible.find(id)?;
+        if visible.has_trunk(other.id(), &owner.name) && takes_caller(other, &owner.name) {
+            return Ok(Some(Action::Join(other.id())));
+        }
+        tokio::time::sleep(control::POLL_INTERVAL).await;
+    }
+    Err(Problem::conflict(format!(
+        "`call` must be an answered call of {} outside a flow, or a call placed for it whose `from` and `to` are connected",
+        owner.name
+    )))
+}
+
+/// Whether the caller of a trunk's flow can be joined to a call.
+fn takes_caller(call: LiveCall<'_>, trunk: &trunk::Name) -> bool {
+    if let LiveCall::Full(record) = call
+        && record.admit.key.is_placed()
+    {
+        let second = record
+            .transfers
+            .as_ref()
+            .and_then(|transfers| transfers.added(Side::Ingress));
+        return record.admit.party.trunk() == Some(trunk)
+            && second.is_some_and(|leg| leg.number == 1);
+    }
+    let owner = Party::Trunk {
+        name: trunk.clone(),
+        account: None,
+    };
+    call.flow_owner().is_none() && is_answered_call_of(call, &owner)
 }
 
 /// The live calls, once this node knows that a call's last transfer has ended. The client may have seen that at another

@@ -40,13 +40,18 @@ pub enum Action {
     StopListening,
     /// Replace a leg to which this party has transferred or forwarded the call. That party is the transferor.
     TransferFor(Party, Order),
+    /// Join the caller of a flow or a bot to this call. Since version 17.
+    Join(CallId),
 }
 
 impl Action {
     /// Its name in events and in the audit log.
     pub const fn word(&self) -> &'static str {
         match self {
-            Action::Transfer(_) | Action::TransferFor(..) | Action::Connect(_) => "transfer",
+            Action::Transfer(_)
+            | Action::TransferFor(..)
+            | Action::Connect(_)
+            | Action::Join(_) => "transfer",
             Action::Play(..) => "play",
             Action::Digits(..) => "digits",
             Action::Record(..) => "record",

@@ -62,10 +62,10 @@ impl Call {
     }
 
     fn recorded_parties(&self) -> Vec<Party> {
-        let owner = self.application.as_ref().map(|application| Party::Trunk {
-            name: application.owner().clone(),
-            account: None,
-        });
+        let owner = self
+            .application
+            .as_ref()
+            .map(|application| application.party());
         let parties = Side::BOTH
             .into_iter()
             .filter_map(|side| self.cx.party_of(side).cloned());
@@ -183,6 +183,7 @@ impl Call {
                 .transferring()
                 .order(transfer, Some(party), order.tenant.is_some())
                 .map_err(OrderError::Transfer),
+            Action::Join(other) => self.join_by_order(*other),
             Action::Connect(spec) => self.connect_by_order(order, spec),
             _ => {
                 let is_in_menu = self

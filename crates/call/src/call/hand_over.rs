@@ -1,6 +1,6 @@
 //! Takes a caller from its flow or bot by an order of the API.
 
-use record::{Attempt, AttemptEnd, Change, HangupBy};
+use record::{Attempt, AttemptEnd, CallId, Change, HangupBy};
 use trunk::TargetSpec;
 
 use crate::base::order::{Action, Control, OrderError};
@@ -17,6 +17,7 @@ impl Call {
         let takes_caller = match &order.action {
             // An order that is going to be refused must not disturb the target.
             Action::Connect(spec) => runner.ordered_targets(spec, order.tenant.is_some()).is_ok(),
+            Action::Join(_) => true,
             _ => false,
         };
         if !takes_caller || !runner.postpone(order) {
@@ -68,5 +69,38 @@ impl Call {
         let next = runner.connect(order.id, targets)?;
         self.run(|_| Some(next));
         Ok(())
+    }
+
+    /// Begins to join the caller to another call. The application keeps the caller until that call has accepted.
+    pub(super) fn join_by_order(&mut self, other: CallId) -> Result<(), OrderError> {
+        let mut runner = self.runner().ok_or(OrderError::NoApplication)?;
+        runner.suspend()?;
+        let owner = runner.app.party();
+        self.transferring()
+            .hand_over(&owner, other)
+            .map_err(OrderError::Transfer)
+    }
+
+    /// Ends a suspended application whose caller has been joined, or lets it continue if the join has failed.
+    pub(super) fn follow_join(&mut self) {
+        let is_dialling = self
+            .transfers
+            .as_ref()
+            .is_some_and(|transfers| transfers.is_dialling());
+        let Some(mut runner) = self.runner() else {
+            return;
+        };
+        if is_dialling || !runner.app.is_suspended() {
+            return;
+        }
+        if runner.dialogs.legs().has_application() {
+            for missed in runner.resume() {
+                self.run(|runner| runner.catch_up(missed));
+            }
+            self.run(|runner| runner.drive());
+        } else {
+            runner.leave();
+            self.application = None;
+        }
     }
 }

@@ -326,7 +326,9 @@ impl Call {
             cx,
             media,
             dialogs,
-            is_in_flow: application.is_some(),
+            is_in_flow: application
+                .as_ref()
+                .is_some_and(|application| !application.is_suspended()),
         }
     }
 

@@ -22,6 +22,7 @@ impl Call {
         {
             self.hang_up(hangup);
         }
+        self.follow_join();
         self.inherit_pause_of_new_leg();
         while let Some(mut serving) = self.serving()
             && let Some(hangup) = serving.drive()

@@ -375,13 +375,13 @@ impl Legs {
         Side::BOTH.into_iter().filter_map(|side| self.get(side))
     }
 
-    /// Bridges a new leg in the place of the one on its side, and gives the id of that one.
-    pub fn replace(&mut self, profile: &CallProfile, leg: Leg) -> Option<LegId> {
+    /// Bridges a new leg in the place of the end on its side, and gives that end.
+    pub fn replace(&mut self, profile: &CallProfile, leg: Leg) -> Option<End> {
         let side = leg.side();
-        let old = self.get_mut(side)?;
-        old.flow = old.next_hop(profile, old.flow);
-        old.role = Role::Replaced(side);
-        let old = old.id;
+        let old = *self.bridge?.of(side);
+        if let Some(old) = self.get_mut(side) {
+            old.detach(profile);
+        }
         let new = self.add(leg);
         *self.bridge.as_mut()?.of_mut(side) = End::Leg(new);
         Some(old)

@@ -16,7 +16,7 @@ use record::{
     Side,
 };
 use sip::Method;
-use trunk::{InFlow, Name, Target, TargetSpec};
+use trunk::{InFlow, Name, Party, Target, TargetSpec};
 
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
@@ -26,6 +26,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
 use crate::flow::bot::Bot;
 use crate::flow::ivr::{Ivr, IvrAction, IvrEvent};
+use crate::flow::orders::Missed;
 use crate::flow::queue::Wait;
 use crate::flow::session;
 use crate::media::digits::digit_in;
@@ -71,6 +72,8 @@ pub(crate) struct Application {
     again: Option<u16>,
     /// An order that waits for a queue. It is not stored, because the API repeats it.
     pub(super) order: Option<Box<Control>>,
+    /// Present while it is suspended.
+    pub(super) missed: Option<Vec<Missed>>,
 }
 
 impl Application {
@@ -118,6 +121,7 @@ impl Application {
             was_limited: false,
             again: None,
             order: None,
+            missed: None,
         })
     }
 
@@ -135,6 +139,10 @@ impl Application {
             state.since = time;
         }
         let is_acked = matches!(record.phase, Phase::Answered { acked: true, .. });
+        let is_joining = record
+            .transfers
+            .as_ref()
+            .is_some_and(|transfers| transfers.is_dialling());
         let is_at_bot = state.connecting
             && record
                 .target()
@@ -156,6 +164,7 @@ impl Application {
             was_limited: false,
             again: None,
             order: None,
+            missed: is_joining.then(Vec::new),
             // Playback begins with the ACK.
             played: if is_acked {
                 time.since(state.since)
@@ -215,9 +224,14 @@ impl Application {
         self.ivr.state.connecting && self.next.is_none() && self.bot.is_none()
     }
 
-    /// Whether no target is being dialled or has just failed.
+    /// Whether its caller is being joined to another call.
+    pub const fn is_suspended(&self) -> bool {
+        self.missed.is_some()
+    }
+
+    /// Whether it is not suspended, and no target is being dialled or has just failed.
     pub(super) const fn is_idle(&self) -> bool {
-        !self.ivr.state.connecting && self.next.is_none()
+        !self.ivr.state.connecting && self.next.is_none() && !self.is_suspended()
     }
 
     /// Takes the order that has waited for a queue, to be tried again.
@@ -232,6 +246,14 @@ impl Application {
     /// The trunk whose call it is.
     pub const fn owner(&self) -> &Name {
         &self.ivr.state.owner
+    }
+
+    /// That trunk as a party.
+    pub fn party(&self) -> Party {
+        Party::Trunk {
+            name: self.owner().clone(),
+            account: None,
+        }
     }
 
     /// Notes the limit that has refused the proposed attempt, if any.
@@ -297,6 +319,13 @@ impl Runner<'_> {
     /// Passes an event to the IVR, and commits its progress lazily.
     pub fn receive(&mut self, event: IvrEvent) -> Option<Next> {
         if self.app.next.is_some() || !(self.cx.is_trying() || self.cx.is_answered()) {
+            return None;
+        }
+        if let Some(missed) = &mut self.app.missed {
+            // A caller may send any number of digits.
+            if !matches!(event, IvrEvent::Digit(_)) {
+                missed.push(Missed::Ivr(event));
+            }
             return None;
         }
         // The step stays as it is while its target rings.
@@ -367,6 +396,7 @@ impl Runner<'_> {
     /// Detects when the caller's answer is complete. After a move to another home, it also needs the new address.
     pub fn drive(&mut self) -> Option<Next> {
         if self.app.ivr.answered
+            || self.app.is_suspended()
             || !self.cx.is_answered()
             || self.invitation.is_some()
             || self.dialogs.is_rehoming()

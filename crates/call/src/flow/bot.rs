@@ -6,6 +6,7 @@ use record::{Attempt, AttemptEnd, CdrEvent, Facts};
 
 use super::application::{Next, Runner};
 use super::ivr::{IvrAction, IvrEvent};
+use super::orders::Missed;
 use crate::base::call_context::Waiting;
 use crate::base::io::{Event, RelayChange};
 use crate::media::playback;
@@ -71,6 +72,11 @@ impl Runner<'_> {
     pub fn bot_event(&mut self, number: u16, event: AttachmentEvent) -> Option<Next> {
         let (_, attached) = self.app.bot.as_ref()?.attached?;
         if attached != number || !self.cx.is_answered() {
+            return None;
+        }
+        // A bot may close as soon as it has ordered a join.
+        if let Some(missed) = &mut self.app.missed {
+            missed.push(Missed::Bot(number, event));
             return None;
         }
         let status = if let AttachmentEvent::Failed(why) = event {

@@ -3,6 +3,6 @@
 pub(crate) mod application;
 mod bot;
 pub(crate) mod ivr;
-mod orders;
+pub(crate) mod orders;
 mod queue;
 mod session;

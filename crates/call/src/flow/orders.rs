@@ -1,11 +1,20 @@
 //! The orders of the API that take a caller from its flow or bot.
 
+use env::AttachmentEvent;
 use record::Attempt;
 use trunk::{Chosen, Target, TargetSpec};
 
 use super::application::{Next, Runner};
+use super::ivr::IvrEvent;
 use crate::base::call_context::{CallTimer, Waiting};
 use crate::base::order::{Control, OrderError};
+
+/// An event that has arrived while the application was suspended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Missed {
+    Ivr(IvrEvent),
+    Bot(u16, AttachmentEvent),
+}
 
 impl Runner<'_> {
     /// Keeps an order until a queue has stopped calling its target, and the caller's place is committed. Gives whether it does.
@@ -24,7 +33,11 @@ impl Runner<'_> {
 
     /// Whether the caller can be taken from the application now.
     fn check_free(&self) -> Result<(), OrderError> {
-        if !self.cx.is_answered() || !self.app.ivr.answered || self.dialer.is_some() {
+        if !self.cx.is_answered()
+            || !self.app.ivr.answered
+            || self.dialer.is_some()
+            || self.app.is_suspended()
+        {
             return Err(OrderError::AlreadyDialling);
         }
         Ok(())
@@ -62,5 +75,32 @@ impl Runner<'_> {
             ..self.attempt_at(targets)
         };
         Ok(self.begin_dialling(attempt, None))
+    }
+
+    /// Takes no step while the caller is being joined to another call.
+    pub fn suspend(&mut self) -> Result<(), OrderError> {
+        self.check_free()?;
+        self.app.missed = Some(Vec::new());
+        Ok(())
+    }
+
+    /// The join has failed. Gives the events for `catch_up`.
+    pub fn resume(&mut self) -> Vec<Missed> {
+        self.app.missed.take().expect("it is suspended")
+    }
+
+    pub fn catch_up(&mut self, missed: Missed) -> Option<Next> {
+        match missed {
+            Missed::Ivr(event) => self.receive(event),
+            Missed::Bot(number, event) => self.bot_event(number, event),
+        }
+    }
+
+    /// The leg to another call has taken the application's place.
+    pub fn leave(&mut self) {
+        self.leave_bot();
+        self.app.stop_playback(self.cx);
+        self.cx.timers().clear(CallTimer::Digits);
+        self.cx.note_flow_owner(self.app.party());
     }
 }

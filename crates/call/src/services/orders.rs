@@ -94,7 +94,10 @@ impl Serving<'_> {
                     self.attach(listener.number, None);
                 }
             }
-            Action::Transfer(_) | Action::TransferFor(..) | Action::Connect(_) => {}
+            Action::Transfer(_)
+            | Action::TransferFor(..)
+            | Action::Connect(_)
+            | Action::Join(_) => {}
         }
         Ok(())
     }

@@ -114,7 +114,7 @@ impl Transferring<'_> {
     ) -> Result<(), LocalResponse> {
         let view = invite.view();
         let side = self.replaced_side(&view, assertion)?;
-        self.check_replaceable(side, None)?;
+        self.check_replaceable(side, Some(&assertion.party))?;
         let transferred = match view.from_tag() {
             Ok(Some(tag)) if flow.is_internal() => route::call_of_tag(tag),
             _ => None,
@@ -205,7 +205,15 @@ impl Transferring<'_> {
     ) -> Result<Side, LocalResponse> {
         let replaces = Replaces::of(request)
             .ok_or_else(|| LocalResponse::new(400, "exactly one Replaces is needed"))?;
-        let is_sender = |side| self.is_sender(side, assertion);
+        let is_briefing =
+            assertion.names_call_only && replaces.is_hand_over() && self.cx.was_placed();
+        let is_sender = |side| {
+            if is_briefing {
+                self.is_second_target(side, assertion)
+            } else {
+                self.is_sender(side, assertion)
+            }
+        };
         let is_named = |side: &Side| match self.dialogs.legs().get(*side) {
             Some(_) if assertion.names_call_only => is_sender(*side),
             Some(leg) => replaces.names(leg.dialog().state()),
@@ -248,6 +256,14 @@ impl Transferring<'_> {
         party.is_some_and(|party| {
             party.name() == assertion.party.name() && party.trunk() == assertion.party.trunk()
         })
+    }
+
+    /// Whether a side of a placed call leads to its second target, and a request comes from the trunk that has placed it.
+    /// A caller who has been joined to it is not replaced by another.
+    fn is_second_target(&self, side: Side, assertion: &PartyAssertion) -> bool {
+        side == Side::Ingress
+            && self.cx.added(side).is_some_and(|added| added.number == 1)
+            && self.cx.caller().trunk() == assertion.party.trunk()
     }
 
     fn write_ok(&self, side: Side, invite: &Message<'_>, flow: Flow) -> Option<Bytes> {

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use env::Sound;
-use record::{AddedLeg, CdrEvent, Dialling, Side};
+use record::{AddedLeg, CallId, CdrEvent, Dialling, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::{Chosen, Party, PartyResource, TargetSpec};
 
 use super::internal_invite::{InternalInvite, InviteResult};
-use super::replaces::Replaces;
+use super::replaces::{HAND_OVER_TAG, Replaces};
 use super::{Transferring, is_committing, session};
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
@@ -53,6 +53,16 @@ impl Destination {
         }
     }
 
+    /// Another call, which chooses the leg that is replaced.
+    fn of_call(call: CallId, from_tag: &str) -> Destination {
+        let replaces = format!("{call};to-tag={call}i{call};from-tag={from_tag}");
+        Destination {
+            replaces: Some(replaces.into_bytes()),
+            names_call_only: true,
+            ..Destination::default()
+        }
+    }
+
     /// The name of a target that is no number. It goes into To, from which a recorder's metadata has it.
     fn name(&self) -> Option<String> {
         match self.target.as_ref()?.0.plain() {
@@ -79,16 +89,27 @@ impl Transferring<'_> {
                 ..Destination::default()
             },
             Target::Spec(spec) => Destination::of(spec, is_restricted),
-            Target::Call(call) => {
-                let replaces = format!("{call};to-tag={call}i{call};from-tag=0").into_bytes();
-                Destination {
-                    replaces: Some(replaces),
-                    names_call_only: true,
-                    ..Destination::default()
-                }
-            }
+            Target::Call(call) => Destination::of_call(*call, "0"),
         };
-        if let Err(refusal) = self.dial(*side, transferor, &destination) {
+        self.begin_ordered(*side, transferor, &destination)
+    }
+
+    /// Begins to replace the application of the trunk `owner` by a leg to another call.
+    pub fn hand_over(&mut self, owner: &Party, other: CallId) -> Result<(), LocalResponse> {
+        self.begin_ordered(
+            Side::Egress,
+            Some(owner),
+            &Destination::of_call(other, HAND_OVER_TAG),
+        )
+    }
+
+    fn begin_ordered(
+        &mut self,
+        side: Side,
+        transferor: Option<&Party>,
+        destination: &Destination,
+    ) -> Result<(), LocalResponse> {
+        if let Err(refusal) = self.dial(side, transferor, destination) {
             self.cx.note(CdrEvent::TransferRefused);
             return Err(refusal);
         }
@@ -372,6 +393,10 @@ impl Transferring<'_> {
 
     /// Plays the ringing tone of the transfer with this number to a side; `None` stops it.
     fn ringback(&mut self, side: Side, number: Option<u16>) {
+        // The relay has one player, whose present audio must go on if the transfer fails.
+        if self.dialogs.legs().has_application() {
+            return;
+        }
         if playback::codec(self.media, side).is_some_and(|codec| codec.law().is_none())
             && self.media.describe_audio()
         {

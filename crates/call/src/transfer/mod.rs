@@ -105,6 +105,11 @@ impl Transfers {
         }
     }
 
+    /// Whether an internal INVITE has no result yet.
+    pub const fn is_dialling(&self) -> bool {
+        self.internal_invite.is_some()
+    }
+
     /// The in-dialog requests in progress, on present and former legs.
     pub fn requests(&self) -> impl Iterator<Item = &SentRequest> + Clone {
         let former = self.former.iter().flat_map(Former::requests);
@@ -136,7 +141,7 @@ pub(crate) struct Transferring<'a> {
     pub cx: &'a mut CallContext,
     pub media: &'a mut Media,
     pub dialogs: &'a mut Dialogs,
-    /// Whether an IVR has the call.
+    /// Whether an IVR has the call, and is not suspended for a join.
     pub is_in_flow: bool,
 }
 

@@ -8,6 +8,9 @@ use trunk::Party;
 use crate::wire::context::{Context, settings};
 use crate::wire::route;
 
+/// The from-tag by which a flow or a bot asks a call of the cluster to take its caller.
+pub(super) const HAND_OVER_TAG: &str = "flow";
+
 /// The name of a dialog, from the point of view of the field's receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Replaces<'a> {
@@ -57,6 +60,10 @@ impl<'a> Replaces<'a> {
 
     pub const fn to_tag(self) -> &'a [u8] {
         self.to_tag
+    }
+
+    pub fn is_hand_over(&self) -> bool {
+        self.from_tag == HAND_OVER_TAG.as_bytes()
     }
 
     pub const fn is_early_only(&self) -> bool {

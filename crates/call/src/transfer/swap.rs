@@ -10,7 +10,7 @@ use super::former::Former;
 use super::{Transferring, is_committing, session};
 use crate::base::call_context::Waiting;
 use crate::base::profile::CallProfile;
-use crate::dialogs::leg::Leg;
+use crate::dialogs::leg::{End, Leg};
 use crate::media::{Described, Media};
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
@@ -133,17 +133,19 @@ impl Transferring<'_> {
         let state = leg.state(self.cx.now(), &described);
         let flow = leg.flow();
         let old = self.dialogs.legs_mut().replace(self.cx, leg)?;
-        let notifiers = self
-            .state
-            .notifiers
-            .extract_if(.., |notifier| notifier.side() == side)
-            .collect();
-        self.state.former.push(Former::new(
-            self.dialogs.legs_mut(),
-            old,
-            self.cx.party_of(side).cloned(),
-            notifiers,
-        ));
+        if let End::Leg(old) = old {
+            let notifiers = self
+                .state
+                .notifiers
+                .extract_if(.., |notifier| notifier.side() == side)
+                .collect();
+            self.state.former.push(Former::new(
+                self.dialogs.legs_mut(),
+                old,
+                self.cx.party_of(side).cloned(),
+                notifiers,
+            ));
+        }
         self.media.replace(self.cx, (side, flow), described);
         self.cx.replace_leg(side, added);
 
@@ -160,6 +162,7 @@ impl Transferring<'_> {
             transfers: self.record(),
             link,
             anchor,
+            joined_at: (old == End::Application).then(|| self.cx.wall()),
         };
 
         self.cx.propose(

@@ -60,6 +60,10 @@ impl LegParty {
         self.changes = None;
     }
 
+    pub(super) fn set_original(&mut self, party: Party) {
+        self.original = Some(party);
+    }
+
     pub(super) const fn original(&self) -> Option<&Party> {
         self.original.as_ref()
     }

@@ -361,8 +361,18 @@ impl CallProfile {
         self.legs.egress.set_callee(None);
     }
 
+    /// The trunk whose flow has joined the caller to another call counts as the callee, as it does in the record.
+    pub fn note_flow_owner(&mut self, owner: Party) {
+        self.legs.egress.set_original(owner);
+    }
+
     pub const fn is_emergency(&self) -> bool {
         self.is_emergency
+    }
+
+    /// Whether the API has placed the call.
+    pub const fn was_placed(&self) -> bool {
+        self.is_placed
     }
 
     /// Whether the API has placed the call, and its caller's leg still leads nowhere.
