@@ -61,7 +61,7 @@ pub use crate::queue::{
     QueueId, QueueKey, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
 };
 pub use crate::services::{
-    DoneOrder, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession,
+    DoneOrder, Hold, Listener, Playing, QueuePlace, RecordedFile, RecorderLeg, RecorderSession,
     ServiceRecord, recording_name,
 };
 pub use crate::session::{Confirm, OwnInvite, PendingInvite, Rehome, Update};

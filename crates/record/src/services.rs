@@ -60,6 +60,9 @@ pub struct ServiceRecord {
     /// The tenants that have resumed their own copies during a pause for all.
     #[serde(index = 16, skip_serializing_if = "Vec::is_empty")]
     pub resumed_for: Vec<Name>,
+    /// Present while the API holds a party. Since version 17.
+    #[serde(index = 17, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Box<Hold>>,
 }
 
 impl ServiceRecord {
@@ -193,6 +196,29 @@ pub struct Listener {
     /// The tenant that has attached it.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
+}
+
+/// A party that the API has put on hold.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct Hold {
+    /// The number of its playback among the call's attachments.
+    #[serde(index = 1)]
+    pub number: u16,
+    /// The party's side.
+    #[serde(index = 2)]
+    pub side: Side,
+    /// The prompt that is repeated, and the tenant whose prompts are searched for it. `None`: the ringing tone.
+    #[serde(index = 3, skip_serializing_if = "Option::is_none")]
+    pub music: Option<(String, Option<Name>)>,
+    /// The tenant that has ordered it.
+    #[serde(index = 4, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Name>,
+    /// Its start, counted from [`ServiceRecord::began`].
+    #[serde(index = 5)]
+    pub began_ms: u64,
+    /// The number of the call's newest leg at that time. A later leg ends the hold.
+    #[serde(index = 6)]
+    pub newest_leg: u16,
 }
 
 /// A prompt that the API plays.

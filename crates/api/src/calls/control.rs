@@ -32,6 +32,18 @@ pub(crate) struct Play {
     leg: Option<Leg>,
 }
 
+/// An order to put a party on hold, or to end that.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Hold {
+    /// start or stop
+    action: String,
+    /// For start: who waits. Default: the caller
+    leg: Option<Leg>,
+    /// For start: the prompt that is repeated meanwhile. Default: the ringing tone
+    music: Option<String>,
+}
+
 /// Digits to send.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -103,20 +115,53 @@ pub(crate) async fn play(
     request: OrderRequest,
     JsonBody(Play { prompt, leg }): JsonBody<Play>,
 ) -> Result<Json<Ordered>, Problem> {
-    if !trunk::is_prompt_name(&prompt) || prompt.len() > 255 {
-        return Err(Problem::field(
-            "prompt",
-            "`prompt` is the name of a prompt, such as welcome.wav",
-        ));
-    }
-    let (node, client, id, _) = &request;
-    let tenant = prompt_tenant(node, client, VisibleCalls::of(node, client).find(id)?);
-    crate::resources::flows::check_prompt(node, tenant.as_ref(), &prompt).await?;
+    check_prompt(&request, "prompt", &prompt).await?;
     submit(
         &request,
         Action::Play(leg.unwrap_or(Leg::Caller).into(), prompt),
     )
     .await
+}
+
+pub(crate) async fn hold(
+    request: OrderRequest,
+    JsonBody(Hold { action, leg, music }): JsonBody<Hold>,
+) -> Result<Json<Ordered>, Problem> {
+    let (node, ..) = &request;
+    let side: Side = leg.unwrap_or(Leg::Caller).into();
+    let action = match (action.as_str(), music) {
+        ("start", Some(music)) => {
+            let tenant = check_prompt(&request, "music", &music).await?;
+            Action::Hold(side, Some((music, tenant)))
+        }
+        ("start", None) => Action::Hold(side, None),
+        ("stop", None) if leg.is_none() => Action::StopHold,
+        _ => {
+            return Err(Problem::field(
+                "action",
+                "`action` is start or stop; only start may have `leg` and `music`",
+            ));
+        }
+    };
+    check_gate(node, |state| state.version().hands_over())?;
+    submit(&request, action).await
+}
+
+/// Checks the prompt that a field names, and gives the tenant whose prompts are searched for it.
+async fn check_prompt(
+    (node, client, id, _): &OrderRequest,
+    field: &str,
+    name: &str,
+) -> Result<Option<trunk::Name>, Problem> {
+    if !trunk::is_prompt_name(name) || name.len() > 255 {
+        return Err(Problem::field(
+            field,
+            format!("`{field}` is the name of a prompt, such as welcome.wav"),
+        ));
+    }
+    let tenant = prompt_tenant(node, client, VisibleCalls::of(node, client).find(id)?);
+    crate::resources::flows::check_prompt(node, tenant.as_ref(), name).await?;
+    Ok(tenant)
 }
 
 /// The tenant whose prompts an order plays: the client's, else that of the first leg which has one.

@@ -56,6 +56,8 @@ pub(crate) struct Call {
     recording: Option<&'static str>,
     /// The slots that it holds
     slots: Vec<SlotHeld>,
+    /// caller or callee, while the API has that party on hold
+    on_hold: Option<&'static str>,
 }
 
 /// A place under the limit of a trunk or gateway.
@@ -253,6 +255,17 @@ fn recording(call: LiveCall<'_>, view: Option<&TenantView>) -> Option<&'static s
     })
 }
 
+/// The party that the API has put on hold. A call that has had an order is in the main group.
+fn on_hold(call: LiveCall<'_>) -> Option<&'static str> {
+    let LiveCall::Full(record) = call else {
+        return None;
+    };
+    Some(match record.services.as_ref()?.hold.as_ref()?.side {
+        call::Side::Ingress => "caller",
+        call::Side::Egress => "callee",
+    })
+}
+
 /// A call as a tenant sees it, or the provider.
 pub(crate) fn call(
     node: &NodeHandle,
@@ -311,6 +324,7 @@ pub(crate) fn call(
         started_at: call.started_at().to_rfc3339(),
         answered_at: call.answered_at().map(|at| at.to_rfc3339()),
         recording: recording(call, view),
+        on_hold: on_hold(call),
         slots: call
             .slots()
             .iter()

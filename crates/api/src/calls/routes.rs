@@ -23,6 +23,9 @@ pub(crate) fn routes() -> Vec<Route> {
                 "transfers a call to a number, or joins it with another call",
             )
             .takes_idempotency_key(),
+        Route::post("/v1/calls/{id}/hold", Own(Operate), control::hold)
+            .named("hold", "puts a party on hold, or ends that")
+            .takes_idempotency_key(),
         Route::post("/v1/calls/{id}/play", Own(Operate), control::play)
             .named("play", "plays a prompt in a call")
             .takes_idempotency_key(),

@@ -42,6 +42,10 @@ pub enum Action {
     TransferFor(Party, Order),
     /// Join the caller of a flow or a bot to this call. Since version 17.
     Join(CallId),
+    /// Put a side on hold, with this prompt of this tenant as music. Since version 17, as is the next.
+    Hold(Side, Option<(String, Option<Name>)>),
+    /// End the hold.
+    StopHold,
 }
 
 impl Action {
@@ -52,6 +56,8 @@ impl Action {
             | Action::TransferFor(..)
             | Action::Connect(_)
             | Action::Join(_) => "transfer",
+            Action::Hold(..) => "hold",
+            Action::StopHold => "stop-hold",
             Action::Play(..) => "play",
             Action::Digits(..) => "digits",
             Action::Record(..) => "record",
@@ -90,6 +96,10 @@ pub(crate) enum OrderError {
     DirectMedia,
     #[error("a flow is playing to the caller")]
     FlowIsPlaying,
+    #[error("a party is on hold; end the hold first")]
+    OnHold,
+    #[error("the other party's tenant has put the call on hold")]
+    HoldOfOtherTenant,
     #[error("that leg has no audio in PCMA, PCMU, G.722 or Opus")]
     NoAudio,
     #[error("the call's codec can't be decoded; limit media.codecs to PCMA, PCMU, G722 and opus")]

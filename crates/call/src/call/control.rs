@@ -186,10 +186,7 @@ impl Call {
             Action::Join(other) => self.join_by_order(*other),
             Action::Connect(spec) => self.connect_by_order(order, spec),
             _ => {
-                let is_in_menu = self
-                    .application
-                    .as_ref()
-                    .is_some_and(|application| !application.has_bot());
+                let is_in_menu = self.is_in_menu();
                 self.begin_services().execute(order, is_in_menu)
             }
         };

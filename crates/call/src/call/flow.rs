@@ -136,12 +136,16 @@ impl Call {
         self.dialogs.relay_answered(&mut self.cx, &mut self.media);
     }
 
+    /// Whether a flow has the caller, and with it the relay's player. A bot leaves that to the API.
+    pub(super) fn is_in_menu(&self) -> bool {
+        self.application
+            .as_ref()
+            .is_some_and(|application| !application.has_bot())
+    }
+
     /// A playback has finished.
     pub(super) fn played(&mut self, number: u32, was_found: bool) {
-        let is_in_menu = self
-            .application
-            .as_ref()
-            .is_some_and(|application| !application.has_bot());
+        let is_in_menu = self.is_in_menu();
         if let Some(mut serving) = self.serving() {
             serving.played(number, was_found, is_in_menu);
         }

@@ -24,6 +24,10 @@ impl Call {
         }
         self.follow_join();
         self.inherit_pause_of_new_leg();
+        let is_in_menu = self.is_in_menu();
+        if let Some(mut serving) = self.serving() {
+            serving.follow_hold(is_in_menu);
+        }
         while let Some(mut serving) = self.serving()
             && let Some(hangup) = serving.drive()
         {

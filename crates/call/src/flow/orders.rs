@@ -99,7 +99,9 @@ impl Runner<'_> {
     /// The leg to another call has taken the application's place.
     pub fn leave(&mut self) {
         self.leave_bot();
-        self.app.stop_playback(self.cx);
+        if !self.media.is_held_by_order() {
+            self.app.stop_playback(self.cx);
+        }
         self.cx.timers().clear(CallTimer::Digits);
         self.cx.note_flow_owner(self.app.party());
     }

@@ -81,6 +81,8 @@ pub(crate) struct Media {
     latches: Option<Box<Sides<Latch>>>,
     /// Whether `media.timeout` may end the call: not an emergency call, whose caller may be unable to speak.
     may_time_out: bool,
+    /// Whether the API holds a party, which its SDP does not show.
+    is_held_by_order: bool,
     /// Present while `media.timeout` runs.
     inactivity: Option<Box<Inactivity>>,
 }
@@ -236,6 +238,14 @@ impl Media {
 
     pub fn has_written_sdp(&self, side: Side) -> bool {
         *self.has_written.of(side)
+    }
+
+    pub const fn is_held_by_order(&self) -> bool {
+        self.is_held_by_order
+    }
+
+    pub const fn set_held_by_order(&mut self, is_held: bool) {
+        self.is_held_by_order = is_held;
     }
 
     pub const fn is_resumed(&self) -> bool {

@@ -67,7 +67,7 @@ impl Media {
 
     /// A check is due. `is_suspended`: the peers may not know where to send yet.
     pub fn check_timeout(&mut self, cx: &mut CallContext, is_suspended: bool) {
-        if is_suspended {
+        if is_suspended || self.is_held_by_order {
             self.interrupt_timeout(cx, cx.now())
         } else {
             cx.relay(RelayChange::LastPacket)

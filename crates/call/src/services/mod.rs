@@ -3,6 +3,7 @@
 //! All of it is in one record. A change is committed before a recorder is sent anything that depends on it, so a successor
 //! continues the same dialogs and files.
 
+mod hold;
 mod indication;
 mod metadata;
 mod offer;
@@ -70,6 +71,7 @@ impl Services {
             orders: Vec::new(),
             events: Vec::new(),
             playing: None,
+            hold: None,
             session_id: None,
             user_to_user: None,
             paused_for: Vec::new(),
@@ -95,6 +97,9 @@ impl Services {
         if planted("pause-forgotten") {
             record.is_paused = false;
             record.paused_for.clear();
+        }
+        if planted("hold-forgotten") {
+            record.hold = None;
         }
         if planted("recording-not-continued") {
             record.files.clear();
@@ -463,9 +468,11 @@ impl Serving<'_> {
             || record.is_recording()
             || !record.listeners.is_empty()
             || record.playing.is_some()
+            || record.hold.is_some()
         {
             self.prepare();
         }
+        self.relay_hold();
         for file in &record.files {
             self.attach_file(file);
         }

@@ -54,7 +54,12 @@ impl Serving<'_> {
         self.prepare();
         let tenant = order.tenant.as_ref();
         match &order.action {
-            Action::Play(..) if is_in_menu => return Err(OrderError::FlowIsPlaying),
+            Action::Play(..) | Action::Hold(..) if is_in_menu => {
+                return Err(OrderError::FlowIsPlaying);
+            }
+            Action::Hold(side, music) => return self.hold(*side, music.clone(), tenant),
+            Action::StopHold => return self.stop_hold(tenant),
+            Action::Play(..) if self.state.record.hold.is_some() => return Err(OrderError::OnHold),
             Action::Play(to, name) => return self.begin_prompt(*to, name, tenant),
             Action::Digits(to, _)
                 if !self.takes_info(*to) && !playback::is_possible(self.media, *to) =>

@@ -394,7 +394,7 @@ impl Transferring<'_> {
     /// Plays the ringing tone of the transfer with this number to a side; `None` stops it.
     fn ringback(&mut self, side: Side, number: Option<u16>) {
         // The relay has one player, whose present audio must go on if the transfer fails.
-        if self.dialogs.legs().has_application() {
+        if self.dialogs.legs().has_application() || self.media.is_held_by_order() {
             return;
         }
         if playback::codec(self.media, side).is_some_and(|codec| codec.law().is_none())

@@ -302,6 +302,7 @@ pub static PLANTS: &[Plant] = &[
     plant("file-written-without-consent", "a node writes a file while another has audio of it", "I-68")
         .by_test("the_file_of_a_call_that_ends_at_its_takeover_waits_for_the_copy"),
     plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),
+    plant("hold-forgotten", "a successor connects a party that the API holds", "I-66").within(CONVERSATIONS),
     plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
     plant("queue-tries-once", "a queue does not call a busy target again", "I-70").within(CONVERSATIONS),
     plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70")

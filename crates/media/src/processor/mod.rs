@@ -82,6 +82,8 @@ pub(crate) struct Processor {
     listener: Option<RelaySide>,
     /// Whether the player sends music or the ringing tone. No step takes digits from a caller who waits.
     is_waiting: bool,
+    /// Whether the listener is on hold, so that no peer's or bot's audio goes anywhere.
+    is_hold: bool,
     attachments: Attachments,
     /// Whatever changes the processor calls [`Processor::catch_up`] first.
     deferred: Deferred,
@@ -109,6 +111,7 @@ impl Processor {
             peers: [peer(), peer()],
             listener: None,
             is_waiting: false,
+            is_hold: false,
             attachments: Attachments::default(),
             deferred: Deferred::default(),
             packets: VecDeque::new(),
@@ -199,7 +202,9 @@ impl Processor {
     }
 
     fn plays_to(&self, side: RelaySide) -> bool {
-        self.listener == Some(side) || (side == RelaySide::Ingress && self.attachments.has_bot())
+        self.is_hold
+            || self.listener == Some(side)
+            || (side == RelaySide::Ingress && self.attachments.has_bot())
     }
 
     pub fn set_listener(&mut self, listener: Option<RelaySide>) {
@@ -212,6 +217,11 @@ impl Processor {
         }
         self.listener = listener;
         self.is_waiting = false;
+    }
+
+    pub fn set_hold(&mut self, is_hold: bool) {
+        self.catch_up();
+        self.is_hold = is_hold;
     }
 
     /// Takes a decrypted packet of a peer.
@@ -303,7 +313,9 @@ impl Processor {
     fn process_rtp(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
         let is_carried = self.carries(side);
         let feeds_attachments = !self.plays_to(side.other());
-        let takes_tones = self.plays_to(side) && !(self.is_waiting && self.listener == Some(side));
+        let is_hold = self.is_hold;
+        let takes_tones =
+            !is_hold && self.plays_to(side) && !(self.is_waiting && self.listener == Some(side));
         let Processor {
             audio,
             peers: [ingress, egress],
@@ -374,7 +386,7 @@ impl Processor {
         if key.is_new && *listener == Some(side) {
             events.push_back((side, Event::Digit(key.key)));
         }
-        if key.is_new && side == RelaySide::Ingress {
+        if key.is_new && side == RelaySide::Ingress && !is_hold {
             attachments.digit(key.key);
         }
     }
@@ -396,6 +408,10 @@ impl Processor {
         if let Some(side) = self.listener {
             let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
             self.play_samples(now, side, &samples, frame);
+            if self.is_hold {
+                // A peer that gets no RTP may end the call.
+                self.play_samples(now, side.other(), &[0; FRAME], None);
+            }
         }
     }
 
@@ -426,7 +442,7 @@ impl Processor {
         is_from_peer: bool,
     ) {
         self.catch_up();
-        if is_from_peer && to == RelaySide::Egress {
+        if is_from_peer && to == RelaySide::Egress && !self.is_hold {
             self.attachments.digit(key);
         }
         let is_sent = !is_from_peer || self.carries(to.other());
@@ -465,11 +481,14 @@ impl Processor {
         }
         while self.next_tick <= now {
             self.next_tick += TICK;
-            let plays_to_caller = self.listener == Some(RelaySide::Ingress);
+            // A bot's audio waits for a prompt. During a hold it is discarded, so that its marks and its end are reported.
+            let plays_to_caller = self.listener == Some(RelaySide::Ingress) && !self.is_hold;
             let bot_audio = self
                 .attachments
                 .tick(now, plays_to_caller, &mut self.packets);
-            if let Some(samples) = bot_audio {
+            if let Some(samples) = bot_audio
+                && !self.is_hold
+            {
                 self.play_samples(now, RelaySide::Ingress, &samples, None);
             }
             for side in SIDES {

@@ -53,6 +53,7 @@ impl Caller {
             number: self.playbacks,
             to: RelaySide::Ingress,
             law: Law::A,
+            is_hold: false,
             events: None,
             relaxed: false,
             ssrc: 5,

@@ -6,7 +6,7 @@ use env::{Attachment, AttachmentOutput, Audio, BotCommand, RelaySide};
 use machine::Instant;
 
 use super::{EGRESS, INGRESS, PLAYER, PROCESSOR, RelaySession, endpoint_of};
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, Player};
 use crate::packet::{Component, Packet, read_rtp};
 use crate::processor::{Processor, lead_in};
 use crate::translation::Translation;
@@ -84,9 +84,10 @@ impl RelaySession {
     /// Links the player, and pauses the links whose destination gets something else.
     pub(super) fn relink(&mut self, now: Instant) {
         let listener = self.playback_side();
-        // The player generates G.711, so any other codec needs the processor.
+        let is_hold = self.router.player(PLAYER).is_some_and(Player::is_hold);
+        // The player generates G.711 for one side, so any other codec and a hold need the processor.
         let codec = listener.and_then(|side| Some(self.audio.as_ref()?.of(side)?.codec));
-        if codec.is_some_and(|codec| codec.law().is_none()) {
+        if is_hold || codec.is_some_and(|codec| codec.law().is_none()) {
             self.ensure_processor(now);
         }
         if let Some(player) = self.router.player_mut(PLAYER) {
@@ -99,6 +100,7 @@ impl RelaySession {
         ) {
             (Some(processor), _) => {
                 processor.set_listener(listener);
+                processor.set_hold(is_hold);
                 self.router.link(PLAYER, PROCESSOR);
                 self.update_link_pauses();
             }
