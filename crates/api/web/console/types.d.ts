@@ -75,7 +75,7 @@ declare namespace Api {
   }
   interface Call {
     id: string; from: string; to: string; trunk: Maybe<string>; gateway: Maybe<string>; direction: string; state: string;
-    node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">;
+    node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">; on_hold: Maybe<"caller" | "callee">;
   }
   interface QueueSums {
     offered: number; answered: number; abandoned: number; overflowed: number; ended: number; service_level: number;

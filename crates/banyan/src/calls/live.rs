@@ -1,4 +1,4 @@
-//! `calls`, `call show`, `call hangup`: the live calls.
+//! `calls` and `call`: the live calls.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -49,6 +49,28 @@ pub enum CallCommand {
         /// The leg that leaves [default: the callee if it is a trunk, else the caller]
         #[arg(long, value_parser = ["caller", "callee"])]
         leg: Option<String>,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Put one party of a call on hold
+    #[command(after_help = "Example:\n  banyan call hold 0000010000000001 --music waiting.wav")]
+    Hold {
+        /// The call's id
+        id: String,
+        /// The prompt that is repeated meanwhile [default: the ringing tone]
+        #[arg(long)]
+        music: Option<String>,
+        /// The party that waits [default: the caller]
+        #[arg(long, value_parser = ["caller", "callee"])]
+        leg: Option<String>,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// End the hold of a call
+    #[command(after_help = "Example:\n  banyan call resume 0000010000000001")]
+    Resume {
+        /// The call's id
+        id: String,
         #[command(flatten)]
         report: Report,
     },
@@ -110,18 +132,43 @@ pub fn call(client: &Client, command: &CallCommand) -> Result {
             leg,
             report,
         } => {
-            let body = json!({ "to": to, "call": call, "leg": leg }).to_string();
-            client.post(
-                &format!("/v1/calls/{}/transfer", escape(id)),
-                "application/json",
-                body.as_bytes(),
-            )?;
+            let body = json!({ "to": to, "call": call, "leg": leg });
+            order(client, id, "transfer", &body)?;
             let text =
                 format!("call {id} is being transferred; `banyan trace {id}` shows the result");
             report.print(&text, &json!({"id": id, "state": "transferring"}));
             Ok(())
         }
+        CallCommand::Hold {
+            id,
+            music,
+            leg,
+            report,
+        } => {
+            let body = json!({ "action": "start", "music": music, "leg": leg });
+            order(client, id, "hold", &body)?;
+            let text = format!("call {id} is on hold; `banyan call resume {id}` ends that");
+            report.print(&text, &json!({"id": id, "state": "on-hold"}));
+            Ok(())
+        }
+        CallCommand::Resume { id, report } => {
+            order(client, id, "hold", &json!({ "action": "stop" }))?;
+            report.print(
+                &format!("call {id} is resumed"),
+                &json!({"id": id, "state": "answered"}),
+            );
+            Ok(())
+        }
     }
+}
+
+fn order(client: &Client, id: &str, route: &str, body: &Value) -> Result {
+    client.post(
+        &format!("/v1/calls/{}/{route}", escape(id)),
+        "application/json",
+        body.to_string().as_bytes(),
+    )?;
+    Ok(())
 }
 
 fn unknown_call(id: &str) -> Failure {

@@ -54,7 +54,7 @@ function inProgress(call) {
 }
 
 /** @param {Api.Call} call */
-function mediaButtons({ id, from, to, recording }) {
+function mediaButtons({ id, from, to, recording, on_hold }) {
   /** @type {(label: string, address: string, done: string, fixed: object, inputs?: import("../parts/input.js").Input[]) => HTMLElement} */
   const order = (label, address, done, fixed, inputs) =>
     action(label, () => ({
@@ -62,15 +62,20 @@ function mediaButtons({ id, from, to, recording }) {
       text: el("p", {}, `The call from ${from || "anonymous"} to ${to}.`),
       inputs,
       done,
-      submit: (values) => send("POST", path`calls/${id}/${address}`, { body: { ...fixed, ...values } }),
+      submit: (values) => send("POST", path`calls/${id}/${address}`, { body: { ...fixed, ...Object.fromEntries(Object.entries(values).filter(([, value]) => value !== "")) } }),
     }));
   /** @type {import("../parts/input.js").Input} */
   const leg = { key: "leg", label: "To whom", choices: [["caller", "The caller"], ["callee", "The callee"]] };
   return [
+    !on_hold && order("Hold", "hold", "The party is on hold.", { action: "start" }, [
+      { ...leg, label: "Who waits" },
+      { key: "music", label: "Music", placeholder: "waiting.wav", help: "A prompt. Without one, the ringing tone is played." },
+    ]),
+    on_hold && order(`Take the ${on_hold} off hold`, "hold", "The hold has ended.", { action: "stop" }),
     !recording && order("Start recording", "recording", "The recording is starting.", { action: "start" }),
     recording === "on" && order("Pause recording", "recording", "The recording is pausing.", { action: "pause" }),
     recording === "paused" && order("Resume recording", "recording", "The recording is resuming.", { action: "resume" }),
-    order("Play a prompt", "play", "The prompt is starting.", {}, [{ key: "prompt", label: "Prompt", required: true, placeholder: "welcome.wav" }, leg]),
+    !on_hold && order("Play a prompt", "play", "The prompt is starting.", {}, [{ key: "prompt", label: "Prompt", required: true, placeholder: "welcome.wav" }, leg]),
     order("Send digits", "digits", "The digits are being sent.", {}, [{ key: "digits", label: "Digits", required: true, placeholder: "12#" }, { ...leg, value: "callee" }]),
     order("Start a stream", "stream", "The stream is starting.", { action: "start" }, [
       { key: "url", label: "WebSocket URL", required: true, placeholder: "wss://HOST/PATH", help: "It gets the call's audio." },
