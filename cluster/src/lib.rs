@@ -41,6 +41,7 @@ pub use model::connections::{Connection, ConnectionUpdate};
 pub use model::health::{Down, ProbeAssignment, Turn, Turned};
 pub use model::home::{FloatingHome, HomeKind};
 pub use model::join_token::{JoinClaim, JoinOrder, JoinToken};
+pub use model::member::{Activity, MemberStatus, Presence, SetPresence};
 pub use model::outbound_registration::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };

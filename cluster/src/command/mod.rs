@@ -184,6 +184,8 @@ pub enum Command {
     EvictWith(Eviction),
     /// The proposer has begun to receive at a home that it took over. Since version 17.
     Opened(HomeOpened),
+    /// Logs a member in or out, or pauses it. Since version 17.
+    Presence(crate::SetPresence),
 }
 
 impl Command {
@@ -210,6 +212,7 @@ impl Command {
             | Command::Calendar(_)
             | Command::Exhausted(_)
             | Command::Unbind(..)
+            | Command::Presence(_)
             | Command::Blocklist(_)
             | Command::Stage(_)
             | Command::DeletePrompt(_)

@@ -49,6 +49,8 @@ pub enum TenantCommand {
     Blocklist(Box<ListChange>),
     /// See [`Command::DeletePrompt`].
     DeletePrompt(PromptKey),
+    /// See [`Command::Presence`].
+    Presence(crate::SetPresence),
 }
 
 impl From<TenantCommand> for Command {
@@ -68,6 +70,7 @@ impl From<TenantCommand> for Command {
             TenantCommand::User(order) => Command::User(order),
             TenantCommand::Blocklist(change) => Command::Blocklist(change),
             TenantCommand::DeletePrompt(key) => Command::DeletePrompt(key),
+            TenantCommand::Presence(change) => Command::Presence(change),
         }
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod connections;
 pub(crate) mod health;
 pub(crate) mod home;
 pub(crate) mod join_token;
+pub(crate) mod member;
 pub(crate) mod outbound_registration;
 pub(crate) mod prompt;
 pub(crate) mod quality;

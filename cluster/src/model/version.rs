@@ -245,6 +245,7 @@ impl Version {
         match kind {
             Kind::Sink | Kind::Route => self.0 >= SECOND,
             Kind::Schedule => self.0 >= THIRD,
+            Kind::Group | Kind::Member => self.0 >= SIXTH,
             _ => true,
         }
     }

@@ -49,6 +49,7 @@ impl Decider {
     }
 
     /// A summary has one callee, and no payer but the caller. So all targets must be of the flow's own trunk.
+    /// A member's calls are all in the main group.
     fn of_attempt(record: &CallRecord, attempt: &Attempt) -> Decider {
         let own_trunk = record
             .attempts
@@ -66,6 +67,7 @@ impl Decider {
             if target.party.trunk() != own_trunk
                 || target.forwarded.is_some()
                 || target.redirected.is_some()
+                || target.needs_member()
             {
                 return Decider::Main;
             }

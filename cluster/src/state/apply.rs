@@ -10,6 +10,7 @@ use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 use super::billing::JournalWriter;
 use super::consistency::debug_assert_call;
 use super::digest::{self, Mixer};
+use super::members::MemberWriter;
 use super::numbering::Continuation;
 use super::quality::Counter;
 use super::shards::{Ledger, Quotas};
@@ -47,6 +48,7 @@ impl State {
         self.balances.set_matching(self.version().matching());
         self.invites.forget(self.time);
         self.proofs.forget(self.time);
+        MemberWriter::of(self).end_rests();
         if self.bindings.forget(self.time) {
             self.prune_health();
         }
@@ -94,6 +96,7 @@ impl State {
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
+            Command::Presence(change) => outcome(MemberWriter::of(self).set_presence(change)),
             Command::Evict {
                 node,
                 incarnation,
@@ -605,6 +608,7 @@ impl State {
             self.slots.follow(before, &self.resources);
             self.calls.queues_mut().follow(before, &self.resources);
             Succession { state: self }.follow(before, &trunks);
+            MemberWriter::of(self).follow(before);
             self.outbound_registrations.follow(before, &self.resources);
             self.prune_health();
             self.qualities.follow(before, &self.resources);

@@ -26,6 +26,7 @@ mod homes;
 mod invites;
 mod join_tokens;
 mod live;
+mod members;
 mod nodes;
 mod nonce_uses;
 mod numbering;
@@ -118,6 +119,7 @@ pub struct State {
     closing: ClosingCalls,
     shards: Shards,
     slots: slots::Slots,
+    members: members::Members,
     windows: windows::AllWindows,
     emergency_callers: emergency_callers::EmergencyCallers,
     connections: connections::Connections,
@@ -253,7 +255,12 @@ impl State {
 
     /// The idle time after which a tick is proposed. After a power cut, calls are billed up to the last command.
     pub(crate) fn idle_max(&self) -> std::time::Duration {
-        std::time::Duration::from_secs(if self.call_counts().all() > 0 { 2 } else { 10 })
+        let usual =
+            std::time::Duration::from_secs(if self.call_counts().all() > 0 { 2 } else { 10 });
+        // Only a batch ends an agent's rest.
+        self.members
+            .next_rest_end()
+            .map_or(usual, |end| usual.min(end.since(self.time)))
     }
 
     /// The version that determines the command semantics and what can be stored.
@@ -368,7 +375,7 @@ impl State {
             .map_or([0; 5], |windows| windows.counts(self.window_time()));
         let paid_legs = match scope {
             Scope::Trunk(name) => self.slots.used(&Scope::PaidLegs(name.clone())) as u32,
-            Scope::Gateway(_) | Scope::PaidLegs(_) => 0,
+            Scope::Gateway(_) | Scope::PaidLegs(_) | Scope::Member(_) | Scope::Group(_) => 0,
         };
         Usage {
             concurrent: self.slots.used(scope) as u32,
@@ -386,7 +393,7 @@ impl State {
         let channels = self
             .slots
             .iter()
-            .filter(|(scope, _)| !matches!(scope, Scope::PaidLegs(_)));
+            .filter(|(scope, _)| matches!(scope, Scope::Trunk(_) | Scope::Gateway(_)));
         channels.map(|(scope, held)| (scope, held.len()))
     }
 
@@ -431,7 +438,14 @@ impl State {
             return queues.callers();
         }
         let due = queues.due(|scope| self.slots.free(scope, &self.resources));
-        tenant_limit::turns(self, due)
+        let mut turns = tenant_limit::turns(self, due);
+        turns.extend(members::Allotment::turns(self));
+        turns
+    }
+
+    /// What a member does; `None` if there is no such member.
+    pub fn member_status(&self, name: &Name) -> Option<crate::MemberStatus> {
+        members::status(self, name)
     }
 
     /// Whether the next free channel of a limit goes to a caller in a queue.
@@ -629,6 +643,7 @@ impl State {
             self.calls.digest(),
             self.closing.digest(),
             self.slots.digest(),
+            self.members.digest(),
             self.emergency_callers.digest(),
             self.connections.digest(),
             self.calendar.digest(),

@@ -22,6 +22,7 @@ pub(super) struct Queues {
     /// The number of callers in each queue that has any.
     lengths: OrdMap<QueueKey, u32>,
     /// The limits of `by_scope` that were not full when they were last checked. A poll for turns reads no full limit.
+    /// Groups and members are never among them: an allotment gives their callers turns.
     open: OrdSet<Scope>,
     /// The limits whose callers, channels or settings have changed since.
     unchecked: BTreeSet<Scope>,
@@ -33,7 +34,9 @@ impl Queues {
         let key = caller.queue.key(call.queue_name());
         *self.lengths.entry(key).or_default() += 1;
         for scope in caller.scopes {
-            self.unchecked.insert(scope.clone());
+            if !scope.is_of_members() {
+                self.unchecked.insert(scope.clone());
+            }
             self.by_scope
                 .entry(scope)
                 .or_default()
@@ -82,7 +85,7 @@ impl Queues {
     }
 
     fn recheck(&mut self, scope: &Scope) {
-        if self.by_scope.contains_key(scope) {
+        if self.by_scope.contains_key(scope) && !scope.is_of_members() {
             self.unchecked.insert(scope.clone());
         }
     }
@@ -129,18 +132,35 @@ impl Queues {
         if planted("queue-in-any-order") {
             return 0;
         }
-        let Some(callers) = self.by_scope.get(scope) else {
+        if !self.by_scope.contains_key(scope) || scope.is_of_members() {
             return 0;
-        };
+        }
         let limit = resources.concurrent(scope).unwrap_or(0) as usize;
-        let before = callers.range((
+        self.waiting(scope, rank).take(limit).count() as u32
+    }
+
+    /// The callers before a rank, or all, that wait for a limit and have no target yet.
+    pub(super) fn waiting(
+        &self,
+        scope: &Scope,
+        before: Option<Rank>,
+    ) -> impl Iterator<Item = Rank> {
+        let ranks = (
             Bound::Unbounded,
-            rank.map_or(Bound::Unbounded, Bound::Excluded),
-        ));
-        before
+            before.map_or(Bound::Unbounded, Bound::Excluded),
+        );
+        let callers = self.by_scope.get(scope).into_iter();
+        callers
+            .flat_map(move |callers| callers.range(ranks))
             .filter(|(_, has_channel)| !**has_channel)
-            .take(limit)
-            .count() as u32
+            .map(|(rank, _)| *rank)
+    }
+
+    /// The members and groups that callers wait for.
+    pub(super) fn awaited_members(&self) -> impl Iterator<Item = &Scope> {
+        let from = self.by_scope.range(Scope::Member(Name::least())..);
+        from.map(|(scope, _)| scope)
+            .take_while(|scope| scope.is_of_members())
     }
 
     /// Whether a caller waits for a channel of a limit.
@@ -159,6 +179,7 @@ impl Queues {
                 || self
                     .by_scope
                     .keys()
+                    .filter(|scope| !scope.is_of_members())
                     .all(|scope| limits.contains(scope) || free(scope) == Some(0)),
             "only full limits are skipped"
         );

@@ -16,6 +16,8 @@ use super::tenant_channels::TenantChannels;
 pub(super) struct Slots {
     by_scope: BTreeMap<Scope, OrdSet<(CallId, Side)>>,
     tenants: TenantChannels,
+    /// The calls that hold a member's slot. A call has at most one.
+    with_member: OrdSet<CallId>,
     /// The sum of the digests of all slots.
     digest: u64,
 }
@@ -76,6 +78,9 @@ impl Slots {
                     .insert((call, slot.side)),
             };
             assert!(before.is_none(), "{call} takes a slot that it holds");
+            if slot.member().is_some() {
+                self.with_member.insert(call);
+            }
             self.tenants.take(&slot.scope);
             self.digest = self.digest.wrapping_add(digest(call, slot));
         }
@@ -89,6 +94,9 @@ impl Slots {
                 .get_mut(&slot.scope)
                 .is_some_and(|all| all.remove(&(call, slot.side)).is_some());
             assert!(held, "{call} gives back a slot that it does not hold");
+            if slot.member().is_some() {
+                self.with_member.remove(&call);
+            }
             self.tenants.release(&slot.scope);
             if self.used(&slot.scope) == 0 {
                 self.by_scope.remove(&slot.scope);
@@ -116,6 +124,11 @@ impl Slots {
             .map(|(call, _)| *call)
     }
 
+    /// Whether a call holds a member's slot.
+    pub(super) fn has_member(&self, call: CallId) -> bool {
+        self.with_member.contains(&call)
+    }
+
     /// Whether a call holds a slot.
     pub(super) fn is_held(&self, call: CallId, slot: &Slot) -> bool {
         self.by_scope
@@ -136,6 +149,7 @@ fn digest(call: CallId, slot: &Slot) -> u64 {
         Scope::Gateway(_) => 0,
         Scope::Trunk(_) => 1,
         Scope::PaidLegs(_) => 4,
+        Scope::Member(_) | Scope::Group(_) => 5,
     };
     mixer.number(u64::from(slot.side == Side::Egress) << 1 | kind);
     mixer.bytes(slot.scope.name().as_bytes());

@@ -127,6 +127,7 @@ enum Section {
         Box<super::QueueInterval>,
         Box<super::queue_history::Row>,
     ),
+    Member(super::members::MemberPart),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -177,6 +178,7 @@ impl SectionReader {
             }
             Section::Call(record) => state.take_call(record).ok_or(damaged)?,
             Section::Takeover(part) => state.takeovers.put(part),
+            Section::Member(part) => state.members.put(part),
             Section::Closing(row) => state.closing.insert(row),
             Section::Cdr(number, cdr) => state.cdrs.restore(number, cdr),
             Section::OldCall(record) => {
@@ -265,6 +267,7 @@ impl SectionReader {
         resources.former_tenants = self.former_tenants;
         state.slots.follow(&trunk::Resources::default(), &resources);
         state.resources = Arc::new(resources);
+        state.members.index_all(&state.resources, &state.slots);
         let window_time = state.window_time();
         state.balances.spending_mut().set_time(window_time);
         state.balances.set_matching(state.version().matching());
@@ -421,6 +424,7 @@ impl State {
             .chain(calendar.map(Box::new).map(Section::Calendar))
             .chain(skipped.map(|(sequence, skipped)| Section::Skipped(sequence, skipped)))
             .chain(take(&mut self.closing).into_rows().map(Section::Closing))
+            .chain(take(&mut self.members).into_parts().map(Section::Member))
             .chain(
                 take(&mut self.takeovers)
                     .into_parts()
@@ -439,9 +443,7 @@ impl State {
             .into_rows()
             .map(|(scope, windows)| match scope {
                 Scope::Gateway(name) => Section::GatewayWindows(name, Box::new(windows)),
-                Scope::Trunk(name) | Scope::PaidLegs(name) => {
-                    Section::Windows(name, Box::new(windows))
-                }
+                trunk => Section::Windows(trunk.name().clone(), Box::new(windows)),
             });
         let bindings = self
             .bindings
@@ -551,6 +553,7 @@ impl State {
             && slots.tenants() == self.slots.tenants()
             && self.slots().count() == held
             && self.calls.is_consistent()
+            && self.members.is_consistent(&self.resources, &self.slots)
             && self.closing.is_consistent()
             && self
                 .closing

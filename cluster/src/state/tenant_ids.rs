@@ -31,11 +31,15 @@ pub(super) fn check(state: &State, order: &ForTenants) -> Result<(), Refused> {
     }
 }
 
-/// The `tenant` of the trunk, user or token that a command names without its owner, if that object exists.
+/// The `tenant` of the trunk, member, user or token that a command names without its owner, if that object exists.
 fn owner_of_object<'a>(state: &'a State, command: &TenantCommand) -> Option<&'a Option<Name>> {
     let trunks = &state.resources.trunks;
     match command {
         TenantCommand::Register(register) => Some(&trunks.get(&register.trunk)?.tenant),
+        TenantCommand::Presence(change) => {
+            let member = state.resources.members.get(&change.member)?;
+            Some(&trunks.get(&member.trunk)?.tenant)
+        }
         TenantCommand::Unbind(trunk, ..) => Some(&trunks.get(trunk)?.tenant),
         TenantCommand::DeleteResource(Kind::Trunk, name) => {
             Some(&trunks.get(name.as_str())?.tenant)

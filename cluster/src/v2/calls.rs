@@ -119,7 +119,7 @@ frozen! { CallRecord = record::CallRecord {
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
-} + keys }
+} + keys, member }
 
 frozen_enum! { Phase = record::Phase {
     Ringing { early: Vec<Progress>, cancelled: bool }, Answered { confirm: Box<Confirm>, acked: bool }

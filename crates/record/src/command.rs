@@ -173,6 +173,8 @@ pub enum Outcome {
     Done,
     /// The home's epoch or the call is gone; nothing was applied.
     Stale,
+    /// As `Target`, for a group that has chosen this member. Since version 17.
+    Member(u16, Name),
 }
 
 /// The limit that refused a call or an attempt.

@@ -68,6 +68,9 @@ pub struct Tried {
     /// The caller's inputs to its menus, if it is a flow. Since version 17.
     #[serde(index = 30, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Box<[MenuKey]>>,
+    /// The member that was chosen or called. Since version 17.
+    #[serde(index = 20, skip_serializing_if = "Option::is_none")]
+    pub member: Option<Name>,
 }
 
 impl Tried {
@@ -345,6 +348,9 @@ impl CallRecord {
 
     /// The slots that become free with this state of the IVR: a caller that waits in a queue holds none for a target.
     pub fn slots_released_in(&self, ivr: &IvrState) -> Vec<Slot> {
+        if planted("agent-stays-busy") && self.member().is_some() {
+            return Vec::new();
+        }
         let waits = ivr.queue.is_some() && !ivr.connecting;
         self.slots
             .iter()
@@ -470,6 +476,24 @@ impl CallRecord {
             && (!is_added || target.redirected.is_some() || target.from_former_source.is_some())
     }
 
+    /// The member whose slot it holds.
+    pub fn member(&self) -> Option<&Name> {
+        self.slots.iter().find_map(Slot::member)
+    }
+
+    /// Gives the current target, a group, the slots of the member that it has chosen.
+    pub fn assign_member(&mut self, slots: &[Slot]) {
+        let Some(tried) = self.attempts.last_mut() else {
+            return;
+        };
+        let plan = &mut Arc::make_mut(&mut self.admit).plan;
+        if let Some(group) = plan.targets.get_mut(usize::from(tried.target)) {
+            group.add_slots(slots);
+            tried.member = group.member().cloned();
+        }
+        self.slots = slots_for(plan, tried.target);
+    }
+
     /// Gives up a slot of the current target.
     pub fn give_up(&mut self, slot: &Slot) {
         self.slots.retain(|held| held != slot);
@@ -506,8 +530,9 @@ impl CallRecord {
         let is_of_side =
             |slot: &Slot| (slot.side == trunk::Side::Ingress) == (side == Side::Ingress);
         let is_shared = |slot: &Slot| {
-            let is_channel = !matches!(slot.scope, Scope::PaidLegs(_));
-            is_channel && Some(slot.scope.name()) == remaining && self.slots.iter().all(is_of_side)
+            let is_channel = matches!(slot.scope, Scope::Trunk(_) | Scope::Gateway(_));
+            let mut of_parties = self.slots.iter().filter(|held| held.member().is_none());
+            is_channel && Some(slot.scope.name()) == remaining && of_parties.all(is_of_side)
         };
         let leaves = transfers
             .added(side)
@@ -530,6 +555,7 @@ impl CallRecord {
                 uri: chosen.uri.to_string(),
                 redirected: chosen.redirected.clone(),
                 forwarded: chosen.forwarded.clone(),
+                member: chosen.member().cloned(),
                 started_at: at,
                 ended: None,
                 keys: None,
@@ -650,6 +676,7 @@ impl CallRecord {
                 account: None,
             },
             uri: format!("call:{other}"),
+            member: None,
             started_at: at,
             ended: Some(AttemptEnd { status: 200, at }),
             redirected: None,

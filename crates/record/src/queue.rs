@@ -236,6 +236,8 @@ impl QueueVisits {
     /// Records the target of an attempt; `None` if a limit has refused the attempt.
     pub(crate) fn note_attempt(&mut self, attempt: u16, target: Option<&Target>) {
         let Some(visit) = self.current() else { return };
+        // Nobody rings for the attempt at a group. That at its member follows.
+        let target = target.filter(|target| target.group().is_none());
         let next = target.map(|target| QueueTarget {
             attempt,
             address: match &target.forwarded {

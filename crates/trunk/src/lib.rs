@@ -55,6 +55,7 @@ pub use health::prober;
 pub use health::quality::{Demotion, Evidence, Quality, Samples, Shortfall};
 pub use model::flow::{Choice, Connect, Gather, Mistake, Outline, Queue, Step, is_prompt_name};
 pub use model::former_tenants::{FormerTenantRow, FormerTenants};
+pub use model::group::{Group, Member, Strategy};
 pub use model::index::{Hosts, TlsIdentities, TrunkTargets};
 pub use model::number_filter::NumberFilter;
 pub use model::owners::{ForeignUse, Owners};

@@ -38,6 +38,15 @@ impl Quotas<'_> {
         let Some(shard) = self.state.shards.used_by(node) else {
             return;
         };
+        // No shard admits a call to a member.
+        if admit
+            .plan
+            .targets
+            .first()
+            .is_some_and(trunk::Target::needs_member)
+        {
+            return;
+        }
         let billed = billed(self.state, admit);
         for scope in first_tokens(self.state, admit).keys() {
             let price = billed
@@ -304,6 +313,7 @@ pub(crate) fn may_admit(
         && admit.facts.psap_callback.is_none()
         && tokens.keys().filter_map(|scope| grants.get(scope)).all(|grant| grant.recalled_at.is_none())
         && !admit.key.is_placed()
+        && !target.needs_member()
         && PlacedChannel::passing_to(state, admit).is_none()
         && target.redirected.is_none() && target.forwarded.is_none()
 // A summary can't record that its caller is withheld.
@@ -427,7 +437,7 @@ fn room(state: &State, scope: &Scope) -> u32 {
 const fn trunk_of(scope: &Scope) -> Option<&Name> {
     match scope {
         Scope::Trunk(name) => Some(name),
-        Scope::Gateway(_) | Scope::PaidLegs(_) => None,
+        Scope::Gateway(_) | Scope::PaidLegs(_) | Scope::Member(_) | Scope::Group(_) => None,
     }
 }
 

@@ -82,6 +82,14 @@ impl CallStep<'_> {
         for (at, target) in targets.skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
+            match self.member_slots(admit, at, record) {
+                Ok(slots) => wanted.extend(slots),
+                Err(_) if is_exempt(admit) => {}
+                Err(limited) => {
+                    first_refusal.get_or_insert(limited);
+                    continue;
+                }
+            }
             wanted.retain(|slot| callback_scope.as_ref() != Some(&slot.scope));
             let full = self
                 .state
@@ -137,7 +145,7 @@ impl CallStep<'_> {
 
     /// The trunk whose limits a call may exceed as the callback of an emergency service. The mark can be forged, so only a few
     /// such calls are exempt at once.
-    fn callback_scope(&self, admit: &Admit) -> Option<Scope> {
+    pub(super) fn callback_scope(&self, admit: &Admit) -> Option<Scope> {
         if admit.facts.psap_callback.is_none() || !self.state.version().admits_callbacks() {
             return None;
         }

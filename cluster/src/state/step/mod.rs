@@ -1,6 +1,7 @@
 //! Applies the commands of a call in the main group: its admission, its changes, and its end with the CDR.
 
 mod limits;
+mod members;
 mod recall;
 
 use std::sync::Arc;
@@ -37,12 +38,15 @@ impl CallStep<'_> {
         if !holds {
             return record::Outcome::Stale;
         }
-        match command {
+        let member = self.held_member();
+        let outcome = match command {
             CallCommand::Admit(admit) => self.admit(epoch, admit),
             CallCommand::Refuse(refuse) => self.refuse(refuse),
             CallCommand::Change(change) => self.change(change),
             CallCommand::InShard(_) => record::Outcome::Stale,
-        }
+        };
+        self.follow_member(member, command);
+        outcome
     }
 
     fn admit(&mut self, epoch: Epoch, admit: &Arc<Admit>) -> record::Outcome {
@@ -120,6 +124,7 @@ impl CallStep<'_> {
                 self.state.count_callee(&granted.party);
             }
         }
+        let member_slots = self.granted_member_slots(admit, target, None);
         let passed = PlacedChannel::passing_to(self.state, admit);
         let mut admitted = admit.clone();
         if let Some(passed) = &passed {
@@ -127,7 +132,10 @@ impl CallStep<'_> {
         }
         self.state.invites.decide(&admit.key, self.call, None);
         let at = self.state.time;
-        let record = CallRecord::admitted(self.call, self.home, epoch, admitted, target, at);
+        let mut record = CallRecord::admitted(self.call, self.home, epoch, admitted, target, at);
+        if !member_slots.is_empty() {
+            record.assign_member(&member_slots);
+        }
         self.state.slots.take(self.call, &record.slots);
         self.check_limits(&record, passed.map(|channel| channel.slot.scope));
         self.note_emergency_call(admit);
@@ -137,7 +145,7 @@ impl CallStep<'_> {
         self.state.calls.insert(record);
         let node = self.node;
         self.quotas().grant_quota_for(node, admit);
-        record::Outcome::Target(target)
+        members::granted(target, &member_slots)
     }
 
     /// Whether an unresponsive shard may have admitted this same INVITE for the home's previous holder. The caller now
@@ -200,6 +208,9 @@ impl CallStep<'_> {
                     self.state.balances.release(self.call.forwarded());
                 }
                 self.state.slots.release(self.call, &released);
+                if replacement.side == record::Side::Egress {
+                    self.release_agent();
+                }
                 self.update(change, None);
                 record::Outcome::Done
             }
@@ -324,7 +335,9 @@ impl CallStep<'_> {
             }
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
-        let wanted = record::slots_for(&admit.plan, target);
+        let member_slots = self.granted_member_slots(&admit, target, Some(record));
+        let mut wanted = record::slots_for(&admit.plan, target);
+        wanted.extend_from_slice(&member_slots);
         let mut released: Vec<Slot> = record
             .slots
             .iter()
@@ -340,8 +353,15 @@ impl CallStep<'_> {
         }
         self.state.slots.release(self.call, &released);
         self.state.slots.take(self.call, &taken);
-        self.update(change, Some(target));
-        record::Outcome::Target(target)
+        let now = self.state.time;
+        let updated = self.state.calls.update(self.call, |record| {
+            record.apply(change, Some(target), now);
+            if !member_slots.is_empty() {
+                record.assign_member(&member_slots);
+            }
+        });
+        self.deltas.extend(updated.cloned().map(Delta::Call));
+        members::granted(target, &member_slots)
     }
 
     fn update(&mut self, change: &Change, granted: Option<u16>) {

@@ -26,7 +26,8 @@ impl CallStep<'_> {
                 };
                 let chosen = admit.plan.targets.get(usize::from(target));
                 let forwarders = forwarders(admit, target);
-                let slots = record::slots_for(&admit.plan, target);
+                let mut slots = record::slots_for(&admit.plan, target);
+                slots.extend(self.granted_member_slots(admit, target, None));
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
                 let forwarder_is_short =
                     chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
@@ -65,7 +66,8 @@ impl CallStep<'_> {
             )
             .ok()?;
         let target = admit.plan.targets.get(usize::from(at))?;
-        let wanted = record::slots_for(&admit.plan, at);
+        let mut wanted = record::slots_for(&admit.plan, at);
+        wanted.extend(self.granted_member_slots(&admit, at, Some(&record)));
         let mut tokens = tokens_for(
             wanted.iter().filter(|slot| !record.slots.contains(slot)),
             record.uncounted(target),

@@ -333,7 +333,9 @@ pub(crate) fn call(
                     view.is_none_or(|view| view.has_trunk(call.id(), name))
                 }
                 trunk::Scope::Gateway(name) => is_visible(name),
-                trunk::Scope::PaidLegs(_) => false,
+                trunk::Scope::PaidLegs(_) | trunk::Scope::Member(_) | trunk::Scope::Group(_) => {
+                    false
+                }
             })
             .map(slot)
             .collect(),

@@ -199,6 +199,7 @@ fn busiest(state: &Replicated, client: &Client) -> Vec<Busy> {
     let is_visible = |scope: &Scope| match scope {
         Scope::Trunk(name) | Scope::PaidLegs(name) => client.can_see_trunk(name, state.resources()),
         Scope::Gateway(name) => client.can_see_gateway(name, state.resources()),
+        Scope::Member(_) | Scope::Group(_) => false,
     };
     let used = state.slots_used().map(|(scope, used)| (scope, used as u64));
     let mut rows: Vec<(&Scope, u64)> = used.filter(|(scope, _)| is_visible(scope)).collect();

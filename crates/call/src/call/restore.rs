@@ -402,11 +402,18 @@ impl Call {
         {
             cx.note(CdrEvent::LookupFailed);
         }
-        let Some(next) = record
-            .attempts
-            .last()
-            .and_then(|attempt| dialer.next_target(cx, attempt.target, 503, false))
-        else {
+        // The member that a group has chosen has not been called yet.
+        let is_at_group = record
+            .target()
+            .is_some_and(|target| target.group().is_some());
+        let next = record.attempts.last().and_then(|attempt| {
+            if is_at_group {
+                Some(attempt.target)
+            } else {
+                dialer.next_target(cx, attempt.target, 503, false)
+            }
+        });
+        let Some(next) = next else {
             return self.end_unanswered(
                 FailureResponse::Local(LocalResponse::new(503, NODE_LOST)),
                 HangupBy::System,
@@ -440,14 +447,14 @@ impl Call {
     }
 }
 
-/// Whether the last attempt of a record is still the one that has led to its flow.
+/// Whether the last attempt of a record is still the one that has led to its flow, or one to a member that it has released.
 fn has_no_attempt_since_step(record: &CallRecord) -> bool {
     if planted("refused-step-restarts-flow") {
         return false;
     }
     record
         .target()
-        .is_some_and(|target| target.flow().is_some())
+        .is_some_and(|target| target.flow().is_some() || target.member() != record.member())
         && record
             .ivr
             .as_ref()

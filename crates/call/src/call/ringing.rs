@@ -58,6 +58,10 @@ impl Call {
         };
         let refusal = match outcome {
             Outcome::Target(target) => return self.begin_calling(target),
+            Outcome::Member(target, member) => {
+                dialer.assign_member(target, member);
+                return self.begin_calling(target);
+            }
             Outcome::Limited(limited) => {
                 let refusal = dialer.limited(cx, &limited);
                 cx.report(Event::Refused(refusal.status));
@@ -342,8 +346,11 @@ impl Call {
         };
         self.cx.timers().clear(CallTimer::Uncommitted);
         match outcome {
-            Outcome::Target(target) => {
+            Outcome::Target(target) | Outcome::Member(target, _) => {
                 dialer.granted();
+                if let Outcome::Member(_, member) = outcome {
+                    dialer.assign_member(target, member);
+                }
                 if self.is_cancelled() {
                     self.end_as_cancelled()
                 } else {

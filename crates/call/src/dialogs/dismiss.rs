@@ -203,7 +203,7 @@ impl Dialogs {
         record: &CallRecord,
     ) -> Option<()> {
         let target = record.target()?;
-        if target.flow().is_some() || target.lookup().is_some() || target.stream().is_some() {
+        if target.is_application() {
             // These are reached without an INVITE.
             return None;
         }

@@ -22,6 +22,8 @@ pub(super) struct Wait {
     began: (Instant, Duration),
     /// No target is called before this.
     retry_at: Instant,
+    /// The index in the plan at which the targets of the last turn begin.
+    round: usize,
     /// When the next announcement is due.
     announce_at: Option<Instant>,
     /// Whether the music must be started.
@@ -34,6 +36,7 @@ impl Wait {
             queue: None,
             began: (now, waited),
             retry_at: now,
+            round: 0,
             announce_at: None,
             is_silent: true,
         }
@@ -80,12 +83,29 @@ impl Runner<'_> {
             .wait
             .get_or_insert_with(|| Box::new(Wait::new(now, Duration::ZERO)));
         if wait.queue.is_some() {
-            let retry = queue.retry.max(retry_min(
+            let round = self
+                .app
+                .admit
+                .plan
+                .targets
+                .get(wait.round..)
+                .unwrap_or_default();
+            let shortest = retry_min(
                 self.cx.attempts(),
                 targets.len(),
                 wait.deadline(&queue).since(now),
-            ));
-            wait.retry_at = now + if self.app.was_limited { LIMITED } else { retry };
+            );
+            // A round through a group always ends with the refusal of a further member.
+            let has_called_group = round.iter().any(|target| target.group().is_some());
+            let pause = if has_only_agents(round, self.cx.resources()) {
+                // An agent that has missed the call rests instead, so the next free one need not wait for this caller.
+                shortest
+            } else if self.app.was_limited && !has_called_group {
+                LIMITED
+            } else {
+                queue.retry.max(shortest)
+            };
+            wait.retry_at = now + pause;
             if planted("queue-tries-once") {
                 wait.retry_at = wait.deadline(&queue);
             }
@@ -107,7 +127,7 @@ impl Runner<'_> {
             .get(&state.flow)
             .and_then(|flow| flow.tenant.as_ref())
         {
-            scopes.retain(|scope| tenant_of(scope, resources) == Some(tenant));
+            scopes.retain(|scope| resources.tenant_of_scope(scope) == Some(tenant));
         }
         if scopes.is_empty() {
             scopes.push(Scope::Trunk(state.owner.clone()));
@@ -165,9 +185,17 @@ impl Runner<'_> {
             self.cx.note(CdrEvent::ForwardRefused);
         }
         if targets.is_empty() {
+            // No member may stay reserved for a caller whose targets no longer lead there.
+            let place = self.app.ivr.state.queue.as_ref();
+            if place.is_some_and(|place| place.scopes.iter().any(Scope::is_of_members)) {
+                let queue = self.waiting()?.queue.clone()?;
+                self.wait_in(queue);
+            }
             self.waiting()?.retry_at = now + LIMITED;
             return None;
         }
+        let round = self.app.admit.plan.targets.len();
+        self.waiting()?.round = round;
         self.app.ivr.state.connecting = true;
         self.record(Waiting::Lazy);
         self.dial(targets, connect.ring)
@@ -221,8 +249,14 @@ fn retry_min(attempts: u16, targets: usize, wait_left: Duration) -> Duration {
     wait_left / u32::try_from(rounds_left.max(1)).unwrap_or(u32::MAX)
 }
 
-/// The limit that stands for a target's channels: its trunk's, or else its gateway's.
+/// The limit that stands for a target's channels: its group's, its member's, its trunk's, or else its gateway's.
 fn scope_of(target: &Target) -> Option<Scope> {
+    if let Some(group) = target.group() {
+        return Name::new(group).ok().map(Scope::Group);
+    }
+    if let Some(member) = target.member() {
+        return Some(Scope::Member(member.clone()));
+    }
     target
         .slots
         .iter()
@@ -230,11 +264,16 @@ fn scope_of(target: &Target) -> Option<Scope> {
         .map(|slot| slot.scope.clone())
 }
 
-fn tenant_of<'a>(scope: &Scope, resources: &'a Resources) -> Option<&'a Name> {
-    match scope {
-        Scope::Trunk(name) | Scope::PaidLegs(name) => resources.trunks.get(name)?.tenant.as_ref(),
-        Scope::Gateway(name) => resources.gateways.get(name)?.tenant.as_ref(),
-    }
+/// Whether a round has called agents, and nobody else.
+fn has_only_agents(round: &[Target], resources: &Resources) -> bool {
+    let is_for_agent = |target: &Target| match target.member() {
+        Some(name) => resources
+            .members
+            .get(name)
+            .is_some_and(|member| member.agent),
+        None => target.group().is_some(),
+    };
+    !round.is_empty() && round.iter().all(is_for_agent)
 }
 
 /// The pause after a turn in which no target could be called.

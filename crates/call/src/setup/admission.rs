@@ -522,22 +522,22 @@ fn free_transferor(plan: &mut Plan, transferor: &Party, resources: &Resources, i
             .is_some_and(|flow| flow.has_queue())
     };
     let is_own = |target: &trunk::Target| {
-        target.party.name() == transferor.name() && target.slots.is_empty()
+        target.party.name() == transferor.name()
+            && target.slots.iter().all(|slot| slot.member().is_some())
     };
-    // Nor does a look-up: the targets that it names take their own.
-    let needs_channel = |target: &trunk::Target| !is_queue(target) && target.lookup().is_none();
+    // Nor does a look-up or a group: the targets that it names take their own.
+    let needs_channel = |target: &trunk::Target| {
+        !is_queue(target) && target.lookup().is_none() && target.group().is_none()
+    };
     for target in plan
         .targets
         .iter_mut()
         .filter(|target| is_own(target) && needs_channel(target))
     {
-        target.slots = own
-            .iter()
-            .map(|slot| trunk::Slot {
-                side: trunk::Side::Egress,
-                ..slot.clone()
-            })
-            .collect();
+        target.slots.extend(own.iter().map(|slot| trunk::Slot {
+            side: trunk::Side::Egress,
+            ..slot.clone()
+        }));
     }
     if is_placed && !plan.emergency {
         let channel = trunk::Slot {

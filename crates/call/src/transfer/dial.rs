@@ -68,7 +68,9 @@ impl Destination {
         match self.target.as_ref()?.0.plain() {
             TargetSpec::Sip(target) => target.user.clone(),
             TargetSpec::Trunk { user, .. } => Some(user.clone()),
-            TargetSpec::Flow(name) => Some(name.to_string()),
+            TargetSpec::Flow(name) | TargetSpec::Group(name) | TargetSpec::Member(name) => {
+                Some(name.to_string())
+            }
             TargetSpec::Account(number) => Some(format!("account-{number}")),
             _ => None,
         }

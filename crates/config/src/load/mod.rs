@@ -322,6 +322,14 @@ pub(crate) fn empty_resource(kind: Kind) -> Resource {
             name,
             ..trunk::Schedule::default()
         })),
+        Kind::Group => Resource::Group(trunk::Group {
+            name,
+            ..trunk::Group::default()
+        }),
+        Kind::Member => Resource::Member(Box::new(trunk::Member {
+            name,
+            ..trunk::Member::default()
+        })),
         Kind::Sink => Resource::Sink(Box::new(trunk::Sink {
             name,
             start: Start::First,

@@ -5,8 +5,8 @@ use trunk::settings::{
     Timers, Tls, Transfer,
 };
 use trunk::{
-    Cnam, Emergency, Flow, Gateway, Number, Rate, Region, Route, Settings, Stir, Tariff, Tenant,
-    Trunk,
+    Cnam, Emergency, Flow, Gateway, Group, Member, Number, Rate, Region, Route, Settings, Stir,
+    Tariff, Tenant, Trunk,
 };
 
 use crate::load::profiles;
@@ -27,6 +27,7 @@ impl Consistent for Destinations {}
 impl Consistent for Emergency {}
 impl Consistent for Flow {}
 impl Consistent for Gateway {}
+impl Consistent for Group {}
 impl Consistent for Identity {}
 impl Consistent for Limits {}
 impl Consistent for Probe {}
@@ -55,6 +56,26 @@ impl Consistent for Trunk {
             v.report(
                 key,
                 Diagnostic::new(format!("`{key}` needs a tariff"), "add `tariff`"),
+            );
+        }
+    }
+}
+
+impl Consistent for Member {
+    fn validate(&self, v: &mut impl Visit) {
+        if !self.has_valid_target() {
+            v.report(
+                "target",
+                Diagnostic::new(
+                    "a member can't have this target",
+                    "write `account:N`, `sip:…`, `srv:DOMAIN` or `number:…`",
+                ),
+            );
+        }
+        if self.retry < Member::RETRY_MIN {
+            v.report(
+                "retry",
+                Diagnostic::new("`retry` is too short", "at least 1s"),
             );
         }
     }

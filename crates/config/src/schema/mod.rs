@@ -56,6 +56,8 @@ pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
         Resource::Sink(sink) => crate::schema::sink::visit(sink, v),
         Resource::Route(route) => walk::<Keys, _, _>(route, v),
         Resource::Schedule(schedule) => walk::<Keys, _, _>(&mut **schedule, v),
+        Resource::Group(group) => walk::<Keys, _, _>(group, v),
+        Resource::Member(member) => walk::<Keys, _, _>(&mut **member, v),
     }
 }
 

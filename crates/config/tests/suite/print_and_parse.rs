@@ -155,6 +155,8 @@ fn bases(kind: Kind) -> Vec<Value> {
             json!([{"name": "x", "gateways": ["g"]}, {"name": "x", "gateways": ["g"], "portability": {"enum_domain": "e164.example.net"}}])
         }
         Kind::Schedule => json!([{"name": "x", "time_zone": "UTC"}]),
+        Kind::Group => json!([{"name": "x"}]),
+        Kind::Member => json!([{"name": "x", "trunk": "t"}]),
     };
     serde_json::from_value(all).expect("a list")
 }

@@ -417,6 +417,8 @@ impl<'a> Handover<'a> {
         }
         match target.plain() {
             TargetSpec::Account(_) => false,
+            TargetSpec::Group(name) => owner(Kind::Group, name) != new_owner,
+            TargetSpec::Member(name) => owner(Kind::Member, name) != new_owner,
             TargetSpec::Flow(name) if self.may_be_rename => {
                 owner(Kind::Flow, name).is_some_and(|owner| Some(owner) != new_owner)
             }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::declare::Declared;
+use crate::model::group::{Group, Member};
 use crate::model::resource::{
     Cnam, Emergency, Flow, Gateway, Kind, Number, Region, Resource, Stir, Tariff, Tenant, Trunk,
 };
@@ -31,6 +32,8 @@ impl Kind {
             Kind::Sink => Vec::new(),
             Kind::Route => Route::kept_keys(),
             Kind::Schedule => Schedule::kept_keys(),
+            Kind::Group => Group::kept_keys(),
+            Kind::Member => Member::kept_keys(),
         }
     }
 }
@@ -70,15 +73,18 @@ impl Resource {
             Resource::Sink(_) => {}
             Resource::Route(route) => route.copy_key(key, source!(Route)),
             Resource::Schedule(schedule) => schedule.copy_key(key, source!(Schedule)),
+            Resource::Group(group) => group.copy_key(key, source!(Group)),
+            Resource::Member(member) => member.copy_key(key, source!(Member)),
         }
         self.shrink();
     }
 
-    /// The entries of a trunk's or number's delivery lists.
+    /// The entries of a trunk's or number's delivery lists, or a member's target.
     pub fn delivery_entries(&self) -> impl Iterator<Item = &TargetSpec> {
         let lists: [&[TargetSpec]; 2] = match self {
             Resource::Trunk(trunk) => [&trunk.delivery.targets, &trunk.delivery.failover],
             Resource::Number(number) => [&number.forward, &number.delivery],
+            Resource::Member(member) => [std::slice::from_ref(&member.target), &[]],
             _ => [&[], &[]],
         };
         lists.into_iter().flatten()

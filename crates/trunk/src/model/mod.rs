@@ -2,6 +2,7 @@
 
 pub(crate) mod flow;
 pub(crate) mod former_tenants;
+pub(crate) mod group;
 pub(crate) mod index;
 pub(crate) mod number_filter;
 pub(crate) mod owners;

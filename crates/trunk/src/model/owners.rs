@@ -13,6 +13,8 @@ pub struct Owners<'a> {
     stored: &'a Resources,
     /// The `tenant` of each resource of the set that has this key.
     in_set: BTreeMap<(Kind, Name), Option<Name>>,
+    /// The trunk of each member of the set.
+    member_trunks: BTreeMap<Name, Name>,
 }
 
 /// A use of a tenant's flow by another party, or of another party's resource by such a flow.
@@ -37,13 +39,18 @@ impl<'a> Owners<'a> {
                 tenant_key(resource)?.clone(),
             ))
         };
+        let member_trunk = |resource: &Resource| match resource {
+            Resource::Member(member) => Some((member.name.clone(), member.trunk.clone())),
+            _ => None,
+        };
         Owners {
             stored,
             in_set: set.iter().filter_map(entry).collect(),
+            member_trunks: set.iter().filter_map(member_trunk).collect(),
         }
     }
 
-    /// The tenant of a trunk, gateway, flow or schedule; `None` if it has none, or does not exist.
+    /// The tenant of a trunk, gateway, flow, schedule, group or member; `None` if it has none, or does not exist.
     pub fn of_named(&self, kind: Kind, name: &Name) -> Option<&Name> {
         if let Some(tenant) = self.in_set.get(&(kind, name.clone())) {
             return tenant.as_ref();
@@ -53,19 +60,23 @@ impl<'a> Owners<'a> {
             Kind::Gateway => self.stored.gateways.get(name)?.tenant.as_ref(),
             Kind::Flow => self.stored.flows.get(name)?.tenant.as_ref(),
             Kind::Schedule => self.stored.schedules.get(name)?.tenant.as_ref(),
+            Kind::Group => self.stored.groups.get(name)?.tenant.as_ref(),
+            Kind::Member => self.of_named(Kind::Trunk, self.trunk_of_member(name)?),
             _ => None,
         }
     }
 
-    /// The tenant of a resource. That of a number is its trunk's.
+    /// The tenant of a resource. That of a number or a member is its trunk's.
     pub fn of<'r>(&'r self, resource: &'r Resource) -> Option<&'r Name> {
         match resource {
             Resource::Number(number) => self.of_named(Kind::Trunk, number.trunk.as_ref()?),
+            Resource::Member(member) => self.of_named(Kind::Trunk, &member.trunk),
             other => tenant_key(other)?.as_ref(),
         }
     }
 
     /// Where the set mixes a tenant's flow with the resources of others. Such a flow [serves](Flow::serves) only its tenant.
+    /// So do groups and members.
     pub fn foreign_uses(&self, set: &[Resource]) -> Vec<ForeignUse> {
         let mut found = Vec::new();
         let mut replaced = None;
@@ -78,6 +89,18 @@ impl<'a> Owners<'a> {
                     hint,
                 })
             };
+            for (field, kind, name) in resource.named_members() {
+                if self.has_known_owner(resource)
+                    && self.is_known(kind, &name)
+                    && self.of_named(kind, &name) != self.of(resource)
+                {
+                    add(
+                        field,
+                        format!("{kind} `{name}` does not have the same tenant"),
+                        "give the group and all of its trunks one `tenant`",
+                    );
+                }
+            }
             let Resource::Flow(flow) = resource else {
                 for reference in resource
                     .references()
@@ -135,6 +158,34 @@ impl<'a> Owners<'a> {
         found
     }
 
+    fn trunk_of_member(&self, name: &Name) -> Option<&Name> {
+        let stored = self.stored.members.get(name).map(|member| &member.trunk);
+        self.member_trunks.get(name).or(stored)
+    }
+
+    /// Whether the resource that determines an owner is at hand. A file may be checked without the others.
+    fn is_known(&self, kind: Kind, name: &Name) -> bool {
+        if kind == Kind::Member {
+            return self
+                .trunk_of_member(name)
+                .is_some_and(|trunk| self.is_known(Kind::Trunk, trunk));
+        }
+        self.in_set.contains_key(&(kind, name.clone())) || self.stored.contains(kind, name)
+    }
+
+    /// Whether it is known whose calls a resource takes. A flow without a tenant may take anyone's.
+    fn has_known_owner(&self, resource: &Resource) -> bool {
+        match resource {
+            Resource::Number(number) => number
+                .trunk
+                .as_ref()
+                .is_some_and(|trunk| self.is_known(Kind::Trunk, trunk)),
+            Resource::Member(member) => self.is_known(Kind::Trunk, &member.trunk),
+            Resource::Flow(flow) => flow.tenant.is_some(),
+            _ => true,
+        }
+    }
+
     fn foreign(&self, kind: Kind, name: &Name, user: Option<&Name>) -> Option<String> {
         let owner = self
             .of_named(kind, name)
@@ -173,6 +224,7 @@ fn tenant_key(resource: &Resource) -> Option<&Option<Name>> {
         Resource::Gateway(gateway) => Some(&gateway.tenant),
         Resource::Flow(flow) => Some(&flow.tenant),
         Resource::Schedule(schedule) => Some(&schedule.tenant),
+        Resource::Group(group) => Some(&group.tenant),
         _ => None,
     }
 }

@@ -70,10 +70,12 @@ impl Resource {
                     add_reference(&mut found, Kind::Gateway, Some(name), &["fallout_via"]);
                 }
             }
-            Resource::Emergency(emergency) => add_gateways(&mut found, &emergency.gateways),
+            Resource::Emergency(emergency) => {
+                add_list(&mut found, Kind::Gateway, &emergency.gateways)
+            }
             Resource::Route(route) => {
                 add_reference(&mut found, Kind::Tenant, route.tenant.as_ref(), &["tenant"]);
-                add_gateways(&mut found, &route.gateways);
+                add_list(&mut found, Kind::Gateway, &route.gateways);
                 add_reference(
                     &mut found,
                     Kind::Schedule,
@@ -93,6 +95,13 @@ impl Resource {
                 schedule.tenant.as_ref(),
                 &["tenant"],
             ),
+            Resource::Group(group) => {
+                add_reference(&mut found, Kind::Tenant, group.tenant.as_ref(), &["tenant"]);
+            }
+            Resource::Member(member) => {
+                add_reference(&mut found, Kind::Trunk, Some(&member.trunk), &["trunk"]);
+                add_list(&mut found, Kind::Group, &member.groups);
+            }
             Resource::Region(_)
             | Resource::Tenant(_)
             | Resource::Tariff(_)
@@ -101,6 +110,23 @@ impl Resource {
             | Resource::Sink(_) => {}
         }
         found
+    }
+
+    /// The groups and members that it names, also in the steps of a flow, each with its place.
+    pub(crate) fn named_members(&self) -> Vec<(FieldPath, Kind, Name)> {
+        let is_wanted = |kind: Kind| matches!(kind, Kind::Group | Kind::Member);
+        if let Resource::Flow(flow) = self {
+            let outline = flow.outline();
+            let wanted = outline.names().filter(|(_, kind, _)| is_wanted(*kind));
+            return wanted
+                .map(|(field, kind, name)| (field.clone(), kind, name.clone()))
+                .collect();
+        }
+        self.references()
+            .into_iter()
+            .filter(|named| is_wanted(named.kind))
+            .map(|named| (named.field(), named.kind, named.name))
+            .collect()
     }
 }
 
@@ -119,12 +145,13 @@ fn add_settings(found: &mut Vec<Reference>, settings: &crate::settings::Settings
     );
 }
 
-fn add_gateways(found: &mut Vec<Reference>, gateways: &[Name]) {
-    for (item, name) in gateways.iter().enumerate() {
+/// Adds a list of names whose key is the plural of their kind.
+fn add_list(found: &mut Vec<Reference>, kind: Kind, names: &[Name]) {
+    for (item, name) in names.iter().enumerate() {
         found.push(Reference {
-            kind: Kind::Gateway,
+            kind,
             name: name.clone(),
-            path: vec!["gateways"],
+            path: vec![kind.plural()],
             item: Some(item),
         });
     }
@@ -203,6 +230,8 @@ impl Resources {
             Kind::Sink => self.sinks.contains_key(name),
             Kind::Route => self.routes.contains_key(name),
             Kind::Schedule => self.schedules.contains_key(name),
+            Kind::Group => self.groups.contains_key(name),
+            Kind::Member => self.members.contains_key(name),
         }
     }
 

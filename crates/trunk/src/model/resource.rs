@@ -15,6 +15,7 @@ use crate::model::flow::Step;
 pub use crate::billing::rating::money::{Money, Sum, UnitPrice};
 pub use crate::billing::tariff::{Rate, Tariff};
 use crate::health::quality::Quality;
+use crate::model::group::{Group, Member};
 use crate::model::resources::ResourceRef;
 use crate::model::route::Route;
 use crate::model::schedule::Schedule;
@@ -55,6 +56,10 @@ words! {
         Route = "route",
         /// `[[schedule]]`.
         Schedule = "schedule",
+        /// `[[group]]`.
+        Group = "group",
+        /// `[[member]]`.
+        Member = "member",
     }
 }
 
@@ -75,6 +80,8 @@ impl Kind {
             Kind::Sink => "sinks",
             Kind::Route => "routes",
             Kind::Schedule => "schedules",
+            Kind::Group => "groups",
+            Kind::Member => "members",
         }
     }
 
@@ -122,6 +129,10 @@ pub enum Resource {
     Route(Route),
     /// `[[schedule]]`.
     Schedule(Box<Schedule>),
+    /// `[[group]]`.
+    Group(Group),
+    /// `[[member]]`.
+    Member(Box<Member>),
 }
 
 impl Resource {
@@ -141,6 +152,8 @@ impl Resource {
             Resource::Sink(_) => Kind::Sink,
             Resource::Route(_) => Kind::Route,
             Resource::Schedule(_) => Kind::Schedule,
+            Resource::Group(_) => Kind::Group,
+            Resource::Member(_) => Kind::Member,
         }
     }
 
@@ -179,6 +192,9 @@ impl Resource {
                 .find(|reference| reference.kind == Kind::Schedule)
         {
             return Some(reference.path.join("."));
+        }
+        if version < 17 && !self.named_members().is_empty() {
+            return Some("group: or member:".to_owned());
         }
         if version < 14 && self.has_service_or_queue() {
             return Some("stream:, lookup: or queue".to_owned());
@@ -246,6 +262,8 @@ impl Resource {
             Resource::Stir(stir) => stir.key_newer_than(version),
             Resource::Route(route) => route.key_newer_than(version),
             Resource::Schedule(schedule) => schedule.key_newer_than(version),
+            Resource::Group(group) => group.key_newer_than(version),
+            Resource::Member(member) => member.key_newer_than(version),
             Resource::Sink(sink) => sink.key_newer_than(version),
         }
     }
@@ -300,6 +318,7 @@ impl Resource {
             Resource::Trunk(trunk) => [&trunk.display_name, &trunk.reference],
             Resource::Gateway(gateway) => [&gateway.display_name, &gateway.reference],
             Resource::Number(number) => [&number.display_name, &number.reference],
+            Resource::Member(member) => [&member.display_name, &None],
             _ => [&None; 2],
         };
         std::iter::once(self.name()).chain(more.into_iter().filter_map(Option::as_deref))
@@ -330,6 +349,8 @@ impl Resource {
             Resource::Sink(sink) => &sink.name,
             Resource::Route(route) => &route.name,
             Resource::Schedule(schedule) => &schedule.name,
+            Resource::Group(group) => &group.name,
+            Resource::Member(member) => &member.name,
         }
     }
 }

@@ -248,6 +248,10 @@ pub enum TargetSpec {
     Stream(Box<ServiceUrl>),
     /// `lookup:https://HOST/PATH`: a web service that names the targets.
     Lookup(Box<ServiceUrl>),
+    /// `group:NAME`: the member that a group chooses. Since version 17, as is the next.
+    Group(Name),
+    /// `member:NAME`: one PBX or agent.
+    Member(Name),
 }
 
 impl TargetSpec {
@@ -317,6 +321,8 @@ impl TargetSpec {
     pub fn names(&self) -> impl Iterator<Item = (Kind, &Name)> {
         let target = match self.plain() {
             TargetSpec::Flow(name) => Some((Kind::Flow, name)),
+            TargetSpec::Group(name) => Some((Kind::Group, name)),
+            TargetSpec::Member(name) => Some((Kind::Member, name)),
             TargetSpec::Trunk { name, .. } => Some((Kind::Trunk, name)),
             _ => None,
         };
@@ -340,6 +346,8 @@ impl TargetSpec {
             "srv" if is_dns_name(rest) => Ok(TargetSpec::Srv(rest.to_ascii_lowercase())),
             "srv" => Err(TargetError::Host),
             "flow" => Ok(TargetSpec::Flow(Name::new(rest)?)),
+            "group" => Ok(TargetSpec::Group(Name::new(rest)?)),
+            "member" => Ok(TargetSpec::Member(Name::new(rest)?)),
             "stream" => Ok(TargetSpec::Stream(Box::new(ServiceUrl::of_stream(rest)?))),
             "lookup" => Ok(TargetSpec::Lookup(Box::new(ServiceUrl::of_lookup(rest)?))),
             "number" if is_user(rest) => Ok(TargetSpec::Number(rest.to_owned())),
@@ -364,6 +372,8 @@ impl fmt::Display for TargetSpec {
             TargetSpec::Sip(target) => write!(f, "{target}"),
             TargetSpec::Srv(domain) => write!(f, "srv:{domain}"),
             TargetSpec::Flow(name) => write!(f, "flow:{name}"),
+            TargetSpec::Group(name) => write!(f, "group:{name}"),
+            TargetSpec::Member(name) => write!(f, "member:{name}"),
             TargetSpec::Stream(url) => write!(f, "stream:{url}"),
             TargetSpec::Lookup(url) => write!(f, "lookup:{url}"),
             TargetSpec::Number(number) => write!(f, "number:{number}"),
@@ -389,7 +399,7 @@ pub enum TargetError {
     Scheme,
     /// None of the forms of a delivery entry.
     #[error(
-        "a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`"
+        "a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, `number:…`, `trunk:NAME:USER`, `group:NAME`, `member:NAME`, `stream:URL` or `lookup:URL`"
     )]
     Spec,
     /// No URL of a WebSocket.

@@ -12,7 +12,7 @@ use crate::numbering::number::escape;
 use crate::policy::reject::Reject;
 use crate::routing::forward::Forward;
 use crate::routing::order::Order;
-use crate::routing::plan::{FLOW, Registration, Target};
+use crate::routing::plan::{FLOW, GROUP, Registration, Target};
 use crate::routing::pstn_gate::Via;
 use crate::routing::registrations::Registered;
 use crate::routing::{Routing, at};
@@ -195,7 +195,12 @@ impl<'a> Expansion<'a> {
             }
             // The targets that it names take their own slots.
             TargetSpec::Lookup(url) => self.add_service("lookup", url, list, false),
-            TargetSpec::Flow(_) | TargetSpec::Scheduled(_) => {}
+            // The member that it chooses brings its own slots.
+            TargetSpec::Group(name) if self.resources.group_serves(name, owner) => {
+                self.add_application(format!("{GROUP}{name}:{user}"), None, list, false);
+            }
+            TargetSpec::Member(name) => self.add_member(name, list, user),
+            TargetSpec::Flow(_) | TargetSpec::Scheduled(_) | TargetSpec::Group(_) => {}
         }
     }
 
@@ -300,6 +305,38 @@ impl<'a> Expansion<'a> {
             self.add(spec, list, user);
         }
         self.path.pop();
+    }
+
+    /// Adds the targets of a member. Each takes the member's slot and a channel of its trunk, also in a failover.
+    fn add_member(&mut self, name: &Name, list: TargetList<'_>, user: &str) {
+        let resources = self.resources;
+        let Some((member, trunk)) = resources.member_serving(name, list.owner) else {
+            return;
+        };
+        // One of our numbers could lead to a flow or to another member.
+        let is_hosted = match &member.target {
+            TargetSpec::Number(called) => DialPlan::new(resources, trunk)
+                .target(called)
+                .hosted(resources)
+                .is_some(),
+            _ => false,
+        };
+        if is_hosted || !member.has_valid_target() || resources.suspensions().check(trunk).is_err()
+        {
+            return;
+        }
+        let own_list = TargetList {
+            owner: trunk,
+            is_failover: list.is_failover,
+            may_leave: false,
+        };
+        let earlier = std::mem::take(&mut self.targets);
+        self.add(&member.target, own_list, user);
+        let mut added = std::mem::replace(&mut self.targets, earlier);
+        for target in added.iter_mut() {
+            target.slots.push(member.slot());
+        }
+        self.targets.append(added, list.is_failover);
     }
 
     /// Adds the bindings of one of the trunk's accounts. An unregistered account is skipped.
@@ -514,6 +551,28 @@ impl InFlow<'_> {
     /// The targets that these entries lead to, in order.
     pub fn connected(&self, resources: &Resources, targets: &[TargetSpec]) -> Vec<Target> {
         self.expand(resources, targets, &[])
+    }
+
+    /// The targets of the member that a granted `group` has chosen.
+    pub fn chosen_by(&self, resources: &Resources, group: &Target) -> Vec<Target> {
+        let mut expansion = self.expansion(resources);
+        expansion.forwards = group.forwards.as_deref().unwrap_or_default().to_vec();
+        if let Some(owner) = resources.trunks.get(self.owner)
+            && let Some(member) = group.member()
+            && let Some((_, user)) = group.group_and_user()
+        {
+            expansion.add_member(member, self.target_list(owner), user);
+        }
+        let mut targets = expansion.finish(self.called).unwrap_or_default();
+        for target in &mut targets {
+            target.add_slots(&group.slots);
+            target.headers.clone_from(&group.headers);
+            target.redirected.clone_from(&group.redirected);
+            if target.forwarded.is_none() {
+                target.forwarded.clone_from(&group.forwarded);
+            }
+        }
+        targets
     }
 
     fn expand(

@@ -51,6 +51,8 @@ impl Chosen<'_> {
                     .is_some_and(|flow| flow.tenant.is_some() && flow.serves(owner));
                 !self.is_restricted || is_own || is_configured()
             }
+            TargetSpec::Group(name) => resources.group_serves(name, owner),
+            TargetSpec::Member(name) => resources.member_serving(name, owner).is_some(),
             _ => true,
         }
     }

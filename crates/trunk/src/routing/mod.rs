@@ -120,6 +120,7 @@ impl Resources {
         let name = match scope {
             Scope::Trunk(name) | Scope::PaidLegs(name) => &self.trunks.get(name)?.tariff,
             Scope::Gateway(name) => &self.gateways.get(name)?.tariff,
+            Scope::Member(_) | Scope::Group(_) => return None,
         };
         self.tariffs.get(name.as_ref()?).map(|tariff| &**tariff)
     }

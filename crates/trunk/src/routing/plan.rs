@@ -155,19 +155,49 @@ impl Target {
         }
     }
 
-    /// Whether it is a flow, a voice bot or a look-up, and so is sent no INVITE.
+    /// Whether it is a flow, a voice bot, a look-up or a group, and so is sent no INVITE.
     pub fn is_application(&self) -> bool {
-        self.service.is_some() || self.flow().is_some()
+        self.service.is_some() || self.flow().is_some() || self.group().is_some()
     }
 
     /// The flow that takes the call, if this is one.
     pub fn flow(&self) -> Option<&str> {
         self.uri.strip_prefix(FLOW)
     }
+
+    /// The group that chooses the callee, if this is one.
+    pub fn group(&self) -> Option<&str> {
+        self.group_and_user().map(|(group, _)| group)
+    }
+
+    pub(crate) fn group_and_user(&self) -> Option<(&str, &str)> {
+        self.uri.strip_prefix(GROUP)?.split_once(':')
+    }
+
+    /// The member that it leads to. A group has one once its attempt is granted.
+    pub fn member(&self) -> Option<&Name> {
+        self.slots.iter().find_map(Slot::member)
+    }
+
+    /// Whether it is a group or leads to a member.
+    pub fn needs_member(&self) -> bool {
+        self.group().is_some() || self.member().is_some()
+    }
+
+    /// Adds those of the slots that it does not have.
+    pub fn add_slots(&mut self, slots: &[Slot]) {
+        for slot in slots {
+            if !self.slots.contains(slot) {
+                self.slots.push(slot.clone());
+            }
+        }
+    }
 }
 
 /// The URI scheme of a flow target.
 pub(crate) const FLOW: &str = "flow:";
+/// That of a group, whose URI is `group:NAME:USER` with the called user.
+pub(crate) const GROUP: &str = "group:";
 
 /// The registration behind a target: that of a trunk's account with us, or ours with a carrier.
 #[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]

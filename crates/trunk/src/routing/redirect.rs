@@ -335,6 +335,10 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
     };
 
     let onward = targets.into_iter().map(|target| {
+        // A call has one member at a time.
+        let changes_member = target.needs_member();
+        let mut held = held.clone();
+        held.retain(|slot| !changes_member || slot.member().is_none());
         let own = target
             .slots
             .into_iter()

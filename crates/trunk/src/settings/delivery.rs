@@ -12,7 +12,7 @@ settings! {
     /// Delivery of calls to its numbers.
     Delivery {
         /// In order: `account:1`, `sip:HOST:PORT;transport=tcp`, `srv:DOMAIN`, `number:+31…`, `trunk:NAME:USER`, `flow:NAME`,
-        /// `stream:wss://…`, `lookup:https://…`.
+        /// `group:NAME`, `member:NAME`, `stream:wss://…`, `lookup:https://…`.
         /// Each may be followed by `during SCHEDULE` or `outside SCHEDULE`.
         1 targets: Vec<TargetSpec> = vec![TargetSpec::Account(1), TargetSpec::Account(2)], Any;
         /// Targets to try when the trunk is unreachable, malfunctioning or full.

@@ -100,21 +100,36 @@ pub enum Scope {
     Gateway(Name),
     /// A trunk's `limits.paid_legs`. Since version 16.
     PaidLegs(Name),
+    /// A member's limit. Since version 17, as is the next.
+    Member(Name),
+    /// Any member of a group. Callers in queues wait for it, but no slot has it.
+    Group(Name),
 }
 
 impl Scope {
-    /// The trunk's or gateway's name.
+    /// The name of its resource.
     pub fn name(&self) -> &Name {
         match self {
-            Scope::Trunk(name) | Scope::Gateway(name) | Scope::PaidLegs(name) => name,
+            Scope::Trunk(name)
+            | Scope::Gateway(name)
+            | Scope::PaidLegs(name)
+            | Scope::Member(name)
+            | Scope::Group(name) => name,
         }
     }
 
-    /// `trunk` or `gateway`.
+    /// Whether it is a member or a group.
+    pub const fn is_of_members(&self) -> bool {
+        matches!(self, Scope::Member(_) | Scope::Group(_))
+    }
+
+    /// The kind of its resource.
     pub const fn kind(&self) -> &'static str {
         match self {
             Scope::Trunk(_) | Scope::PaidLegs(_) => "trunk",
             Scope::Gateway(_) => "gateway",
+            Scope::Member(_) => "member",
+            Scope::Group(_) => "group",
         }
     }
 }

@@ -135,7 +135,10 @@ impl Walk<'_> {
                     self.follow_all(trunk, &trunk.delivery.targets);
                 }
             }
-            TargetSpec::Stream(_) | TargetSpec::Lookup(_) => {}
+            TargetSpec::Stream(_)
+            | TargetSpec::Lookup(_)
+            | TargetSpec::Group(_)
+            | TargetSpec::Member(_) => {}
             TargetSpec::Flow(name) => {
                 let Some(flow) = resources.flows.get(name).filter(|flow| flow.serves(owner)) else {
                     return;

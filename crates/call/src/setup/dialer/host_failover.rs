@@ -97,6 +97,7 @@ mod tests {
             uri: String::new(),
             redirected: None,
             forwarded: None,
+            member: None,
             started_at: WallTime(0),
             keys: None,
             ended: status.map(|status| AttemptEnd {

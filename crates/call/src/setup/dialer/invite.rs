@@ -40,6 +40,10 @@ impl Dialer {
         if let Some(url) = chosen.lookup() {
             return self.send_lookup(cx, url);
         }
+        if chosen.group().is_some() {
+            self.call_member(cx, chosen);
+            return None;
+        }
         if chosen.is_application() {
             return Some(DialerEvent::Flow);
         }

@@ -3,6 +3,7 @@
 mod early;
 mod failover;
 pub(crate) mod former_source;
+mod group;
 mod host_failover;
 mod http_lookup;
 pub(crate) mod hunt;

@@ -99,6 +99,13 @@ impl Links {
         })
     }
 
+    /// The resources of one kind, other than numbers, that name a resource.
+    pub(crate) fn naming(&self, named: Key, by: Kind) -> impl Iterator<Item = &Name> {
+        let from = self.others.range((named.clone(), (by, Name::least()))..);
+        from.take_while(move |(key, (kind, _))| *key == named && *kind == by)
+            .map(|(_, (_, name))| name)
+    }
+
     /// A trunk's own numbers, if it has any.
     pub(crate) fn numbers_of(&self, trunk: &str) -> Option<&OrdSet<Name>> {
         self.numbers.get(trunk)

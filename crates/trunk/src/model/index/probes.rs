@@ -19,7 +19,7 @@ pub(crate) struct Probes {
     claims: OrdMap<(SipTarget, Duration, Kind, Name), Probe>,
     /// The gateways that register at a target.
     registrars: OrdSet<(SipTarget, Name)>,
-    /// Reference counts of each target, over a trunk and its numbers.
+    /// Reference counts of each target, over a trunk, its numbers and its members.
     named: OrdMap<Name, OrdMap<SipTarget, usize>>,
     /// The outbound proxies of the parties that name a target.
     proxies: OrdMap<(SipTarget, Name, Kind), SipTarget>,
@@ -104,21 +104,40 @@ impl Probes {
             }
             Resource::Number(number) if !number.delivery.is_empty() => {
                 let Some(owner) = &number.trunk else { return };
-                for target in number.delivery.iter().filter_map(peer) {
-                    let is_named = self.count(owner, &target, adds);
-                    if let Some(trunk) = trunks.get(owner) {
-                        self.claim(
-                            target,
-                            (Kind::Trunk, &trunk.name),
-                            &trunk.settings,
-                            is_named,
-                        );
-                    }
-                }
+                self.change_list(owner, &number.delivery, trunks, adds);
+            }
+            Resource::Member(member) => {
+                self.change_list(
+                    &member.trunk,
+                    std::slice::from_ref(&member.target),
+                    trunks,
+                    adds,
+                );
             }
             _ => return,
         }
         self.changes += 1;
+    }
+
+    /// Adds or removes the targets of one of a trunk's numbers or members.
+    fn change_list(
+        &mut self,
+        owner: &Name,
+        list: &[TargetSpec],
+        trunks: &Table<Trunk>,
+        adds: bool,
+    ) {
+        for target in list.iter().filter_map(peer) {
+            let is_named = self.count(owner, &target, adds);
+            if let Some(trunk) = trunks.get(owner) {
+                self.claim(
+                    target,
+                    (Kind::Trunk, &trunk.name),
+                    &trunk.settings,
+                    is_named,
+                );
+            }
+        }
     }
 
     /// Raises or lowers a target's reference count. Returns whether it is still referenced.
@@ -200,6 +219,8 @@ fn peer(spec: &TargetSpec) -> Option<SipTarget> {
         | TargetSpec::Lookup(_)
         | TargetSpec::Account(_)
         | TargetSpec::Flow(_)
+        | TargetSpec::Group(_)
+        | TargetSpec::Member(_)
         | TargetSpec::Number(_)
         | TargetSpec::Trunk { .. } => None,
     }

@@ -27,6 +27,7 @@ impl Targets {
             Resource::Number(Number {
                 trunk: Some(trunk), ..
             }) => (trunk, None),
+            Resource::Member(member) => (&member.trunk, None),
             _ => return,
         };
         for target in resource.provider_targets().iter().chain(proxy) {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use self::error::MENTIONS_MAX;
 pub use self::error::{ApplyError, DeleteError};
 use crate::model::former_tenants::FormerTenants;
+use crate::model::group::{Group, Member};
 use crate::model::index::{Hosts, Index, Parties, Sources, TrunkTargets};
 use crate::model::resource::{
     Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant,
@@ -65,6 +66,10 @@ pub struct Resources {
     pub blocklists: Blocklists,
     /// Opening hours.
     pub schedules: Table<Schedule>,
+    /// Groups of PBXs or agents.
+    pub groups: Table<Group>,
+    /// PBXs and agents.
+    pub members: Table<Member>,
     /// What is kept of deleted tenants. Its changes leave `version` as it is.
     pub former_tenants: FormerTenants,
     /// Look-up tables made from all of the above; never stored.
@@ -173,6 +178,14 @@ impl Resources {
                 .schedules
                 .get(name)
                 .map(|schedule| Resource::Schedule(Box::new((**schedule).clone()))),
+            Kind::Group => self
+                .groups
+                .get(name)
+                .map(|group| Resource::Group((**group).clone())),
+            Kind::Member => self
+                .members
+                .get(name)
+                .map(|member| Resource::Member(Box::new((**member).clone()))),
         }
     }
 
@@ -209,6 +222,8 @@ impl Resources {
             Kind::Sink => self.sinks.len(),
             Kind::Route => self.routes.len(),
             Kind::Schedule => self.schedules.len(),
+            Kind::Group => self.groups.len(),
+            Kind::Member => self.members.len(),
             Kind::Emergency | Kind::Cnam | Kind::Stir => usize::from(self.contains(kind, "")),
         }
     }
@@ -342,6 +357,12 @@ impl Resources {
                 self.trunks.get(name).map(|trunk| &trunk.settings)
             }
             Scope::Gateway(name) => self.gateways.get(name).map(|gateway| &gateway.settings),
+            Scope::Member(name) => self
+                .members
+                .get(name)
+                .and_then(|member| self.trunks.get(&member.trunk))
+                .map(|trunk| &trunk.settings),
+            Scope::Group(_) => None,
         };
         Reject::Full {
             scope: scope.clone(),
@@ -361,6 +382,8 @@ impl Resources {
             Scope::Trunk(name) => self.trunks.get(name)?.limits.concurrent,
             Scope::Gateway(name) => self.gateways.get(name)?.limits.concurrent,
             Scope::PaidLegs(name) => self.trunks.get(name)?.limits.paid_legs,
+            Scope::Member(name) => self.members.get(name)?.limit(),
+            Scope::Group(_) => None,
         }
     }
 
@@ -375,7 +398,7 @@ impl Resources {
         match scope {
             Scope::Trunk(name) => Some(&self.trunks.get(name)?.limits),
             Scope::Gateway(name) => Some(&self.gateways.get(name)?.limits),
-            Scope::PaidLegs(_) => None,
+            Scope::PaidLegs(_) | Scope::Member(_) | Scope::Group(_) => None,
         }
     }
 
@@ -399,6 +422,8 @@ impl Resources {
             && self.routes == other.routes
             && self.blocklists == other.blocklists
             && self.schedules == other.schedules
+            && self.groups == other.groups
+            && self.members == other.members
     }
 
     fn page(&self, kind: Kind, after: &str, limit: usize) -> Vec<Resource> {
@@ -431,6 +456,10 @@ impl Resources {
                 Resource::Sink(Box::new(sink))
             }),
             Kind::Route => page(&self.routes, after, limit, Resource::Route),
+            Kind::Group => page(&self.groups, after, limit, Resource::Group),
+            Kind::Member => page(&self.members, after, limit, |member| {
+                Resource::Member(Box::new(member))
+            }),
             Kind::Schedule => page(&self.schedules, after, limit, |schedule| {
                 Resource::Schedule(Box::new(schedule))
             }),
@@ -658,6 +687,12 @@ impl Resources {
                 self.schedules
                     .insert(schedule.name.clone(), Arc::from(schedule));
             }
+            Resource::Group(group) => {
+                self.groups.insert(group.name.clone(), Arc::new(group));
+            }
+            Resource::Member(member) => {
+                self.members.insert(member.name.clone(), Arc::from(member));
+            }
         }
     }
 
@@ -696,6 +731,12 @@ impl Resources {
             }
             Kind::Schedule => {
                 self.schedules.remove(name);
+            }
+            Kind::Group => {
+                self.groups.remove(name);
+            }
+            Kind::Member => {
+                self.members.remove(name);
             }
         }
     }

@@ -1,0 +1,241 @@
+//! Allots the free members to the callers in queues, the longest wait first, and then to any other call.
+//!
+//! An allotment is computed whenever it is needed, and never stored. The same one gives the callers their turns, and
+//! keeps their members from later calls.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use machine::museum::planted;
+use record::{CallId, Limited, LimitedBy};
+use trunk::{Member, Name, Scope, Side, Slot};
+
+use super::free::Lane;
+use super::status::is_reachable;
+use crate::state::State;
+use crate::state::queues::Rank;
+use crate::state::tenant_limit::TenantLimit;
+
+/// The members and channels that are kept for callers in queues.
+pub(in crate::state) struct Allotment<'a> {
+    state: &'a State,
+    /// The number of slots that are kept of each member and trunk.
+    kept: BTreeMap<Scope, usize>,
+    /// The number of channels that are kept of each tenant with a limit.
+    kept_of_tenants: BTreeMap<&'a Name, u32>,
+    /// The groups with further callers than those that were served. All their agents are kept.
+    crowded: BTreeSet<&'a Name>,
+    /// The callers that have got a member.
+    served: Vec<CallId>,
+}
+
+/// A call that wants a member.
+pub(in crate::state) struct Claimant<'a> {
+    /// Its place, if it is in a queue.
+    pub(in crate::state) rank: Option<Rank>,
+    /// The slots for which it needs no room.
+    pub(in crate::state) held: &'a [Slot],
+    /// The members that it does not want again.
+    pub(in crate::state) tried: &'a [&'a Name],
+}
+
+impl<'a> Allotment<'a> {
+    /// The callers for which a member is free.
+    pub(in crate::state) fn turns(state: &'a State) -> Vec<CallId> {
+        Allotment::new(state, None, |_| true).served
+    }
+
+    /// The slots that a call gets for a group or a member: first the member's own, then its trunk's.
+    pub(in crate::state) fn claim(
+        state: &'a State,
+        wanted: &Scope,
+        claimant: &Claimant<'_>,
+    ) -> Result<Vec<Slot>, Limited> {
+        let tenant = state.resources.tenant_of_scope(wanted);
+        let competes = |scope: &Scope| state.resources.tenant_of_scope(scope) == tenant;
+        let allotment = Allotment::new(state, claimant.rank, competes);
+        match allotment.choose(wanted, claimant) {
+            Some(member) => Ok(allotment.slots(member, claimant)),
+            None => Err(allotment.refusal(wanted, claimant)),
+        }
+    }
+
+    /// Serves the callers before a rank, or all, of the groups and members that `competes` accepts.
+    fn new(
+        state: &'a State,
+        before: Option<Rank>,
+        competes: impl Fn(&Scope) -> bool,
+    ) -> Allotment<'a> {
+        let queues = state.calls.queues();
+        let free = &state.members.free;
+        let has_free = |scope: &Scope| match scope {
+            Scope::Group(name) => free.has_free(name),
+            _ => free.get(scope.name()).is_some_and(|entry| !entry.is_busy),
+        };
+        // Each caller with what it waits for, and its position among those that wait for the same.
+        let mut callers: BTreeMap<Rank, Vec<(&Scope, usize)>> = BTreeMap::new();
+        for scope in queues
+            .awaited_members()
+            .filter(|scope| has_free(scope) && competes(scope))
+        {
+            for (position, rank) in queues
+                .waiting(scope, before)
+                .take(SERVED_MAX + 1)
+                .enumerate()
+            {
+                callers.entry(rank).or_default().push((scope, position));
+            }
+        }
+        let mut allotment = Allotment {
+            state,
+            kept: BTreeMap::new(),
+            kept_of_tenants: BTreeMap::new(),
+            crowded: BTreeSet::new(),
+            served: Vec::new(),
+        };
+        for (rank, wanted) in callers {
+            for &(scope, position) in &wanted {
+                if let (Scope::Group(name), SERVED_MAX) = (scope, position) {
+                    allotment.crowded.insert(name);
+                }
+            }
+            allotment.serve(rank, wanted.into_iter().map(|(scope, _)| scope));
+        }
+        allotment
+    }
+
+    fn serve(&mut self, rank: Rank, mut wanted: impl Iterator<Item = &'a Scope>) {
+        let state = self.state;
+        let (since, id) = rank;
+        let Some(call) = state.live_call(id) else {
+            return;
+        };
+        let claimant = Claimant {
+            rank: Some(rank),
+            held: call.slots(),
+            tried: &[],
+        };
+        let Some(member) = wanted.find_map(|scope| self.choose(scope, &claimant)) else {
+            return;
+        };
+        if planted("free-agent-wakes-nobody")
+            && state
+                .members
+                .rows
+                .get(&member.name)
+                .is_some_and(|row| row.since > since)
+        {
+            return;
+        }
+        let slots = self.slots(member, &claimant);
+        if let Some(limit) = slots
+            .iter()
+            .find_map(|slot| TenantLimit::over(state, &slot.scope))
+        {
+            let kept = self.kept_of_tenants.entry(limit.tenant).or_default();
+            if limit.room(Some(rank)) <= *kept {
+                return;
+            }
+            *kept += 1;
+        }
+        for slot in slots {
+            *self.kept.entry(slot.scope).or_default() += 1;
+        }
+        self.served.push(id);
+    }
+
+    fn choose(&self, wanted: &Scope, claimant: &Claimant<'_>) -> Option<&'a Member> {
+        if claimant.tried.len() >= TRIED_MAX {
+            return None;
+        }
+        let state = self.state;
+        let is_open =
+            |lane: &Lane| self.is_usable(lane, wanted) && self.has_channel(lane, claimant);
+        let is_wanted = |name: &Name| {
+            !claimant.tried.contains(&name) && self.has_room(&Scope::Member(name.clone()), 0)
+        };
+        let name = if let Scope::Group(group) = wanted {
+            state.members.free.first(group, is_open, is_wanted)?
+        } else {
+            let name = wanted.name();
+            let entry = state.members.free.get(name)?;
+            (!entry.is_busy && is_open(&entry.lane) && is_wanted(name)).then(|| name.clone())?
+        };
+        let member: &Member = state.resources.members.get(&name)?;
+        let is_kept = member.agent
+            && member
+                .groups
+                .iter()
+                .any(|group| self.crowded.contains(group));
+        (!is_kept).then_some(member)
+    }
+
+    /// Whether the members of a lane can be called for a group, if they have room.
+    fn is_usable(&self, lane: &Lane, wanted: &Scope) -> bool {
+        let resources = &self.state.resources;
+        let Some(trunk) = resources.trunks.get(&lane.trunk) else {
+            return false;
+        };
+        // The trunk may have changed its tenant since the member joined the group.
+        trunk.tenant.as_ref() == resources.tenant_of_scope(wanted)
+            && resources.suspensions().check(trunk).is_ok()
+            && is_reachable(self.state, lane)
+    }
+
+    fn has_channel(&self, lane: &Lane, claimant: &Claimant<'_>) -> bool {
+        let Some(channel) = self.channel(&lane.trunk, claimant) else {
+            return true;
+        };
+        let queues = self.state.calls.queues();
+        let ahead = queues.ahead(&channel.scope, claimant.rank, &self.state.resources);
+        claimant.held.contains(&channel) || self.has_room(&channel.scope, ahead as usize)
+    }
+
+    fn has_room(&self, scope: &Scope, reserved: usize) -> bool {
+        let kept = self.kept.get(scope).copied().unwrap_or(0);
+        let free = self.state.slots.free(scope, &self.state.resources);
+        free.is_none_or(|free| free > kept + reserved)
+    }
+
+    /// The channel of a member's trunk that a call takes. By `limits.hairpin`, the trunk's own call may take none.
+    fn channel(&self, trunk: &Name, claimant: &Claimant<'_>) -> Option<Slot> {
+        let slot = |side| Slot {
+            scope: Scope::Trunk(trunk.clone()),
+            side,
+        };
+        let is_shared = self.state.resources.trunks.get(trunk)?.limits.hairpin < 2
+            && claimant.held.contains(&slot(Side::Ingress));
+        (!is_shared).then(|| slot(Side::Egress))
+    }
+
+    fn slots(&self, member: &Member, claimant: &Claimant<'_>) -> Vec<Slot> {
+        std::iter::once(member.slot())
+            .chain(self.channel(&member.trunk, claimant))
+            .collect()
+    }
+
+    /// Its `limit` is 0 unless a member only lacks room.
+    fn refusal(&self, wanted: &Scope, claimant: &Claimant<'_>) -> Limited {
+        let free = &self.state.members.free;
+        let name = wanted.name();
+        let is_usable = |lane: &Lane| self.is_usable(lane, wanted);
+        let is_untried = |member: &Name| !claimant.tried.contains(&member);
+        let is_busy = if matches!(wanted, Scope::Group(_)) {
+            free.busy(name).any(is_untried) || free.first(name, is_usable, is_untried).is_some()
+        } else {
+            free.get(name).is_some_and(|entry| is_usable(&entry.lane))
+        };
+        let calls = self.state.slots.used(wanted) as u32;
+        Limited {
+            kind: LimitedBy::Concurrent,
+            scope: name.clone(),
+            limit: if is_busy { calls.max(1) } else { 0 },
+            egress: true,
+            retry_after_s: 0,
+        }
+    }
+}
+
+/// The most callers of one group that get an agent at once. It bounds the work when many agents log in together.
+const SERVED_MAX: usize = 16;
+/// The most members of a group that a call tries in a row.
+const TRIED_MAX: usize = 8;

@@ -1,0 +1,62 @@
+//! What a member does, derived from its calls, its row and the health of its target.
+
+use record::{CallRecord, Phase};
+use trunk::Name;
+
+use super::free::Lane;
+use crate::model::member::{Activity, MemberStatus, Presence};
+use crate::state::State;
+
+/// `None` if there is no such member.
+pub(in crate::state) fn status(state: &State, name: &Name) -> Option<MemberStatus> {
+    let member = state.resources.members.get(name)?;
+    let scope = member.slot().scope;
+    let calls = state.slots.used(&scope) as u32;
+    let is_talking = state
+        .slots
+        .holders(&scope)
+        .filter_map(|call| state.call(call))
+        .any(|record| has_callee(record));
+    let presence = state.members.presence(member);
+    let row = state.members.rows.get(name);
+    let rest = row.and_then(|row| row.rest);
+    let activity = match (presence, rest) {
+        _ if is_talking => Activity::Talking,
+        _ if calls > 0 => Activity::Ringing,
+        (Presence::LoggedOut, _) => Activity::LoggedOut,
+        (Presence::Paused, _) => Activity::Paused,
+        _ if !is_reachable(state, &Lane::of(member)) => Activity::Unreachable,
+        (Presence::Ready, Some(rest)) if rest.is_wrap_up => Activity::WrapUp,
+        (Presence::Ready, Some(_)) => Activity::Missed,
+        (Presence::Ready, None) => Activity::Idle,
+    };
+    Some(MemberStatus {
+        presence,
+        activity,
+        calls,
+        since: row.map(|row| row.since),
+        rests_until: rest.map(|rest| rest.until),
+    })
+}
+
+/// Whether a target, and not only a flow, has answered a call.
+pub(in crate::state) fn has_callee(record: &CallRecord) -> bool {
+    matches!(record.phase, Phase::Answered { .. }) && !record.is_in_flow()
+}
+
+/// Whether a lane's host, or a registered device of its account, is not known to be down.
+pub(super) fn is_reachable(state: &State, lane: &Lane) -> bool {
+    let Some(account) = lane.account else {
+        return lane
+            .peer
+            .as_ref()
+            .is_none_or(|peer| state.down(peer).is_none());
+    };
+    state
+        .bindings_of(&lane.trunk, account)
+        .iter()
+        .any(|binding| {
+            let target = binding.place.probe_target();
+            target.is_none_or(|target| state.down(&target).is_none())
+        })
+}

@@ -1,0 +1,154 @@
+//! The member that a target gets, and the effect of a call's command on the table of members.
+
+use record::{Admit, CallCommand, CallRecord, Change, HangupBy, Limited, Outcome};
+use trunk::{Name, Scope, Side, Slot, Target};
+
+use super::CallStep;
+use crate::state::members::{Allotment, Claimant, MemberWriter, Release, has_callee};
+use crate::state::placed_channel::PlacedChannel;
+
+/// The member whose slot a call holds.
+pub(super) struct HeldMember {
+    name: Name,
+    has_answered: bool,
+}
+
+impl CallStep<'_> {
+    /// The slots of the member that the target with the index `at` chooses, beyond those in the plan; none unless it is
+    /// a group. Refuses a group or a member that can't take the call.
+    pub(super) fn member_slots(
+        &self,
+        admit: &Admit,
+        at: u16,
+        record: Option<&CallRecord>,
+    ) -> Result<Vec<Slot>, Limited> {
+        let Some((earlier, [target, ..])) = admit.plan.targets.split_at_checked(usize::from(at))
+        else {
+            return Ok(Vec::new());
+        };
+        let (wanted, tried) = match (target.member(), target.group().map(Name::new)) {
+            (Some(member), _) if record.and_then(CallRecord::member) != Some(member) => {
+                (Scope::Member(member.clone()), Vec::new())
+            }
+            (None, Some(Ok(group))) => (Scope::Group(group), chosen_in_round(earlier)),
+            // A call keeps a member that was paused after it had been chosen.
+            _ => return Ok(Vec::new()),
+        };
+        let claimant = Claimant {
+            rank: record.and_then(|record| Some((record.queue()?.since, record.id))),
+            held: &self.assured_slots(admit, record),
+            tried: &tried,
+        };
+        let mut slots = Allotment::claim(self.state, &wanted, &claimant)?;
+        if target.member().is_some() {
+            return Ok(Vec::new());
+        }
+        slots.retain(|slot| !target.slots.contains(slot) && !admit.plan.slots.contains(slot));
+        Ok(slots)
+    }
+
+    /// The same for a target that has just been found free.
+    pub(super) fn granted_member_slots(
+        &self,
+        admit: &Admit,
+        at: u16,
+        record: Option<&CallRecord>,
+    ) -> Vec<Slot> {
+        self.member_slots(admit, at, record).unwrap_or_default()
+    }
+
+    /// The slots that a call has, or gets regardless of their limits.
+    fn assured_slots(&self, admit: &Admit, record: Option<&CallRecord>) -> Vec<Slot> {
+        let mut slots = record
+            .map_or(&admit.plan.slots, |record| &record.slots)
+            .clone();
+        if record.is_none() {
+            slots.extend(PlacedChannel::passing_to(self.state, admit).map(|passed| passed.slot));
+        }
+        if let Some(scope) = self.callback_scope(admit) {
+            slots.push(Slot {
+                scope,
+                side: Side::Egress,
+            });
+        }
+        slots
+    }
+
+    /// Frees an agent whose leg is about to be replaced. A new leg of the same trunk keeps the other slots.
+    pub(super) fn release_agent(&mut self) {
+        let member = self
+            .held_member()
+            .and_then(|held| self.state.resources.members.get(&held.name));
+        let Some(slot) = member
+            .filter(|member| member.agent)
+            .map(|agent| agent.slot())
+        else {
+            return;
+        };
+        self.state
+            .slots
+            .release(self.call, std::slice::from_ref(&slot));
+        self.state
+            .calls
+            .update(self.call, |record| record.give_up(&slot));
+    }
+
+    pub(super) fn held_member(&self) -> Option<HeldMember> {
+        let record = self.record_with_member()?;
+        Some(HeldMember {
+            name: record.member()?.clone(),
+            has_answered: has_callee(record),
+        })
+    }
+
+    /// Notes that a command has taken or released a member's slot, whichever command it was.
+    pub(super) fn follow_member(&mut self, before: Option<HeldMember>, command: &CallCommand) {
+        let record = self.record_with_member();
+        let after = record.and_then(CallRecord::member).cloned();
+        if before.as_ref().map(|held| &held.name) == after.as_ref() {
+            return;
+        }
+        let group = record
+            .and_then(|record| record.target()?.group())
+            .map(str::to_owned);
+        let mut members = MemberWriter::of(self.state);
+        if let Some(before) = before {
+            let release = match command {
+                _ if before.has_answered => Release::Answered,
+                CallCommand::Change(Change::End(end)) if end.by == HangupBy::Caller => {
+                    Release::Withdrawn
+                }
+                _ => Release::Missed,
+            };
+            members.note_release(&before.name, release);
+        }
+        if let Some(after) = after {
+            members.note_call(&after, group.as_deref());
+        }
+    }
+
+    fn record_with_member(&self) -> Option<&CallRecord> {
+        if !self.state.slots.has_member(self.call) {
+            return None;
+        }
+        self.state.call(self.call).map(|record| &**record)
+    }
+}
+
+/// The outcome of a grant, given the slots of the member that its target has chosen.
+pub(super) fn granted(target: u16, member_slots: &[Slot]) -> Outcome {
+    match member_slots.iter().find_map(Slot::member) {
+        Some(member) => Outcome::Member(target, member.clone()),
+        None => Outcome::Target(target),
+    }
+}
+
+/// The members that a group has chosen in the round that ends with these targets. An earlier round ends with the entry
+/// of its group that has got no member.
+fn chosen_in_round(targets: &[Target]) -> Vec<&Name> {
+    let groups = targets
+        .iter()
+        .rev()
+        .filter(|target| target.group().is_some());
+    groups.map_while(Target::member).collect()
+}
