@@ -2,6 +2,7 @@
 //!
 //! `script` is their part of a plan. `parties` act and observe, `oracle` judges, and a `conversation` joins both.
 
+mod centre;
 mod conditions;
 mod conversation;
 mod neighbours;
@@ -17,10 +18,14 @@ mod tone;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::{APPLY_VERSION, CdrFilter, State};
+use cluster::{APPLY_VERSION, CdrFilter, MemberStatus, State};
 use env::Clock as _;
 use machine::{Instant, WallTime};
+use node::NodeHandle;
+use trunk::Name;
 
+pub(crate) use centre::draw as draw_groups;
+pub use centre::{CentreFigures, CentreScript};
 pub(crate) use neighbours::NEIGHBOURS_CALL;
 pub(crate) use numbers::conversation_of;
 pub use script::{ConversationsError, Feature, Features, Outage, Script, Step, TenantScript};
@@ -34,6 +39,7 @@ use crate::network::Hop;
 use crate::plan::Plan;
 use crate::services::Service;
 use crate::world::World;
+use centre::Centre;
 use conditions::Conditions;
 use neighbours::Neighbours;
 use parties::{Hosts, Stream};
@@ -43,6 +49,7 @@ use tenant::Tenant;
 pub struct Conversations {
     tenants: Vec<Tenant>,
     neighbours: Option<Neighbours>,
+    centre: Option<Centre>,
     conditions: Conditions,
     deployment: Deployment,
     /// Whether all nodes run the present program. Older ones lack most features.
@@ -103,6 +110,10 @@ impl Conversations {
             neighbours: plan
                 .neighbours
                 .map(|server| Neighbours::new(plan, server, world.peers().network)),
+            centre: plan
+                .centre
+                .as_ref()
+                .map(|script| Centre::new(script, &world.peers().network)),
             conditions: Conditions::new(plan),
             deployment: plan.deployment,
             is_upgraded: false,
@@ -115,13 +126,14 @@ impl Conversations {
     pub fn are_over(&self) -> bool {
         !self.is_upgraded
             || (self.tenants.iter().all(Tenant::is_over)
-                && self.neighbours.iter().all(Neighbours::is_over))
+                && self.neighbours.iter().all(Neighbours::is_over)
+                && self.centre.iter().all(Centre::is_over))
     }
 
     /// Does what is due. It must be called every few milliseconds.
     pub fn poll(&mut self, world: &World, members: &Members) {
         let now = world.clock.now();
-        if self.tenants.is_empty() && self.neighbours.is_none() {
+        if self.tenants.is_empty() && self.neighbours.is_none() && self.centre.is_none() {
             return;
         }
         let is_audio_due = is_due(&mut self.audio_at, now, Duration::from_millis(20));
@@ -168,6 +180,12 @@ impl Conversations {
         if let Some(neighbours) = &mut self.neighbours {
             neighbours.poll(&tick);
         }
+        if let Some(centre) = &mut self.centre {
+            centre.poll(&tick);
+            if is_check_due {
+                centre.check(&tick);
+            }
+        }
     }
 
     /// Ends those that are not over, which is a violation. None begins after this.
@@ -175,6 +193,10 @@ impl Conversations {
         if !self.is_upgraded {
             self.tenants.clear();
             self.neighbours = None;
+            self.centre = None;
+        }
+        if let Some(centre) = &mut self.centre {
+            centre.close();
         }
         let tick = Tick::new(world, members, &self.conditions, self.deployment);
         for tenant in &mut self.tenants {
@@ -182,8 +204,18 @@ impl Conversations {
         }
     }
 
+    /// What has become of the calls of the contact centre, if there is one.
+    pub(crate) fn centre_figures(&self) -> Option<CentreFigures> {
+        self.centre.as_ref().map(Centre::figures)
+    }
+
     /// Reports the violations of the conversations so far.
     pub(crate) fn report(&self, world: &World, oracle: &Oracle) {
+        if let Some(centre) = &self.centre {
+            for (at, clause, found) in &centre.verdict().violations {
+                oracle.found(*at, clause, found.clone());
+            }
+        }
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
             let number = conversation.call_number();
             for (at, clause, found) in &conversation.verdict.violations {
@@ -212,6 +244,7 @@ impl Conversations {
             }
         }
         if self.tenants.is_empty() {
+            self.report(world, oracle);
             return Vec::new();
         }
         let written = members.alive().into_iter().flat_map(|node| {
@@ -284,6 +317,20 @@ impl<'a> Tick<'a> {
             has_stir: deployment.stir,
         }
     }
+
+    /// The node that has applied most.
+    fn most_current_node(&self) -> Option<NodeHandle> {
+        let nodes = self.members.alive().into_iter();
+        nodes.max_by_key(|node| node.cluster().applied())
+    }
+
+    /// What that node reports of a group's member.
+    fn member_status(&self, name: &str) -> Option<MemberStatus> {
+        let name = Name::new(name).expect("words and numbers");
+        self.most_current_node()?
+            .cluster()
+            .read(|state| state.member_status(&name))
+    }
 }
 
 /// Whether a tenant, trunk or gateway belongs to conversations.
@@ -300,7 +347,8 @@ pub(crate) fn is_party(hop: Hop) -> bool {
 
 /// The name of a tenant's device at an address.
 pub(crate) fn device_name(address: std::net::IpAddr) -> Option<String> {
-    parties::Device::at(address).map(|device| format!("{device:?}"))
+    centre::device_name(address)
+        .or_else(|| parties::Device::at(address).map(|device| format!("{device:?}")))
 }
 
 /// Whether a periodic task is due. If so, it is scheduled again at a fixed rate.

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use cluster::Presence;
 use machine::Instant;
 use serde_json::{Value, json};
 
-use super::parties::{ApiCall, Hosts, request};
+use super::parties::{ApiCall, Hosts, presence_request, request};
 use super::resources::{self, Delivery, PAYMENT};
 use super::script::Feature;
 use crate::api::Request;
@@ -59,6 +60,7 @@ impl Operator {
                 json!({ "name": format!("{name}-{SERIAL}"), "role": "admin", "tenant": name });
             requests.push_back(request("POST", "/v1/tokens", token));
         }
+        requests.extend(log_ins(hosts));
         Operator {
             token: None,
             changes: Vec::new(),
@@ -134,7 +136,7 @@ impl Operator {
                 post(format!("/v1/trunks/{name}/resume")),
             ),
             Feature::Block => (entry("PUT"), entry("DELETE")),
-            Feature::Delete => (deletions(hosts), vec![apply]),
+            Feature::Delete => (deletions(hosts), [vec![apply], log_ins(hosts)].concat()),
             _ => (vec![apply], Vec::new()),
         };
         self.requests = requests.into();
@@ -206,6 +208,12 @@ impl Operator {
     }
 }
 
+fn log_ins(hosts: &Hosts) -> Vec<Request> {
+    Delivery::all(hosts)
+        .filter_map(|delivery| Some(presence_request(&delivery.agent()?, Presence::Ready)))
+        .collect()
+}
+
 fn deletions(hosts: &Hosts) -> Vec<Request> {
     let numbers = Delivery::all(hosts)
         .map(|delivery| delivery.number.to_string())
@@ -216,6 +224,10 @@ fn deletions(hosts: &Hosts) -> Vec<Request> {
     paths.extend(
         Delivery::all(hosts).filter_map(|delivery| Some(format!("/v1/flows/{}", delivery.flow()?))),
     );
+    for name in Delivery::all(hosts).filter_map(|delivery| delivery.agent()) {
+        paths.push(format!("/v1/members/{name}"));
+        paths.push(format!("/v1/groups/{name}"));
+    }
     paths.push(format!("/v1/trunks/{}", hosts.name()));
     // Until the trunk is gone too, its calls to the deleted numbers would go to a public gateway.
     let mut requests = vec![request(

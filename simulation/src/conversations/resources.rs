@@ -46,6 +46,18 @@ impl<'a> Delivery<'a> {
         has_flow.then(|| format!("flow{}-{}", self.number.conversation, self.number.route))
     }
 
+    /// The name of its agent and of that agent's group, if its person is one.
+    pub fn agent(&self) -> Option<String> {
+        let Number {
+            conversation,
+            route,
+            ..
+        } = self.number;
+        self.features
+            .has(Feature::Agent)
+            .then(|| format!("{}-agent{conversation}-{route}", self.hosts.name()))
+    }
+
     /// The number that a telephone dials for it.
     pub fn dialled(&self) -> Number {
         self.number_of(if self.features.has(Feature::External) {
@@ -89,8 +101,18 @@ impl<'a> Delivery<'a> {
             .map_or_else(|| self.hunt(), |flow| vec![format!("flow:{flow}")])
     }
 
-    /// The person, behind the targets that don't take the call.
+    /// Its addresses, with an agent's group in place of the last.
     fn hunt(&self) -> Vec<String> {
+        let mut targets = self.addresses();
+        if let Some(name) = self.agent() {
+            targets.pop();
+            targets.push(format!("group:{name}"));
+        }
+        targets
+    }
+
+    /// The person, behind the targets that don't take the call.
+    fn addresses(&self) -> Vec<String> {
         let has = |feature| self.features.has(feature);
         let mut targets = Vec::new();
         if has(Feature::Schedule) {
@@ -176,7 +198,16 @@ impl<'a> Delivery<'a> {
             self.number,
             self.hosts.name()
         );
-        number + &flow.unwrap_or_default()
+        let agent = self.agent().map(|name| {
+let tenant = self.hosts.name();
+let target = self.addresses().pop().expect("the person is the last");
+            format!(
+                "[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
+                 [[member]]\nname = '{name}'\ntrunk = '{tenant}'\ntarget = '{target}'\ngroups = ['{name}']\n\
+                 agent = true\nretry = '1s'\n"
+            )
+});
+        number + &flow.unwrap_or_default() + &agent.unwrap_or_default()
     }
 
     const fn number_of(&self, party: Party) -> Number {

@@ -13,9 +13,9 @@ use super::Tick;
 use super::conversation::{self, COMMITTED_WITHIN, Context, Conversation};
 use super::numbers::Number;
 use super::operator::Operator;
-use super::oracle::{BALANCE, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
+use super::oracle::{BALANCE, BUSY, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
 use super::parties::{Device, Devices, Hosts, Recorder, Registration};
-use super::resources::{CAP, PAYMENT};
+use super::resources::{CAP, Delivery, PAYMENT};
 use super::script::Feature;
 use crate::agent::Message;
 
@@ -170,7 +170,8 @@ impl Tenant {
             conversation.check(&mut self.shared.context(tick, conversation.id()));
         }
         self.clear_corrupted_calls(tick);
-        let unmet = Vec::from_iter(self.expected_channels(tick));
+        let mut unmet = Vec::from_iter(self.expected_channels(tick));
+        unmet.extend(self.expected_agents(tick));
         if let Some(overdue) = self
             .deadlines
             .update(tick.now, tick.conditions.is_calm(tick.now), unmet)
@@ -264,11 +265,7 @@ impl Tenant {
         let most: usize = bounds.iter().map(|(_, most)| most).sum();
         let range = fewest..=most;
         let scope = Scope::Trunk(self.name());
-        let node = tick
-            .members
-            .alive()
-            .into_iter()
-            .max_by_key(|node| node.cluster().applied())?;
+        let node = tick.most_current_node()?;
         let used = node
             .cluster()
             .read(|state| state.slots().filter(|(known, ..)| **known == scope).count());
@@ -277,6 +274,26 @@ impl Tenant {
             clause: CHANNELS,
             text: text(),
             within: Duration::from_secs(2),
+        })
+    }
+
+    /// I-91: an agent is busy exactly while it is the customer's partner.
+    fn expected_agents(&self, tick: &Tick<'_>) -> Option<Expectation> {
+        Delivery::all(&self.shared.hosts).find_map(|delivery| {
+            let name = delivery.agent()?;
+            let mut all = self.conversations.iter();
+            let owner = all.find(|owner| owner.id() == delivery.number.conversation)?;
+            let expected = u32::from(conversation::is_partner(
+                owner,
+                delivery.number.route,
+                tick.now,
+            )?);
+            let calls = tick.member_status(&name)?.calls;
+            (calls != expected).then(|| Expectation {
+                clause: BUSY,
+                text: format!("{name} is busy with {calls} calls, not {expected}"),
+                within: Duration::from_secs(2),
+            })
         })
     }
 

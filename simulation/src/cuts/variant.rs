@@ -81,11 +81,17 @@ fn add_earlier_calls(plan: &mut Plan) {
         };
         tenant.conversations.push(earlier);
     }
+    if let Some(centre) = &mut plan.centre {
+        centre.add_abandoned_call(EARLIER);
+    }
 }
 
 fn use_tcp(plan: &mut Plan) {
     plan.deployment.tcp = true;
     plan.variety.tcp = u8::MAX;
+    if let Some(centre) = &mut plan.centre {
+        centre.tcp = true;
+    }
     for contact in plan.callees.iter_mut().flat_map(|mix| &mut mix.contacts) {
         *contact = contact.replace('>', ";transport=tcp>");
     }

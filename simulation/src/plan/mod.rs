@@ -15,7 +15,7 @@ use peer::{Manner, Mix};
 use trunk::{Name, Transport};
 
 use crate::accounts;
-use crate::conversations::{self, Outage, TenantScript};
+use crate::conversations::{self, CentreScript, Outage, TenantScript};
 use crate::cuts::{self, CallFlow};
 use crate::deployment::{self, Deployment};
 use crate::fault::{Fault, Kind};
@@ -99,6 +99,9 @@ pub struct Plan {
     /// If two further tenants call each other and are replaced: the address of the cluster that they call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbours: Option<IpAddr>,
+    /// The contact centre, which has parties of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub centre: Option<CentreScript>,
     /// If it is a call flow of `banyan-sim cuts`: what it shows, and where it is cut.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub call_flow: Option<CallFlow>,
@@ -363,6 +366,7 @@ impl Default for Plan {
             tenants: Vec::new(),
             outages: Vec::new(),
             neighbours: None,
+            centre: None,
             call_flow: None,
         }
     }

@@ -15,7 +15,7 @@ use peer::Manner;
 
 use crate::accounts::{self, AccountParties};
 use crate::branches::Branches;
-use crate::conversations::Played;
+use crate::conversations::{CentreFigures, Played};
 use crate::cuts::Passed;
 use crate::eavesdropper::{self, Eavesdropper};
 use crate::fault::{Injector, Kind};
@@ -71,6 +71,8 @@ pub struct Figures {
     pub not_played: usize,
     /// How far those were judged.
     pub judged_conversations: JudgedCalls,
+    /// The calls of the contact centre, which no other figure but `survived` and `cdrs` counts.
+    pub centre: Option<CentreFigures>,
     /// The number of steps: messages and other events.
     pub steps: u64,
     /// The duration of the run, in simulated milliseconds.

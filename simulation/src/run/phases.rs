@@ -89,6 +89,7 @@ pub(super) async fn run_phases(
         .iter()
         .map(|tenant| tenant.conversations.len())
         .sum();
+    figures.centre = injector.conversations.centre_figures();
     figures.not_played = planned - figures.conversations.len();
     if let Some(counter) = injector.world.wire.moments.get() {
         figures.moments = counter.passed();
@@ -244,6 +245,7 @@ async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option
     if injector.plan.faults.is_empty()
         && injector.plan.variety.tcp == 0
         && injector.plan.tenants.is_empty()
+        && injector.plan.centre.is_none()
         && now != before
     {
         return Some(format!("the nodes had {before:?} tasks, and have {now:?}"));

@@ -58,6 +58,9 @@ pub fn of_run(seed: u64, run: &Run) -> String {
             played.number, played.steps_not_taken, played.features
         );
     }
+    if let Some(centre) = &figures.centre {
+        let _ = writeln!(text, "centre {centre}");
+    }
     for passed in &figures.moments {
         let _ = writeln!(text, "{passed}");
     }
@@ -187,6 +190,9 @@ pub fn of_plan(plan: &Plan) -> String {
     }
     for (index, tenant) in plan.tenants.iter().enumerate() {
         let _ = write!(text, "\ntenant {index}: {tenant}");
+    }
+    if let Some(centre) = &plan.centre {
+        let _ = write!(text, "\ncentre: {centre}");
     }
     text
 }

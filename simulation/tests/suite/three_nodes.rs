@@ -44,6 +44,18 @@ fn an_unrelated_fault_hides_no_planted_bug() {
     }
 }
 
+#[test]
+fn each_planted_bug_of_agents_is_caught_by_its_rule() {
+    for (bug, rule) in [
+        ("agent-gets-two-calls", "I-90"),
+        ("agent-stays-busy", "I-91"),
+        ("free-agent-wakes-nobody", "I-92"),
+    ] {
+        let (report, good) = sim(&["run", "--digest", "--plan", bug, "--plant", bug]);
+        assert!(!good && report.contains(rule), "{report}");
+    }
+}
+
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
 fn a_hundred_seeds_with_all_faults_break_no_invariant() {

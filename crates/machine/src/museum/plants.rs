@@ -304,6 +304,9 @@ pub static PLANTS: &[Plant] = &[
     plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),
     plant("hold-forgotten", "a successor connects a party that the API holds", "I-66").within(CONVERSATIONS),
     plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
+    plant("agent-gets-two-calls", "an agent has a second channel", "I-90"),
+    plant("agent-stays-busy", "a waiting caller keeps the channel of the agent that missed it", "I-91"),
+    plant("free-agent-wakes-nobody", "an agent that becomes free gives no waiting caller a turn", "I-92"),
     plant("queue-tries-once", "a queue does not call a busy target again", "I-70").within(CONVERSATIONS),
     plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70")
         .within(CONVERSATIONS),

@@ -222,6 +222,17 @@ pub(in crate::conversations) fn channels(
     }
 }
 
+/// Whether the person of a route is connected to the customer; `None` while that changes.
+pub(in crate::conversations) fn is_partner(
+    conversation: &Conversation,
+    route: usize,
+    now: Instant,
+) -> Option<bool> {
+    channels(conversation, now)?;
+    let role = conversation.partner.map(|leg| conversation.legs[leg].role);
+    Some(conversation.phase == Phase::Running && role == Some(Role::Staff(route)))
+}
+
 /// Follows the route by the tone that the customer receives, and drives the customer and the bot.
 pub(super) fn follow_route(
     conversation: &mut Conversation,

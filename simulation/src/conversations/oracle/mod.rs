@@ -85,6 +85,7 @@ pub(super) const PRICED: &str = "I-71 each carrier leg has one price";
 pub(super) const EVENTS: &str = "I-72 a record has the events of its call";
 pub(super) const REQUESTS: &str = "I-73 a valid request is carried out";
 pub(super) const FLOW: &str = "I-82 a leg uses the flow of its registration";
+pub(super) const BUSY: &str = "I-91 a member is busy only with the calls that it has";
 
 /// The invariants that hold even for a call that the network has corrupted, or that no majority knew.
 pub(super) const UNCONDITIONAL: [&str; 3] = [FOREIGN, PAUSED, BALANCE];

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster::Presence;
 use env::BoxFuture;
 use futures::FutureExt as _;
 use machine::Instant;
@@ -61,6 +62,12 @@ pub(crate) fn request(
         idempotency_key: None,
         body: body.to_string(),
     }
+}
+
+/// The request that logs a group's member in, pauses it or logs it out.
+pub(crate) fn presence_request(member: &str, presence: Presence) -> Request {
+    let body = serde_json::json!({ "presence": presence.word() });
+    request("POST", format!("/v1/presence/{member}"), body)
 }
 
 const RETRY: Duration = Duration::from_millis(300);

@@ -8,7 +8,7 @@ mod registration;
 mod stream;
 mod voice;
 
-pub(super) use client::{ApiCall, request};
+pub(super) use client::{ApiCall, presence_request, request};
 pub(super) use devices::{Device, Devices, Hosts, PASSWORD, codecs};
 pub(super) use phone::{Change, Ending, Event, FIRST_CSEQ, Phone};
 pub(super) use recorder::Recorder;

@@ -80,7 +80,7 @@ impl Generator<'_> {
                 Feature::Nat => deployment.nat,
                 // It depends on the conversations: see `check_dialogs`.
                 Feature::DialogCheck => return false,
-                Feature::SecondAccount | Feature::Sofia => return false,
+                Feature::Agent | Feature::SecondAccount | Feature::Sofia => return false,
                 _ => true,
             };
             self.rng.below(100) >= off_percent && is_available

@@ -136,6 +136,8 @@ features! {
     Queue = ("queue", Route, 30),
     /// The caller waits until the queue overflows to the target.
     Overflow = ("overflow", Route, 20),
+    /// The target is the only agent of a group. It is drawn with the contact centre.
+    Agent = ("agent", Route, 0),
     /// An earlier target rings unanswered.
     Absent = ("absent", Route, 22),
     /// An earlier target responds with 503.

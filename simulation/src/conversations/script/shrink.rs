@@ -1,4 +1,5 @@
-//! Leaves parts of a plan's conversations out. A part is a conversation, a feature, a step, an outage or the neighbours.
+//! Leaves parts of a plan's conversations out. A part is a conversation, a feature, a step, an outage, the neighbours,
+//! or a call or an order of the contact centre.
 
 use crate::plan::Plan;
 
@@ -38,5 +39,10 @@ pub(crate) fn retain_parts(plan: &mut Plan, mut is_kept: impl FnMut(usize) -> bo
     plan.outages.retain(|_| keep_next());
     if plan.neighbours.is_some() && !keep_next() {
         plan.neighbours = None;
+    }
+    if let Some(centre) = &mut plan.centre
+        && !centre.retain(keep_next)
+    {
+        plan.centre = None;
     }
 }

@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use super::feature::{Feature, Features, Scope};
 use super::{Script, Step, TenantScript};
+use crate::conversations::centre::CentreError;
 use crate::conversations::resources::RING;
 use crate::plan::{self, Plan};
 use crate::stored::Line;
@@ -15,6 +16,9 @@ use crate::stored::Line;
 /// A mistake in a plan's conversations, with its location.
 #[derive(Debug, PartialEq, Error)]
 pub enum ConversationsError {
+    /// The contact centre is invalid.
+    #[error("centre: {0}")]
+    Centre(#[from] CentreError),
     /// A tenant is invalid.
     #[error("tenant {tenant}: {cause}")]
     Tenant {
@@ -107,6 +111,9 @@ pub enum FeatureError {
 
 /// Checks the tenants and their conversations. The error names the first mistake and what is allowed.
 pub(crate) fn validate(plan: &Plan) -> Result<(), ConversationsError> {
+    if let Some(centre) = &plan.centre {
+        centre.validate(plan)?;
+    }
     let mut ids = BTreeSet::new();
     for (index, tenant) in plan.tenants.iter().enumerate() {
         check_tenant(plan, tenant).map_err(|cause| ConversationsError::Tenant {

@@ -1,0 +1,167 @@
+//! Draws the contact centre of a plan, and the agents of its conversations.
+
+use std::time::Duration;
+
+use cluster::Presence;
+use machine::{Instant, Rng};
+use trunk::{Strategy, Word as _};
+
+use super::script::{CallScript, CentreScript, MemberScript, Order};
+use crate::conversations::resources::RING;
+use crate::conversations::script::{Feature, Script};
+use crate::plan::{FIRST, Plan};
+
+/// Adds them to a quarter of the plans, and to half of those with shards.
+pub(crate) fn draw(plan: &mut Plan) {
+    let mut rng = Rng::from_u64(plan.seed ^ SALT);
+    if rng.below(if plan.shard_size > 0 { 2 } else { 4 }) != 0 {
+        return;
+    }
+    // A narrow range has no ports for further calls.
+    if plan.port_calls == Plan::default().port_calls {
+        plan.centre = Some(centre(&mut rng, plan));
+    }
+    for script in plan
+        .tenants
+        .iter_mut()
+        .flat_map(|tenant| &mut tenant.conversations)
+    {
+        add_agents(&mut rng, script);
+    }
+}
+
+/// Makes agents of most persons that a conversation reaches by one of its tenant's numbers.
+fn add_agents(rng: &mut Rng, script: &mut Script) {
+    if !script.is_outgoing() && rng.below(4) > 0 {
+        script.features.0.insert(Feature::Agent);
+    }
+    for step in &mut script.steps {
+        let is_delivered = matches!(
+            step.action,
+            Feature::Blind | Feature::Attended | Feature::ApiTransfer
+        ) && !step.route.has_any(&[Feature::External, Feature::Busy]);
+        if is_delivered && rng.below(4) > 0 {
+            step.route.0.insert(Feature::Agent);
+        }
+    }
+}
+
+fn centre(rng: &mut Rng, plan: &Plan) -> CentreScript {
+    let groups = 1 + rng.below(2) as usize;
+    let members = 2 + rng.below(3) as usize;
+    let mut script = CentreScript {
+        tcp: plan.deployment.tcp && rng.below(4) == 0,
+        channels: pick(rng, &[None, None, Some(2), Some(3), Some(50)]),
+        groups: (0..groups).map(|_| pick(rng, Strategy::ALL)).collect(),
+        members: (0..members)
+            .map(|index| member(rng, index, groups))
+            .collect(),
+        ..CentreScript::default()
+    };
+
+    // Callers come in bursts, so that they compete. Those of the last show that the members serve after all faults.
+    for start in [
+        FIRST,
+        before_fault(rng, plan),
+        before_fault(rng, plan),
+        plan.calm + AFTER_RECOVERY,
+    ] {
+        let spread_ms = pick(rng, &[5, 500, 2_000]);
+        for _ in 0..2 + rng.below(3) {
+            let at = start + millis(rng, spread_ms);
+            script.calls.push(call(rng, plan, at, groups));
+        }
+    }
+    script.calls.sort_by_key(|call| call.at);
+
+    for member in 0..members {
+        if rng.below(2) == 0 {
+            let at = before_fault(rng, plan);
+            let presence = if script.members[member].agent && rng.below(2) == 0 {
+                Presence::LoggedOut
+            } else {
+                Presence::Paused
+            };
+            script.orders.push(Order {
+                at,
+                member,
+                presence,
+            });
+            script.orders.push(Order {
+                at: at + millis(rng, 10_000),
+                member,
+                presence: Presence::Ready,
+            });
+        }
+    }
+    script.orders.sort_by_key(|order| order.at);
+    script
+}
+
+fn member(rng: &mut Rng, index: usize, groups: usize) -> MemberScript {
+    let mut member = MemberScript {
+        groups: (0..groups)
+            .filter(|group| *group == index % groups || rng.below(2) == 0)
+            .collect(),
+        agent: rng.below(3) > 0,
+        weight: pick(rng, &[1, 2, 3]),
+        priority: pick(rng, &[1, 1, 2]),
+        rings: millis(rng, 800),
+        ..MemberScript::default()
+    };
+    if member.agent {
+        member.wrap_up = Duration::from_millis(pick(rng, &[0, 500, 1_500]));
+    } else {
+        member.concurrent = pick(rng, &[Some(1), Some(2), Some(2), None]);
+    }
+    // Each group has a member that answers.
+    if index >= groups {
+        match rng.below(6) {
+            0 => member.rings = RING * 2,
+            // Its answer crosses the CANCEL.
+            1 => member.rings = RING - Duration::from_millis(10) + millis(rng, 20),
+            2 => member.status = pick(rng, &[480, 486, 503]),
+            _ => {}
+        }
+    }
+    member
+}
+
+fn call(rng: &mut Rng, plan: &Plan, at: Instant, groups: usize) -> CallScript {
+    let home = rng.below(u64::from(plan.homes.max(1))) as u8;
+    // Faults aim at the first home, and a shard admits only the later calls of a node.
+    let home = pick(rng, &[0, home]);
+    let mut call = CallScript {
+        at,
+        server: plan.variety.called(rng, home, plan.nodes),
+        group: rng.below(groups as u64) as usize,
+        queue: rng.below(4) > 0,
+        talks: Duration::from_millis(100) + millis(rng, 2_500),
+        member_hangs_up: rng.below(2) == 0,
+        ..CallScript::default()
+    };
+    if rng.below(5) == 0 {
+        call.patience = millis(rng, 3_000);
+    }
+    call
+}
+
+fn before_fault(rng: &mut Rng, plan: &Plan) -> Instant {
+    if plan.faults.is_empty() {
+        return FIRST;
+    }
+    let lead_ms = pick(rng, &[100, 2_000]);
+    pick(rng, &plan.faults).from.max(FIRST) - millis(rng, lead_ms)
+}
+
+fn pick<T: Copy>(rng: &mut Rng, values: &[T]) -> T {
+    values[rng.below(values.len() as u64) as usize]
+}
+
+fn millis(rng: &mut Rng, below: u64) -> Duration {
+    Duration::from_millis(rng.below(below))
+}
+
+const AFTER_RECOVERY: Duration = Duration::from_secs(6);
+/// Separates this random stream from all others.
+const SALT: u64 = 0xA6E2_7500_0000_0090;

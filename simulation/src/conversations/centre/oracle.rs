@@ -1,0 +1,393 @@
+//! Judges a contact centre by what its telephones and its supervisor have observed: I-90 to I-93, I-65, I-44 and I-8.
+//!
+//! The telephones know what the cluster knows only while the world is *settled*: it is calm, and no call is left that has
+//! met a storm or lost a message. Only the number of a member's answered calls is judged at other times too.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cluster::{Activity, Presence};
+use machine::Instant;
+
+use super::calls::{Call, Calls, Leg};
+use super::resources::{RETRY, carrier_address, member_address, member_name};
+use super::script::{CentreScript, MemberScript};
+use crate::conversations::Tick;
+use crate::conversations::oracle::{BUSY, Deadlines, ENDS, Expectation, SURVIVES, Verdict};
+use crate::conversations::parties::{Ending, Phone};
+use crate::invariants::live_number;
+
+pub(super) struct CentreOracle {
+    pub verdict: Verdict,
+    /// The calls that have met a storm or lost a message.
+    pub excused: BTreeSet<u32>,
+    /// The calls whose caller's end has been judged.
+    judged: BTreeSet<u32>,
+    members: Vec<MemberView>,
+    deadlines: Deadlines,
+    checked_at: Instant,
+    unsettled_at: Instant,
+    /// When a caller last waited in a queue.
+    queued_at: Instant,
+}
+
+/// The last time at which each of these was true of a member.
+#[derive(Clone, Default)]
+struct MemberView {
+    /// It may have been ready.
+    ready_at: Instant,
+    /// An order for it was under way.
+    ordered_at: Instant,
+    /// It may have been in its wrap-up, or in the pause after a missed call.
+    resting_at: Instant,
+    /// It may have been unable to take a call.
+    unavailable_at: Instant,
+}
+
+impl CentreOracle {
+    pub fn new(script: &CentreScript) -> CentreOracle {
+        CentreOracle {
+            verdict: Verdict::default(),
+            excused: BTreeSet::new(),
+            judged: BTreeSet::new(),
+            members: vec![MemberView::default(); script.members.len()],
+            deadlines: Deadlines::default(),
+            checked_at: Instant::ZERO,
+            unsettled_at: Instant::ZERO,
+            queued_at: Instant::ZERO,
+        }
+    }
+
+    /// Whether no deadline is running that could still find the first violation.
+    pub fn is_done(&self) -> bool {
+        self.deadlines.are_met() || !self.verdict.violations.is_empty()
+    }
+
+    /// Takes the presence of each member. An order can be shorter than the time between two checks.
+    pub fn observe(&mut self, now: Instant, presence: &[Option<Presence>]) {
+        self.verdict.now = now;
+        for (view, presence) in self.members.iter_mut().zip(presence) {
+            match presence {
+                Some(Presence::Ready) => view.ready_at = now,
+                Some(_) => view.unavailable_at = now,
+                None => {
+                    view.ready_at = now;
+                    view.ordered_at = now;
+                    view.unavailable_at = now;
+                }
+            }
+        }
+    }
+
+    pub fn check(&mut self, tick: &Tick<'_>, script: &CentreScript, calls: &Calls) {
+        let now = tick.now;
+        let has_excused_call = self.note_excuses(tick, calls);
+        let is_settled = tick.conditions.is_calm(now) && !has_excused_call;
+        if !is_settled {
+            self.unsettled_at = now;
+        }
+        self.note_availability(now, script, calls);
+
+        let mut unmet = Vec::new();
+        for (index, member) in script.members.iter().enumerate() {
+            self.check_answered_calls(tick, index, member, calls);
+            self.check_new_legs(index, member, calls);
+            unmet.extend(self.expected_count(tick, index, member, calls));
+        }
+        for call in &calls.all {
+            self.check_end(now, script, call);
+            unmet.extend(self.expected_turn(now, script, call));
+            unmet.extend(expected_release(call));
+            unmet.extend(self.expected_order(script, call, calls));
+        }
+        if let Some(overdue) = self.deadlines.update(now, is_settled, unmet) {
+            self.verdict.fail(overdue.clause, overdue.text.clone());
+        }
+        self.checked_at = now;
+    }
+
+    /// Returns whether a telephone or the cluster still has an excused call.
+    fn note_excuses(&mut self, tick: &Tick<'_>, calls: &Calls) -> bool {
+        let mut in_cluster = BTreeSet::new();
+        if let Some(node) = tick.most_current_node() {
+            let live = node.cluster().read(cluster::State::live);
+            in_cluster.extend(live.iter().filter_map(live_number));
+        }
+        let mut is_any_left = false;
+        for call in &calls.all {
+            let is_left = call.is_live() || in_cluster.contains(&call.number);
+            if (is_left || !self.judged.contains(&call.number)) && has_excuse(tick, call) {
+                self.excused.insert(call.number);
+                is_any_left = true;
+            }
+        }
+        is_any_left
+    }
+
+    fn note_availability(&mut self, now: Instant, script: &CentreScript, calls: &Calls) {
+        if calls
+            .all
+            .iter()
+            .any(|call| call.script.queue && call.is_waiting())
+        {
+            self.queued_at = now;
+        }
+        // A leg may have begun and ended since the last check.
+        let since = self.checked_at;
+        let count = |member: usize| {
+            let legs = calls.legs_of(member);
+            legs.filter(|(_, leg)| ended_at(&leg.phone).is_none_or(|at| at >= since))
+                .count()
+        };
+        let used: usize = (0..script.members.len()).map(count).sum();
+        let is_trunk_full = script.channels.is_some_and(|channels| used >= channels);
+        for (index, member) in script.members.iter().enumerate() {
+            let longest_rest = member.wrap_up.max(RETRY);
+            let mut rests_until = self.unsettled_at + longest_rest;
+            for (_, leg) in calls.legs_of(index) {
+                let rest = if leg.has_talked {
+                    member.wrap_up
+                } else {
+                    longest_rest
+                };
+                rests_until = rests_until.max(ended_at(&leg.phone).unwrap_or(now) + rest);
+            }
+            let view = &mut self.members[index];
+            if member.agent && now <= rests_until {
+                view.resting_at = now;
+            }
+            if view.resting_at == now
+                || self.unsettled_at == now
+                || is_trunk_full
+                || count(index) >= member.limit()
+            {
+                view.unavailable_at = now;
+            }
+        }
+    }
+
+    /// I-90 under any fault. Only a lost BYE lets a member and a caller both keep a leg that the cluster has ended.
+    fn check_answered_calls(
+        &mut self,
+        tick: &Tick<'_>,
+        index: usize,
+        member: &MemberScript,
+        calls: &Calls,
+    ) {
+        let numbers: Vec<u32> = calls
+            .legs_of(index)
+            .filter(|(call, leg)| leg.has_talked && leg.phone.is_up() && call.caller.is_up())
+            .map(|(call, _)| call.number)
+            .filter(|number| !tick.effects.is_affected(*number))
+            .collect();
+        if let Some(number) = numbers.get(member.limit()) {
+            self.verdict.fail(
+                LIMIT,
+                format!("call #{number}: member {index} talks in {numbers:?}"),
+            );
+        }
+    }
+
+    /// I-93 for the INVITEs since the last check.
+    fn check_new_legs(&mut self, index: usize, member: &MemberScript, calls: &Calls) {
+        let view = &self.members[index];
+        for (call, leg) in calls.legs_of(index) {
+            let at = leg.phone.began;
+            if at <= self.checked_at || at <= self.unsettled_at + IN_TRANSIT {
+                continue;
+            }
+            let is_wrapping_up = |(earlier, earlier_leg): (&Call, &Leg)| {
+                let ends = [&earlier.caller, &earlier_leg.phone]
+                    .into_iter()
+                    .filter_map(ended_at);
+                // An order to be ready ends the wrap-up.
+                earlier_leg.has_talked
+                    && !self.excused.contains(&earlier.number)
+                    && ends.min().is_some_and(|end| {
+                        view.ordered_at < end
+                            && end <= at
+                            && at + CLOCK_ERROR < end + member.wrap_up
+                    })
+            };
+            let state = if at > view.ready_at + IN_TRANSIT {
+                "is paused or logged out"
+            } else if calls.legs_of(index).any(is_wrapping_up) {
+                "is in its wrap-up"
+            } else if !member.groups.contains(&call.script.group) {
+                "is not in its group"
+            } else {
+                continue;
+            };
+            self.verdict.fail(
+                ELIGIBLE,
+                format!(
+                    "call #{}: member {index} is called, and {state}",
+                    call.number
+                ),
+            );
+        }
+    }
+
+    /// I-90 with the calls that ring, and I-91.
+    fn expected_count(
+        &self,
+        tick: &Tick<'_>,
+        index: usize,
+        member: &MemberScript,
+        calls: &Calls,
+    ) -> Option<Expectation> {
+        let count = calls.count_at(index);
+        if count > member.limit() {
+            return Some(Expectation {
+                clause: LIMIT,
+                text: format!("member {index} has more calls than {}", member.limit()),
+                within: CROSSING,
+            });
+        }
+        let status = tick.member_status(&member_name(index))?;
+        let is_activity_true = match status.activity {
+            Activity::Ringing | Activity::Talking => count > 0,
+            Activity::WrapUp | Activity::Missed => self.members[index].resting_at == tick.now,
+            _ => count == 0,
+        };
+        (status.calls as usize != count || !is_activity_true).then(|| Expectation {
+            clause: BUSY,
+            text: format!(
+                "member {index} has {count} calls, and is {:?} with {}",
+                status.activity, status.calls
+            ),
+            within: SERVED_WITHIN,
+        })
+    }
+
+    /// A member of a call's group that has been able to take a call ever since a time.
+    fn free_member(&self, script: &CentreScript, call: &Call, since: Instant) -> Option<usize> {
+        let mut members = script.members.iter().zip(&self.members);
+        members.position(|(member, view)| {
+            member.groups.contains(&call.script.group) && view.unavailable_at < since
+        })
+    }
+
+    /// I-92 for a caller that waits.
+    fn expected_turn(
+        &self,
+        now: Instant,
+        script: &CentreScript,
+        call: &Call,
+    ) -> Option<Expectation> {
+        let since = now - SERVED_WITHIN;
+        let mut ends = call.legs.iter().filter_map(|leg| ended_at(&leg.phone));
+        if !call.is_waiting() || call.caller.began > since || ends.any(|end| end > since) {
+            return None;
+        }
+        let member = self.free_member(script, call, since)?;
+        Some(Expectation {
+            clause: SERVED,
+            text: format!("call #{} waits while member {member} is free", call.number),
+            within: Duration::ZERO,
+        })
+    }
+
+    /// I-65 over all groups of a member. Two members that become free together may ring in any order.
+    fn expected_order(
+        &self,
+        script: &CentreScript,
+        call: &Call,
+        calls: &Calls,
+    ) -> Option<Expectation> {
+        if !call.is_waiting() || !call.legs.is_empty() {
+            return None;
+        }
+        let joined = call.caller.answered?.max(self.unsettled_at) + IN_TRANSIT;
+        let is_wanted = |leg: &Leg| {
+            script.members[leg.member]
+                .groups
+                .contains(&call.script.group)
+        };
+        let mut all = calls.all.iter();
+        let later =
+            all.find(|other| other.caller.began > joined && other.legs.iter().any(is_wanted))?;
+        Some(Expectation {
+            clause: ORDER,
+            text: format!("call #{} is passed by #{}", call.number, later.number),
+            within: IN_TRANSIT,
+        })
+    }
+
+    /// I-8, and I-92 for a refusal. It waits for the INVITEs of the calls that were admitted just before.
+    fn check_end(&mut self, now: Instant, script: &CentreScript, call: &Call) {
+        let number = call.number;
+        let Some((at, ending)) = &call.caller.ended else {
+            return;
+        };
+        if now < *at + IN_TRANSIT || !self.judged.insert(number) || self.excused.contains(&number) {
+            return;
+        }
+        let has_hung_up = |leg: &Leg| {
+            leg.phone.is_confirmed && matches!(leg.phone.ended, Some((_, Ending::Left)))
+        };
+        match ending {
+            Ending::Left => {}
+            Ending::Released if call.legs.iter().any(has_hung_up) => {}
+            Ending::Refused(status, _) if !call.script.queue => {
+                // A free member, and a free channel, are kept for a caller in a queue.
+                let since = call.caller.began - IN_TRANSIT;
+                if call.legs.is_empty()
+                    && self.queued_at < since
+                    && let Some(member) = self.free_member(script, call, since)
+                {
+                    self.verdict.fail(
+                        SERVED,
+                        format!("call #{number} gets {status} while member {member} is free"),
+                    );
+                }
+            }
+            _ => self.verdict.fail(
+                SURVIVES,
+                format!("call #{number}: the caller ends with {ending:?}"),
+            ),
+        }
+    }
+}
+
+/// I-44.
+fn expected_release(call: &Call) -> Option<Expectation> {
+    let party = match (call.caller.is_live(), call.has_live_leg()) {
+        (false, true) => "member",
+        (true, false) if call.legs.last().is_some_and(|leg| leg.has_talked) => "caller",
+        _ => return None,
+    };
+    Some(Expectation {
+        clause: ENDS,
+        text: format!("call #{}: the {party} is not released", call.number),
+        within: RELEASED_WITHIN,
+    })
+}
+
+fn has_excuse(tick: &Tick<'_>, call: &Call) -> bool {
+    let began = call.caller.began;
+    let members = call.legs.iter().map(|leg| member_address(leg.member));
+    let mut devices = members.chain([carrier_address()]);
+    tick.effects
+        .exception(call.number, began, tick.now)
+        .is_some()
+        || devices.any(|device| tick.effects.was_refused(device.ip(), began, tick.now))
+}
+
+fn ended_at(phone: &Phone) -> Option<Instant> {
+    phone.ended.as_ref().map(|(at, _)| *at)
+}
+
+const ORDER: &str = "I-65 a member goes to the caller that has waited longest";
+const LIMIT: &str = "I-90 no member has more calls than its limit";
+const SERVED: &str = "I-92 no caller waits or is refused while a member is free";
+const ELIGIBLE: &str = "I-93 only a ready member of the group is called";
+
+/// A queue's pause after a turn without a target, and the commits of the next.
+const SERVED_WITHIN: Duration = Duration::from_secs(2);
+const RELEASED_WITHIN: Duration = Duration::from_secs(4);
+/// The time between a decision of the cluster and its message.
+const IN_TRANSIT: Duration = Duration::from_millis(500);
+/// The time by which an INVITE may precede the BYE of the call before it.
+const CROSSING: Duration = Duration::from_millis(100);
+const CLOCK_ERROR: Duration = Duration::from_millis(100);
