@@ -1,8 +1,9 @@
-//! Whole worlds. All but `deployment` and `one_node` run `banyan-sim`, since a seed belongs to its process.
+//! Whole worlds. All but `deployment`, `erlang` and `one_node` run `banyan-sim`, since a seed belongs to its process.
 
 mod accounts;
 mod cuts;
 mod deployment;
+mod erlang;
 mod fault_effects;
 mod one_node;
 mod three_nodes;
