@@ -160,7 +160,7 @@ async fn check_prompt(
         ));
     }
     let tenant = prompt_tenant(node, client, VisibleCalls::of(node, client).find(id)?);
-    crate::resources::flows::check_prompt(node, tenant.as_ref(), name).await?;
+    crate::resources::flows::check_prompt(node, tenant.as_ref(), field, name).await?;
     Ok(tenant)
 }
 

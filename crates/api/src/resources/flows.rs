@@ -257,6 +257,7 @@ pub(crate) async fn missing_prompts(node: &NodeHandle, set: &[Resource]) -> Vec<
 pub(crate) async fn check_prompt(
     node: &NodeHandle,
     tenant: Option<&Name>,
+    field: &str,
     name: &str,
 ) -> Result<(), Problem> {
     let is_uploaded = node.cluster().read(|state| {
@@ -272,7 +273,7 @@ pub(crate) async fn check_prompt(
     {
         return Ok(());
     }
-    Err(Problem::field("prompt", no_prompt(name)))
+    Err(Problem::field(field, no_prompt(name)))
 }
 
 fn no_prompt(name: &str) -> String {

@@ -4,6 +4,8 @@ mod bots;
 mod conversation;
 mod deletion;
 mod flows;
+mod hand_over;
+mod hold;
 mod idempotency;
 mod lookups;
 mod orders;

@@ -9,7 +9,7 @@ const PCMU: &str = "m=audio PORT RTP/AVP 0 101\na=rtpmap:101 telephone-event/800
 const HOLD: &str = "m=audio PORT RTP/AVP 8 101\na=rtpmap:101 telephone-event/8000\na=sendonly";
 
 /// A cluster whose number leads to a flow that answers and then runs these steps.
-fn with_flow(steps: &str) -> Ladder {
+pub(super) fn with_flow(steps: &str) -> Ladder {
     let ladder = cluster("");
     ladder.add(&format!(
         "flow = [{{ name = 'line', steps = [{{ answer = {{}} }}, {steps}] }}]"

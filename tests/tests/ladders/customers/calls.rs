@@ -295,3 +295,18 @@ fn a_tenants_queue_keeps_no_channel_of_another_tenant_free() {
     ladder.wait(Duration::from_secs(2));
     bank_pbx.answers(carrier.calls(BANK));
 }
+
+#[test]
+fn a_customer_does_not_end_the_hold_of_the_other() {
+    let ladder = traced_cluster(LATEST);
+    let [shop, bank] = clients(&ladder);
+    connect(peers(&ladder));
+    let id = bank.only_call();
+    bank.order(&id, "hold", &json!({ "action": "start" }));
+    for action in ["start", "stop"] {
+        let body = json!({ "action": action }).to_string();
+        let response = shop.request("POST", &format!("/v1/calls/{id}/hold"), &body);
+        assert_eq!(response.status, 409);
+    }
+    bank.order(&id, "hold", &json!({ "action": "stop" }));
+}

@@ -122,7 +122,11 @@ fn holds(leg: Leg<'_>, other: Leg<'_>) {
 }
 
 /// For this many seconds, each leg answers every request with 200. Returns what each has received.
-fn settle<const N: usize>(ladder: &Ladder, legs: [Leg<'_>; N], seconds: u64) -> [Vec<Message>; N] {
+pub(super) fn settle<const N: usize>(
+    ladder: &Ladder,
+    legs: [Leg<'_>; N],
+    seconds: u64,
+) -> [Vec<Message>; N] {
     let mut received = [const { Vec::new() }; N];
     for _ in 0..seconds * 50 {
         ladder.wait(Duration::from_millis(20));
