@@ -1,6 +1,7 @@
 //! CDR filters, and matching them against a line.
 
 use std::borrow::Cow;
+use std::fmt;
 
 use machine::WallTime;
 use serde::Deserialize;
@@ -264,6 +265,17 @@ impl<'a> Facts<'a> {
     }
 }
 
+/// A further test of the lines that a filter selects.
+pub(super) struct Condition(pub(super) Box<LineTest>);
+
+type LineTest = dyn Fn(&[u8]) -> bool + Send + Sync;
+
+impl fmt::Debug for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Condition")
+    }
+}
+
 /// A filter in the form in which lines are compared with it.
 #[derive(Debug)]
 pub(super) struct Wanted {
@@ -283,6 +295,7 @@ pub(super) struct Wanted {
     only_bad_audio: bool,
     call_id: Option<String>,
     id: Option<String>,
+    pub(super) condition: Option<Condition>,
 }
 
 impl Wanted {
@@ -316,6 +329,7 @@ impl Wanted {
             hides_withheld,
             status,
             only_bad_audio: filter.only_bad_audio,
+            condition: None,
             call_id,
             id,
         }
@@ -328,7 +342,7 @@ impl Wanted {
 
     /// Whether every line is wanted.
     pub(super) fn is_all(&self) -> bool {
-        self.before.is_none() && self.takes_any_content()
+        self.before.is_none() && self.condition.is_none() && self.takes_any_content()
     }
 
     fn takes_any_content(&self) -> bool {
@@ -361,6 +375,10 @@ impl Wanted {
                     .series
                     .facts(line)
                     .is_some_and(|facts| self.matches(&facts)))
+            && self
+                .condition
+                .as_ref()
+                .is_none_or(|Condition(holds)| holds(line))
     }
 
     pub(super) fn matches(&self, facts: &Facts<'_>) -> bool {

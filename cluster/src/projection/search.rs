@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError};
 use env::Disk;
 use record::Cdr;
 
-use super::filter::Wanted;
+use super::filter::{Condition, Wanted};
 use super::{CdrFilter, Entry, File, Part, Projection, ProjectionError, reader, whole_number};
 
 /// Returns the next batch of the CDRs that the state still holds, from a number on.
@@ -96,6 +96,11 @@ impl CdrSearch {
             cursor: None,
             known: Matches::default(),
         }
+    }
+
+    /// Narrows the search to the lines that also meet a condition, before its first step.
+    pub fn require(&mut self, condition: impl Fn(&[u8]) -> bool + Send + Sync + 'static) {
+        self.wanted.condition = Some(Condition(Box::new(condition)));
     }
 
     /// The next matching lines, which may be empty; `None` once the search is done.

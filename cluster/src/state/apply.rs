@@ -359,20 +359,7 @@ impl State {
         if !self.version().has_numbered_fields() {
             Arc::make_mut(&mut cdr).drop_new_fields();
         }
-        if let Some(tenant) = cdr
-            .callee
-            .as_ref()
-            .and_then(|callee| owners.of_trunk(cdr.id, &callee.trunk))
-            && let Some(callee) = &mut Arc::make_mut(&mut cdr).callee
-        {
-            callee.tenant = Some(tenant.name().clone());
-        }
-        if !cdr.queues.is_empty() {
-            let id = cdr.id;
-            Arc::make_mut(&mut cdr)
-                .queues
-                .set_tenants(|trunk| owners.of_trunk(id, trunk));
-        }
+        owners.name_called_tenants(&mut cdr);
         self.queue_history.count(&cdr, self.time);
         if let Some(record) = record
             && record.id == cdr.id

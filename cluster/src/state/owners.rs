@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use machine::WallTime;
 use machine::museum::planted;
 use record::{
-    Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, Tried,
-    TrunkOwner,
+    Admit, AdmittedOwners, AttemptEnd, CallId, CallRecord, CalledTenant, Cdr, CdrOwners, NodeId,
+    Tried, TrunkOwner,
 };
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Party, Resources, TenantId};
@@ -126,6 +127,32 @@ impl Owners {
             cdr.later_tenant = later_tenant.map(Box::new);
             cdr.owners = is_shared.then(|| Box::new(owners));
         }
+    }
+
+    /// Gives a CDR the tenants of its called trunk and of its queues.
+    pub(super) fn name_called_tenants(&self, cdr: &mut Arc<Cdr>) {
+        let id = cdr.id;
+        if let Some(tenant) = cdr
+            .callee
+            .as_ref()
+            .and_then(|callee| self.of_trunk(id, &callee.trunk))
+            && let Some(callee) = &mut Arc::make_mut(cdr).callee
+        {
+            callee.tenant = Some(tenant.name().clone());
+        }
+        if !cdr.queues.is_empty() {
+            Arc::make_mut(cdr)
+                .queues
+                .set_tenants(|trunk| self.of_trunk(id, trunk));
+        }
+    }
+
+    /// [`Cdr::so_far`] with the owners of its parts.
+    pub fn cdr_so_far(&self, record: &CallRecord, now: WallTime, node: NodeId) -> Arc<Cdr> {
+        let mut cdr = Arc::new(Cdr::so_far(record, now, node));
+        self.attribute(&mut cdr, Some(record));
+        self.name_called_tenants(&mut cdr);
+        cdr
     }
 
     fn of_record(&self, cdr: &Cdr, record: &CallRecord) -> CdrOwners {

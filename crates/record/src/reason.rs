@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+/// The reason of an answered call that its flow has ended.
+pub const FLOW_IS_OVER: &str = "the flow is over";
+
 /// The reason as a tenant is shown it.
 ///
 /// `is_own` returns whether a trunk, gateway or tenant of that name is the tenant's. `is_shared` is set if the reason may come

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::calls::control::{POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND};
+use crate::calls::steps::{STAGES, stage};
 use crate::http::Query;
 use crate::problem::Problem;
 use crate::view::{Part, TenantView, VisibleCalls};
@@ -24,6 +25,8 @@ pub(crate) struct CallQuery {
     trunk: Option<String>,
     /// Those from or to this number, in any usual spelling
     number: Option<String>,
+    /// Those at this stage: ringing, flow, waiting or answered
+    stage: Option<String>,
     /// Those that follow this id, oldest first: `next` of the page before, or 0
     after: Option<String>,
     /// At most so many: the first after `after`, else the newest
@@ -58,6 +61,8 @@ pub(crate) struct Call {
     slots: Vec<SlotHeld>,
     /// caller or callee, while the API has that party on hold
     on_hold: Option<&'static str>,
+    /// What the caller meets now: ringing, flow, waiting or answered
+    stage: &'static str,
 }
 
 /// A place under the limit of a trunk or gateway.
@@ -101,6 +106,16 @@ pub(crate) async fn calls(
         })
     });
     let after = after.transpose()?;
+    if query
+        .stage
+        .as_deref()
+        .is_some_and(|wanted| !STAGES.contains(&wanted))
+    {
+        return Err(Problem::parameter(
+            "stage",
+            format!("`stage` must be one of {}", STAGES.join(", ")),
+        ));
+    }
     let visible = VisibleCalls::of(&node, &client);
     let live = &visible.live;
     let view = visible.view.as_ref();
@@ -114,10 +129,16 @@ pub(crate) async fn calls(
         visible.has(*call)
             && query.trunk.as_deref().is_none_or(is_of)
             && query.number.as_deref().is_none_or(has)
+            && query
+                .stage
+                .as_deref()
+                .is_none_or(|wanted| stage(*call, view) == wanted)
     };
     let limit = query.limit.unwrap_or(usize::MAX);
     let count = match (view, &query.trunk, &query.number) {
-        (None, None, None) => node.cluster().read(|state| state.call_counts().all()),
+        (None, None, None) if query.stage.is_none() => {
+            node.cluster().read(|state| state.call_counts().all())
+        }
         _ => live.iter().filter(is_wanted).count(),
     };
     // One more than a page shows whether another follows.
@@ -313,6 +334,7 @@ pub(crate) fn call(
             call.direction().word()
         },
         state: state_of(call),
+        stage: stage(call, view),
         from,
         to,
         account,

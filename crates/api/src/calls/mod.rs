@@ -9,5 +9,6 @@ pub(crate) mod pause;
 mod queue_figures;
 pub(crate) mod queues;
 pub(crate) mod routes;
+mod steps;
 pub(crate) mod trace;
 pub(crate) mod transfer;

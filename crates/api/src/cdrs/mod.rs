@@ -4,6 +4,7 @@
 
 pub(crate) mod record;
 pub(crate) mod routes;
+mod step_filter;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use crate::access::Client;
 use crate::http::{blocking, time};
 use crate::problem::Problem;
 use crate::view::{self, RecordView, TenantView};
+use step_filter::StepFilter;
 
 /// The default `limit`.
 const LIMIT_DEFAULT: usize = 1_000;
@@ -41,6 +43,8 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "number",
     "status",
     "bad_audio",
+    "outcome",
+    "queue",
     "call_id",
     "id",
 ];
@@ -85,8 +89,11 @@ pub(crate) async fn list(
         ));
     }
     let is_newest = filter.after.is_none() && filter.since.is_none();
-    let search = node.cluster().search_cdrs(&filter);
+    let mut search = node.cluster().search_cdrs(&filter);
     let view = RecordView::new(&filter, TenantView::of(&node, &client));
+    if let Some(wanted) = StepFilter::read(&query, &view)? {
+        search.require(move |line| wanted.has(line));
+    }
     // Read the first chunk before responding, so that a failure becomes an error response.
     let Chunk { search, lines, .. } = read_permits
         .next_lines(search, &view, BODY_PREFIX, Duration::ZERO)
@@ -134,23 +141,36 @@ pub(crate) async fn by_id(
         limit: Some(1),
         ..CdrFilter::default()
     };
-    let filter = restrict_to_client(&node, filter, &client, None)?;
-    let search = node.cluster().search_cdrs(&filter);
-    let chunk = read_permits
-        .next_lines(
-            search,
-            &RecordView::new(&filter, TenantView::of(&node, &client)),
-            "",
-            Duration::ZERO,
-        )
-        .await
-        .map_err(|error| Problem::internal(error.to_string()))?;
-    let found = chunk
-        .lines
-        .and_then(|line| serde_json::from_slice(&line).ok());
-    found
+    find(&node, &read_permits, &client, filter, None)
+        .await?
+        .pop()
         .map(Json)
         .ok_or_else(|| Problem::not_found(format!("no call detail record has the id {id}")))
+}
+
+/// The few records that a filter selects, oldest first, as the client sees them. `tenant` is the one that it asks for.
+pub(crate) async fn find(
+    node: &NodeHandle,
+    read_permits: &ReadPermits,
+    client: &Client,
+    filter: CdrFilter,
+    tenant: Option<&str>,
+) -> Result<Vec<Value>, Problem> {
+    let filter = restrict_to_client(node, filter, client, tenant)?;
+    let view = RecordView::new(&filter, TenantView::of(node, client));
+    let mut search = node.cluster().search_cdrs(&filter);
+    let mut found = Vec::new();
+    while filter.limit.is_none_or(|limit| found.len() < limit) {
+        let chunk = read_permits
+            .next_lines(search, &view, "[", Duration::ZERO)
+            .await
+            .map_err(|error| Problem::internal(error.to_string()))?;
+        let Some(mut lines) = chunk.lines else { break };
+        lines.push(b']');
+        found.extend(serde_json::from_slice::<Vec<Value>>(&lines).unwrap_or_default());
+        search = chunk.search;
+    }
+    Ok(found)
 }
 
 /// A response in progress, `{"items": […], "next": …}`.
@@ -230,7 +250,7 @@ impl ReadPermits {
             let step = move || {
                 let found = search
                     .step()
-                    .map(|lines| lines.map(|lines| with_commas(view.render(lines), before)));
+                    .map(|lines| lines.map(|lines| with_commas(view.render(&lines), before)));
                 (search, found)
             };
             let (resumed, found): (_, Result<_, ProjectionError>) = blocking::run(step)
@@ -308,8 +328,8 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
                 filter.limit = Some(value.parse().map_err(|_| wrong("a number of records"))?)
             }
             "trunk" => filter.trunk = text(),
-            // It depends on the client.
-            "tenant" => {}
+            // These depend on the client.
+            "tenant" | "outcome" | "queue" => {}
             "gateway" => filter.gateway = text(),
             "number" => filter.number = text(),
             "status" => {

@@ -1,7 +1,9 @@
-//! The CDR schema, for OpenAPI only: responses are streamed from the files as written.
+//! The CDR schema, for OpenAPI only: responses are streamed from the files.
 
 use serde::Deserialize;
 use utoipa::ToSchema;
+
+use crate::steps::{CallOutcome, CallStep};
 
 /// Which call detail records are wanted.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -28,6 +30,10 @@ pub(crate) struct RecordQuery {
     status: Option<String>,
     /// Only calls in which the audio from a side was bad
     bad_audio: Option<bool>,
+    /// answered, bot, flow, abandoned, cancelled, unanswered, busy or failed
+    outcome: Option<String>,
+    /// Calls that were in the queue with this name, or in an unnamed one of this flow
+    queue: Option<String>,
     /// The call's id, or a Call-ID
     call_id: Option<String>,
     id: Option<String>,
@@ -137,6 +143,13 @@ pub(crate) struct CallDetailRecord {
     /// The caller's visits to queues. A tenant is shown those to its own
     #[serde(default)]
     queues: Vec<RecordQueue>,
+    outcome: CallOutcome,
+    /// The member that answered, or else the target
+    answered_by: Option<String>,
+    /// The whole time in queues
+    wait_ms: Option<u64>,
+    /// What the caller met, oldest first
+    steps: Vec<CallStep>,
 }
 
 /// A caller's visit to a queue.
@@ -211,6 +224,20 @@ pub(crate) struct CallAttempt {
     ringing_at: Option<String>,
     /// Whether a trunk forwarded the call to it: then it is also in the record with the direction `forward`
     forwarded: Option<bool>,
+    /// The caller's inputs to its menus, if it is a flow
+    keys: Option<Vec<RecordKey>>,
+}
+
+/// A caller's input to a menu.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[allow(dead_code, reason = "it describes what is streamed")]
+pub(crate) struct RecordKey {
+    at: String,
+    /// chosen, other or timeout
+    result: String,
+    /// The choice, if it has one or two keys
+    key: Option<String>,
 }
 
 #[cfg(test)]

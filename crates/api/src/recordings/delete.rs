@@ -83,7 +83,7 @@ pub(crate) async fn delete(
     client
         .audit(node, action, "recording", recording.call(), tenant.as_ref())
         .await;
-    result.map(|()| Json(RecordingList::new(&files, None)))
+    result.map(|()| Json(RecordingList::without_calls(&files)))
 }
 
 /// A tenant can't undo a recording that the provider requires. A file does not name its trunk, so any of the tenant's counts.

@@ -8,6 +8,7 @@ use cluster::Right;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::calls::{NumberSearch, RecordedCall, call_of};
 use super::locate::{Locator, RecordingQuery};
 use super::storage::{Storage, unavailable};
 use crate::access::rights::{self, Rights};
@@ -24,6 +25,8 @@ pub(crate) struct RecordingListQuery {
     since: Option<String>,
     /// Those of calls that began on a day that starts before this time
     until: Option<String>,
+    /// Those of calls from or to this number, in any usual spelling; with `*` at its end, numbers that begin so
+    number: Option<String>,
     /// All files of the call with this id
     id: Option<String>,
     /// With `id`: the day on which the call began, as YYYY-MM-DD in UTC, if its CDR is gone
@@ -54,6 +57,14 @@ pub(crate) struct RecordingRow {
     late_offset_ms: Option<u64>,
     /// The SHA-256 that was stored when it was written; none for a file of release 0.4 or earlier
     sha256: Option<String>,
+    /// The caller. This field and those that follow come from the CDR, and are null without one and after a deletion
+    from: Option<String>,
+    to: Option<String>,
+    started_at: Option<String>,
+    /// Of the call, from its answer
+    duration_ms: Option<u64>,
+    outcome: Option<String>,
+    answered_by: Option<String>,
 }
 
 /// Files of recordings, newest first.
@@ -64,13 +75,14 @@ pub(crate) struct RecordingList {
     next: Option<String>,
 }
 
-impl RecordingList {
-    pub(super) fn new(files: &[ListedFile], next: Option<&Cursor>) -> RecordingList {
-        let row = |ListedFile {
-                       file,
-                       modified,
-                       checksum,
-                   }: &ListedFile| RecordingRow {
+impl RecordingRow {
+    fn new(listed: &ListedFile, call: RecordedCall) -> RecordingRow {
+        let ListedFile {
+            file,
+            modified,
+            checksum,
+        } = listed;
+        RecordingRow {
             id: file.call().to_owned(),
             tenant: file.tenant().map(|id| id.name().to_string()),
             tenant_id: file.tenant().map(|id| id.to_string()),
@@ -80,10 +92,24 @@ impl RecordingList {
             stored_at: modified.to_rfc3339(),
             late_offset_ms: file.late_offset_ms(),
             sha256: checksum.map(|checksum| checksum.to_string()),
-        };
+            from: call.from,
+            to: call.to,
+            started_at: call.started_at,
+            duration_ms: call.duration_ms,
+            outcome: call.outcome,
+            answered_by: call.answered_by,
+        }
+    }
+}
+
+impl RecordingList {
+    pub(super) fn without_calls(files: &[ListedFile]) -> RecordingList {
+        let rows = files
+            .iter()
+            .map(|file| RecordingRow::new(file, RecordedCall::default()));
         RecordingList {
-            items: files.iter().map(row).collect(),
-            next: next.map(Cursor::encode),
+            items: rows.collect(),
+            next: None,
         }
     }
 }
@@ -104,7 +130,11 @@ pub(crate) async fn list(
     if files.is_empty() && storage.is_failing() {
         return Err(unavailable(io::Error::other("its last probe has failed")));
     }
-    Ok(Json(RecordingList::new(&files, next.as_ref())))
+    let mut items = Vec::new();
+    for file in &files {
+        items.push(RecordingRow::new(file, call_of(&locator, file).await?));
+    }
+    Ok(Json(RecordingList { items, next }))
 }
 
 async fn files_of_call(
@@ -113,10 +143,14 @@ async fn files_of_call(
     id: &str,
     query: &RecordingListQuery,
 ) -> Result<Vec<ListedFile>, Problem> {
-    if query.since.is_some() || query.until.is_some() || query.after.is_some() {
+    if query.number.is_some()
+        || query.since.is_some()
+        || query.until.is_some()
+        || query.after.is_some()
+    {
         return Err(Problem::parameter(
             "id",
-            "`id` selects one call: leave out `since`, `until` and `after`",
+            "`id` selects one call: leave out `number`, `since`, `until` and `after`",
         ));
     }
     let location = RecordingQuery {
@@ -139,7 +173,7 @@ async fn page(
     locator: &Locator,
     storage: &Storage,
     query: &RecordingListQuery,
-) -> Result<(Vec<ListedFile>, Option<Cursor>), Problem> {
+) -> Result<(Vec<ListedFile>, Option<String>), Problem> {
     if query.day.is_some() {
         return Err(Problem::parameter(
             "day",
@@ -165,15 +199,28 @@ async fn page(
         until: bound("until", query.until.as_deref())?,
     };
     let wrong = || Problem::parameter("after", "`after` must be the `next` of an earlier page");
+    let limit = query.limit.unwrap_or(LIMIT_DEFAULT).clamp(1, LIMIT_MAX);
+    if let Some(number) = &query.number {
+        let before = query.after.as_deref().map(str::parse::<u64>).transpose();
+        let search = NumberSearch {
+            number,
+            tenant: query.tenant.as_deref(),
+            filter,
+            before: before.map_err(|_| wrong())?,
+            limit,
+        };
+        let (files, next) = search.page(locator, storage).await?;
+        return Ok((files, next.map(|seq| seq.to_string())));
+    }
     let after = query
         .after
         .as_deref()
         .map(|text| Cursor::decode(text).ok_or_else(wrong))
         .transpose()?;
-    let limit = query.limit.unwrap_or(LIMIT_DEFAULT).clamp(1, LIMIT_MAX);
-    storage
+    let (files, next) = storage
         .run(move |playback| playback.list(&filter, after.as_ref(), limit))
-        .await
+        .await?;
+    Ok((files, next.as_ref().map(Cursor::encode)))
 }
 
 const LIMIT_DEFAULT: usize = 50;

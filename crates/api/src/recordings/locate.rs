@@ -31,7 +31,7 @@ pub(crate) struct RecordingQuery {
 pub(crate) struct Locator {
     pub(super) node: NodeHandle,
     pub(super) client: Client,
-    read_permits: cdrs::ReadPermits,
+    pub(super) read_permits: cdrs::ReadPermits,
 }
 
 impl crate::route::Input for Locator {}
@@ -173,7 +173,7 @@ pub(super) fn call_in_file_name(text: &str) -> Option<&str> {
 }
 
 /// The names that the call's recordings may have, in one tenant's folder or in all.
-fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
+pub(super) fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
     let text = |key: &str| record.get(key).and_then(Value::as_str);
     let day = midnight(text("started_at")?.get(..10)?)?;
     let id = CallId::from_hex(text("id")?.as_bytes())?;
@@ -209,7 +209,7 @@ fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
 }
 
 /// The start of a day that is written as `YYYY-MM-DD`.
-fn midnight(day: &str) -> Option<WallTime> {
+pub(super) fn midnight(day: &str) -> Option<WallTime> {
     let mut numbers = day
         .split('-')
         .map(|number| number.parse::<u16>().ok().map(i64::from));

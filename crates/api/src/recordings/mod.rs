@@ -1,5 +1,6 @@
 //! Lists, plays, verifies and deletes recordings. Each requires a separate right; playing and deleting are audited.
 
+mod calls;
 mod delete;
 mod list;
 mod locate;

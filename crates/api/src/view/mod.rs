@@ -16,7 +16,7 @@ use crate::problem::Problem;
 
 pub(crate) use calls::{Part, VisibleCalls, tenants_in};
 pub(crate) use legs::OwnLegs;
-pub(crate) use records::{MISSED_REASON, RecordView, Termination, latest_records};
+pub(crate) use records::{MISSED_REASON, RecordView, Termination, latest_records, live_steps};
 
 /// The view of one tenant at one moment.
 #[derive(Clone)]

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use trunk::TenantId;
 
 use super::TenantView;
+use crate::steps::{self, CallStep, Derived, Source};
 
 type Record = Map<String, Value>;
 
@@ -31,23 +32,59 @@ impl RecordView {
     }
 
     /// Records that the filter has selected, one on each line, as they are shown.
-    pub(crate) fn render(&self, lines: Vec<u8>) -> Vec<u8> {
-        if self.trunk.is_none() && self.tenant.is_none() {
-            return lines;
-        }
-        let mut out = Vec::with_capacity(lines.len());
-        for line in String::from_utf8_lossy(&lines).split_inclusive('\n') {
-            // A quote within a JSON string is escaped, so only the fields themselves match.
-            let has_callee = line.contains("\"callee_trunk\":\"") || line.contains("\"owners\":{");
-            if self.client.is_none() && !has_callee {
-                out.extend_from_slice(line.as_bytes());
+    pub(crate) fn render(&self, lines: &[u8]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(2 * lines.len());
+        for line in String::from_utf8_lossy(lines).split_inclusive('\n') {
+            if self.shows_all_of(line) {
+                let source: Source = serde_json::from_str(line).unwrap_or_default();
+                Derived::of(&source).push_line(line, &mut out);
             } else if let Ok(Value::Object(record)) = serde_json::from_str(line) {
-                out.extend_from_slice(
-                    format!("{}\n", Value::Object(self.record(record))).as_bytes(),
-                );
+                out.extend_from_slice(format!("{}\n", self.with_steps(record)).as_bytes());
             }
         }
         out
+    }
+
+    /// What the steps of such a line follow from.
+    pub(crate) fn source(&self, line: &str) -> Option<Source> {
+        if self.shows_all_of(line) {
+            return serde_json::from_str(line).ok();
+        }
+        let (_, source) = self.with_source(serde_json::from_str(line).ok()?);
+        Some(source)
+    }
+
+    fn shows_all_of(&self, line: &str) -> bool {
+        if self.trunk.is_none() && self.tenant.is_none() {
+            return true;
+        }
+        // A quote within a JSON string is escaped, so only the fields themselves match.
+        let has_callee = line.contains("\"callee_trunk\":\"") || line.contains("\"owners\":{");
+        self.client.is_none() && !has_callee
+    }
+
+    fn with_steps(&self, record: Record) -> Value {
+        let (mut visible, source) = self.with_source(record);
+        Derived::of(&source).add_to(&mut visible);
+        visible
+    }
+
+    /// A record as it is shown, and what its steps follow from.
+    fn with_source(&self, record: Record) -> (Value, Source) {
+        // A called trunk's record has no attempts, but its owner may see them if the calling trunk is its own too.
+        let is_within_owner = self.trunk.as_deref() == Some(text(&record, "callee_trunk"))
+            && text(&record, "callee_tenant") == text(&record, "tenant")
+            && record.get("owners").is_none_or(Value::is_null);
+        let whole = is_within_owner.then(|| {
+            let of_owner = RecordView {
+                trunk: None,
+                ..self.clone()
+            };
+            Value::Object(of_owner.record(record.clone()))
+        });
+        let visible = Value::Object(self.record(record));
+        let source = Source::of(whole.as_ref().unwrap_or(&visible));
+        (visible, source)
     }
 
     fn record(&self, record: Record) -> Record {
@@ -155,10 +192,31 @@ pub(crate) fn latest_records(
     let view = RecordView::new(&filter, client.cloned());
     let records = node.cluster().cdrs(&filter).unwrap_or_default().into_iter();
     let visible = |record| match record {
-        Value::Object(record) => Value::Object(view.record(record)),
+        Value::Object(record) => view.with_steps(record),
         _ => Value::Null,
     };
     records.map(visible).collect()
+}
+
+/// The steps in a live call's CDR so far, as a tenant or the provider sees them.
+pub(crate) fn live_steps(record: Record, client: Option<TenantView>) -> Vec<CallStep> {
+    let tenant = client.as_ref().map(|client| client.id.clone());
+    // A tenant that only forwards the call has no part in this record.
+    if let Some(id) = &tenant
+        && tenant_id(&record).as_ref() != Some(id)
+        && !owners(&record, "called")
+            .iter()
+            .any(|called| is_id(&called["tenant_id"], id))
+    {
+        return Vec::new();
+    }
+    let view = RecordView {
+        trunk: None,
+        tenant,
+        client,
+    };
+    let (_, source) = view.with_source(record);
+    steps::so_far(source)
 }
 
 /// The record of the tenant that it is billed to.
@@ -687,7 +745,7 @@ mod tests {
             .clone()
             .map(|id| TenantView::new(id, cluster::State::default().owners()));
         let view = RecordView::new(filter, if is_client { client } else { None });
-        serde_json::from_slice(&view.render(format!("{record}\n").into_bytes())).expect("a record")
+        serde_json::from_slice(&view.render(format!("{record}\n").as_bytes())).expect("a record")
     }
 
     fn of_release_4() -> Value {
@@ -720,7 +778,10 @@ mod tests {
             "hangup_by": "system", "warnings": [], "amount": null, "a_later_field": null,
             "callee_tenant": "barn", "callee_trunk": "yard", "callee_caller_id": "anonymous",
         });
-        assert_eq!((of_trunk("yard"), &of_trunk("shop")), (received, &record));
+        assert_eq!(
+            [of_trunk("yard"), of_trunk("shop")],
+            [received, record.clone()].map(steps::with_steps)
+        );
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl Call {
                 self.application = None;
                 self.end_unanswered(FailureResponse::Local(refusal), HangupBy::System);
             }
-            Some(Next::HangUp) => self.hang_up(Hangup::ours("the flow is over")),
+            Some(Next::HangUp) => self.hang_up(Hangup::ours(record::reason::FLOW_IS_OVER)),
             Some(Next::Confirm) => self.propose_confirm(NO_ATTEMPT, 200),
             Some(Next::Dial(attempt, ring)) => {
                 if self.cx.is_answered() {

@@ -314,6 +314,8 @@ pub static PLANTS: &[Plant] = &[
     plant("events-forgotten", "a successor drops the committed events of a call", "I-72")
         .within(CONVERSATIONS),
     plant("menu-key-forgotten", "the key that a caller has chosen is not recorded", "I-72").within(CONVERSATIONS),
+    plant("ringing-counts-as-answered", "a target that rings when the caller leaves a flow has answered", "I-72")
+        .by_test("each_way_of_ending_has_its_outcome"),
     plant("prompt-for-the-other-leg", "the API's prompt is played to the wrong party", "I-73")
         .within(CONVERSATIONS),
     plant("tenant-id-reused", "a new tenant has the id of the deleted one of its name", "I-80")

@@ -510,6 +510,11 @@ impl NodeHandle {
         self.parts.reporter.traces.sound(calls).await
     }
 
+    /// The CDR of a live call so far, as JSON; `None` if it has ended, or its node does not reply.
+    pub async fn cdr_so_far(&self, call: CallId) -> Option<serde_json::Value> {
+        self.parts.reporter.traces.cdr_so_far(call).await
+    }
+
     /// Subscribes to the calls that end on this node. At most `waiting_max` are queued.
     pub fn ended_calls(&self, waiting_max: usize) -> Subscription {
         self.parts.site.ended_calls.listen(waiting_max)

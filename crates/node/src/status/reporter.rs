@@ -21,7 +21,7 @@ use crate::status::health::{HEALTH, HealthReports};
 use crate::status::hooks::{HOOKS, Hooks};
 use crate::status::keys::{KEYS, KeyReports};
 use crate::status::report::{self, REPORT, Report, Reports};
-use crate::status::traces::{SOUND, TRACE, TRACED, Traces};
+use crate::status::traces::{LIVE_CDR, SOUND, TRACE, TRACED, Traces};
 use crate::takeover::home_controller::HomeController;
 
 /// The reports that a node has stored.
@@ -327,7 +327,7 @@ impl Reporter {
             Some((&HEALTH, rest)) => self.health.receive(from, rest),
             Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
             Some((&KEYS, rest)) => self.keys.receive(from, rest),
-            Some((&kind @ (TRACE | SOUND), rest)) => {
+            Some((&kind @ (TRACE | SOUND | LIVE_CDR), rest)) => {
                 let Some(answer) = self.traces.receive_query(kind, rest) else {
                     return;
                 };

@@ -1,7 +1,7 @@
 //! Queries every node for its stored messages of a call.
 //!
 //! A query is `number(8) [length(2) name]…`, its reply `number(8) flags(1) since(8) records…`. The records are SIP
-//! messages, or RTP packets if the audio of calls was requested by id. A release that does not know these frames does
+//! messages, RTP packets or the JSON of a live call's CDR, by the kind of the query. A release that does not know it does
 //! not reply, and is listed as silent.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,7 @@ use std::time::Duration;
 use call::{CallId, NodeId};
 use cluster::{LiveCalls, State};
 use futures::future::select;
+use serde_json::Value;
 use tokio::sync::Notify;
 use trace::{Found, names_of, search_names};
 
@@ -142,6 +143,48 @@ impl Traces {
         all
     }
 
+    /// The CDR of a live call so far. Of a call in a shard, it comes from the node that carries it.
+    pub(crate) async fn cdr_so_far(&self, call: CallId) -> Option<Value> {
+        if let Some(cdr) = self.local_cdr(call) {
+            return Some(cdr);
+        }
+        let holder = self
+            .site
+            .cluster
+            .read(|state| state.home(state.live_call(call)?.home())?.holder)?;
+        if holder == self.site.cluster.node() {
+            return None;
+        }
+        let names = BTreeSet::from([call.to_string().into_bytes()]);
+        let mut replies = self
+            .query_nodes(LIVE_CDR, BTreeSet::from([holder]), &names)
+            .await;
+        match replies.remove(&holder)? {
+            TraceReply::Kept(found, _) => serde_json::from_slice(&found.records).ok(),
+            TraceReply::Off | TraceReply::Silent => None,
+        }
+    }
+
+    fn local_cdr(&self, call: CallId) -> Option<Value> {
+        // The owners are read first, because those that a call has lost are forgotten at its end.
+        let owners = self.site.cluster.read(State::owners);
+        let record = self.site.cluster.record(call)?;
+        let cdr = owners.cdr_so_far(&record, self.site.wall(), self.site.cluster.node());
+        Some(cluster::to_json(0, &cdr))
+    }
+
+    fn find_cdr(&self, names: &[Vec<u8>]) -> TraceReply {
+        let call = names.first().and_then(|name| CallId::from_hex(name));
+        let Some(cdr) = call.and_then(|call| self.local_cdr(call)) else {
+            return TraceReply::Off;
+        };
+        let found = Found {
+            records: cdr.to_string().into_bytes(),
+            is_cut: false,
+        };
+        TraceReply::Kept(found, None)
+    }
+
     async fn find_audio(&self, names: Vec<Vec<u8>>) -> TraceReply {
         let Some(sound) = &self.site.config.sound else {
             return TraceReply::Off;
@@ -224,10 +267,10 @@ impl Traces {
         let (number, names) = read_query(bytes)?;
         let traces = self.clone();
         Some(async move {
-            let found = if kind == SOUND {
-                traces.find_audio(names).await
-            } else {
-                traces.find_messages(names).await
+            let found = match kind {
+                SOUND => traces.find_audio(names).await,
+                LIVE_CDR => traces.find_cdr(&names),
+                _ => traces.find_messages(names).await,
             };
             write_reply(number, &found)
         })
@@ -331,6 +374,8 @@ pub(crate) const TRACE: u8 = 8;
 pub(crate) const TRACED: u8 = 9;
 /// The frame kind of a query for audio.
 pub(crate) const SOUND: u8 = 10;
+/// The frame kind of a query for a live call's CDR.
+pub(crate) const LIVE_CDR: u8 = 48;
 
 #[cfg(test)]
 mod tests {

@@ -52,7 +52,7 @@ pub(super) fn list(
     let mut search = cluster.search_cdrs(&filter);
     let mut calls = Vec::new();
     while let Some(lines) = search.step()? {
-        let visible = view.render(lines);
+        let visible = view.render(&lines);
         // The record of an unanswered call has no `answered_at`, and is not read.
         calls.extend(
             visible
