@@ -16,6 +16,8 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
     if args.output == Format::Table {
         let columns = if args.bad_audio {
             AUDIO_COLUMNS
+        } else if args.queue.is_some() || args.outcome.as_deref() == Some("abandoned") {
+            QUEUE_COLUMNS
         } else {
             columns
         };
@@ -147,6 +149,8 @@ fn query(args: &GetArgs, after: Option<u64>, limit: Option<usize>) -> String {
         ("number", number),
         ("status", status),
         ("bad_audio", &bad_audio),
+        ("outcome", &args.outcome),
+        ("queue", &args.queue),
         ("call_id", call_id),
     ];
     let given = all
@@ -172,6 +176,17 @@ const AUDIO_COLUMNS: &[Column] = &[
     column("JITTER MS", "jitter_ms_a"),
     column("CALLEE LOSS %", "loss_percent_b"),
     column("JITTER MS", "jitter_ms_b"),
+];
+/// The table of callers that have waited.
+const QUEUE_COLUMNS: &[Column] = &[
+    column("ID", "id"),
+    column("STARTED", "started_at"),
+    column("TRUNK", "trunk"),
+    column("FROM", "from"),
+    column("TO", "to"),
+    column("WAITED MS", "wait_ms"),
+    column("OUTCOME", "outcome"),
+    column("ANSWERED BY", "answered_by"),
 ];
 /// The number of records that one request asks for.
 const PAGE: usize = 1_000_000;

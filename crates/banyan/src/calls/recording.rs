@@ -125,13 +125,14 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
     let others = [
         &args.trunk,
         &args.gateway,
-        &args.number,
+        &args.outcome,
+        &args.queue,
         &args.status,
         &args.call_id,
     ];
     if args.after.is_some() || args.bad_audio || others.iter().any(|option| option.is_some()) {
         return Err(Failure::Usage(
-            "recordings are selected by a call's id, --tenant, --since, --until and --limit"
+            "recordings are selected by a call's id, --number, --tenant, --since, --until and --limit"
                 .to_owned(),
         ));
     }
@@ -144,6 +145,7 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
     while left > 0 && !listing.is_closed() {
         let parameters = [
             ("id", &args.name),
+            ("number", &args.number),
             ("tenant", &args.tenant),
             ("since", &args.since),
             ("until", &args.until),
@@ -245,6 +247,9 @@ pub const COLUMNS: &[Column] = &[
     column("TENANT", "tenant"),
     column("BYTES", "bytes"),
     column("SHA-256", "sha256"),
+    column("FROM", "from"),
+    column("TO", "to"),
+    column("MS", "duration_ms"),
 ];
 /// The number of rows in a table without `--limit`.
 const TABLE_ROWS: usize = 100;

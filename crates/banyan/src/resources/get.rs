@@ -49,7 +49,7 @@ pub struct GetArgs {
     /// CDRs of calls from this gateway, or with any attempt at it
     #[arg(long, value_name = "NAME")]
     pub gateway: Option<String>,
-    /// CDRs of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
+    /// CDRs or recordings of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
     #[arg(long, value_name = "NUMBER")]
     pub number: Option<String>,
     /// CDRs with this final SIP status, or class of them (486, 4xx)
@@ -58,6 +58,12 @@ pub struct GetArgs {
     /// CDRs of calls in which the audio from a side was bad: loss, jitter or silence
     #[arg(long)]
     pub bad_audio: bool,
+    /// CDRs with this outcome: answered, bot, flow, abandoned, cancelled, unanswered, busy or failed
+    #[arg(long, value_name = "WORD")]
+    pub outcome: Option<String>,
+    /// CDRs of calls that were in the queue with this name, or in an unnamed one of this flow
+    #[arg(long, value_name = "NAME")]
+    pub queue: Option<String>,
     /// CDRs of this call, by its id or a Call-ID
     #[arg(long, value_name = "ID")]
     pub call_id: Option<String>,
@@ -273,6 +279,8 @@ fn unsupported_filter(args: &GetArgs, kind: &str) -> Option<&'static str> {
         ("--gateway", &args.gateway),
         ("--number", number),
         ("--status", status),
+        ("--outcome", &args.outcome),
+        ("--queue", &args.queue),
         ("--call-id", call_id),
     ];
     let is_taken = |option: &str| {

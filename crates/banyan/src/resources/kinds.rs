@@ -46,6 +46,7 @@ pub const CALLS: &[Column] = &[
     column("GATEWAY", "gateway"),
     column("STARTED", "started_at"),
     column("ANSWERED", "answered_at"),
+    column("STAGE", "stage"),
 ];
 
 /// All kinds.
@@ -304,6 +305,7 @@ pub const KINDS: &[Kind] = &[
             column("BY", "hangup_by"),
             column("REASON", "reason"),
             column("EVENTS", "events"),
+            column("OUTCOME", "outcome"),
         ],
     },
     Kind {

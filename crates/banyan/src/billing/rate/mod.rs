@@ -239,6 +239,8 @@ fn cdr_filter(args: &RateArgs) -> GetArgs {
         number: None,
         status: None,
         bad_audio: false,
+        outcome: None,
+        queue: None,
         call_id: None,
     }
 }
