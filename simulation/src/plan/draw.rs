@@ -114,6 +114,7 @@ impl Plan {
             limits::draw(&mut plan);
             plan.add_third_hosts();
             plan.add_witness();
+            conversations::draw_hand_overs(&mut plan);
             conversations::draw_groups(&mut plan);
         }
         plan

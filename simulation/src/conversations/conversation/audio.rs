@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::hold::Hold;
 use super::legs::Role;
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, route, transfer};
@@ -111,6 +112,8 @@ pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> V
             .transfer
             .as_ref()
             .is_some_and(|transfer| transfer.is_under_way()) => {}
+        _ if conversation.hold == Hold::Unknown => {}
+        _ if conversation.hold != Hold::Off => wanted.push((near, Tone::Music)),
         (Some(far), _) => wanted.extend([
             (near, tone_of(conversation, far)),
             (far, tone_of(conversation, near)),
@@ -180,6 +183,9 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
             .chain(requested.and_then(|transfer| transfer.route.as_ref()))
     };
     let mut outsiders = Vec::new();
+    if let (Hold::On(_), Some(far)) = (conversation.hold, far_end(conversation, cx)) {
+        outsiders.push((far, "the party that holds".to_owned()));
+    }
     for (index, leg) in conversation.legs.iter().enumerate() {
         let is_target = routes().any(|route| leg.role == Role::Staff(route.index));
         if leg.role != Role::Customer && conversation.partner != Some(index) && !is_target {
@@ -313,6 +319,7 @@ fn update_steady(conversation: &mut Conversation, cx: &Context<'_>) {
     };
     let is_quiet = conversation.phase == Phase::Running
         && conversation.transfer.is_none()
+        && conversation.hold == Hold::Off
         && !conversation.orders.is_playing(cx.now);
     conversation.steady = match (conversation.customer(), far_end(conversation, cx)) {
         (Some(customer), Some(far))

@@ -10,6 +10,8 @@ mod actions;
 mod audio;
 mod endings;
 mod flows;
+mod hand_over;
+mod hold;
 mod legs;
 mod orders;
 mod records;
@@ -36,6 +38,7 @@ use crate::plan::node_at;
 use crate::services::Service;
 use crate::time::TRANSACTION_TIMEOUT;
 use actions::Agenda;
+use hold::Hold;
 use legs::{Leg, Role};
 use orders::Orders;
 use restrictions::SilentFailure;
@@ -103,6 +106,7 @@ pub(super) struct Conversation {
     /// With whom, and since when, the customer has had an unchanged two-way session.
     steady: Option<(Endpoint, Instant)>,
     orders: Orders,
+    hold: Hold,
     digits: Digits,
     copies: Copies,
     deadlines: Deadlines,
@@ -146,6 +150,7 @@ impl Conversation {
             probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
+            hold: Hold::Off,
             digits: Digits::default(),
             copies: Copies::default(),
             deadlines: Deadlines::default(),
@@ -190,6 +195,7 @@ impl Conversation {
         self.note_timeouts(cx);
         orders::poll_orders(self, cx);
         if self.phase == Phase::Running {
+            hold::poll_hold(self, cx);
             transfer::poll_transfer(self, cx);
             actions::poll_agenda(self, cx);
             // A hang-up counts before the other leg can learn of it.
@@ -401,6 +407,7 @@ impl Conversation {
         let tags = [
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
+            (self.hold != Hold::Off, "api-hold"),
             (
                 self.transferred_at
                     .is_some_and(|at| cx.now.since(at) < REPLICATION),

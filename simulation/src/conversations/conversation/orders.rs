@@ -5,6 +5,7 @@ use std::time::Duration;
 use machine::Instant;
 use serde_json::{Value, json};
 
+use super::hold::{self, Hold};
 use super::restrictions::Failure;
 use super::{Context, Conversation, Phase, audio, transfer};
 use crate::api::{Request, Response};
@@ -37,7 +38,11 @@ pub(super) enum Order {
     /// Lists the calls, to learn the id.
     Search,
     Place,
+    /// Places the call of a hand-over.
+    Brief,
     Transfer,
+    Hold,
+    StopHold,
     /// With the leg that must receive it.
     Play(Option<usize>),
     Digit(char),
@@ -111,15 +116,20 @@ pub(super) fn place(conversation: &mut Conversation, cx: &Context<'_>) {
         &conversation.script.features,
     )
     .target();
-    let [from, caller_id] =
-        [Party::Customer, Party::Staff].map(|party| conversation.number(party, 0).to_string());
+    let from = conversation.number(Party::Customer, 0).to_string();
+    place_between(conversation, cx, Order::Place, &from, &to);
+}
+
+pub(super) fn place_between(
+    conversation: &mut Conversation,
+    cx: &Context<'_>,
+    order: Order,
+    from: &str,
+    to: &str,
+) {
+    let caller_id = conversation.number(Party::Staff, 0).to_string();
     let body = json!({ "trunk": cx.hosts.name(), "from": from, "to": to, "caller_id": caller_id });
-    send(
-        conversation,
-        cx,
-        Order::Place,
-        request("POST", "/v1/calls", body),
-    );
+    send(conversation, cx, order, request("POST", "/v1/calls", body));
 }
 
 /// Returns whether the order could be given.
@@ -130,14 +140,13 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
         return false;
     }
     let is_for_customer = step.is_for_customer() || conversation.partner.is_none();
-    let is_customer_caller =
-        !conversation.script.is_outgoing() && !conversation.has(Feature::Placed);
-    let leg = if is_for_customer == is_customer_caller {
-        "caller"
-    } else {
-        "callee"
-    };
+    let leg = leg_name(conversation, is_for_customer);
     match step.action {
+        Feature::Play | Feature::ApiHold if conversation.hold != Hold::Off => return false,
+        Feature::ApiHold if is_talking(conversation) => {
+            let leg = leg_name(conversation, true);
+            hold::begin_hold(conversation, cx, leg);
+        }
         Feature::Play => {
             let listener = conversation.steady.and(if is_for_customer {
                 conversation.customer()
@@ -210,6 +219,24 @@ pub(super) fn begin_order(conversation: &mut Conversation, cx: &Context<'_>, ste
         _ => return false,
     }
     true
+}
+
+/// The API's name for the leg of the customer, or for the other one.
+fn leg_name(conversation: &Conversation, is_for_customer: bool) -> &'static str {
+    let is_customer_caller =
+        !conversation.script.is_outgoing() && !conversation.has(Feature::Placed);
+    if is_for_customer == is_customer_caller {
+        "caller"
+    } else {
+        "callee"
+    }
+}
+
+/// Whether the customer talks to a person, and no transfer or prompt has just begun.
+fn is_talking(conversation: &Conversation) -> bool {
+    matches!(conversation.steady, Some((Endpoint::Leg(_), _)))
+        && conversation.transfer.is_none()
+        && conversation.orders.prompt.is_none()
 }
 
 pub(super) fn post_order(
@@ -340,6 +367,16 @@ fn handle_success(
             return;
         }
         Order::Place => conversation.orders.id = body["id"].as_str().map(str::to_owned),
+        Order::Brief => {
+            if let Some(transfer) = &mut conversation.transfer {
+                transfer.briefing = body["id"].as_str().map(str::to_owned);
+            }
+        }
+        Order::Hold => {
+            conversation.hold = Hold::On(cx.now);
+            conversation.note(Feature::ApiHold);
+        }
+        Order::StopHold => conversation.hold = Hold::Off,
         Order::Transfer => transfer::accept_transfer(conversation, cx),
         Order::Play(listener) => {
             conversation.orders.prompt = Some((cx.now, listener));
@@ -410,7 +447,10 @@ fn handle_refusal(
     let is_connected = match order {
         Order::Search => return,
         Order::Place => return conversation.fail_route(cx, &failure),
-        Order::Transfer => return transfer::fail_transfer(conversation, cx, &failure),
+        Order::Transfer | Order::Brief => {
+            return transfer::fail_transfer(conversation, cx, &failure);
+        }
+        Order::Hold | Order::StopHold => true,
         Order::Play(listener) => {
             listener.is_some() && conversation.partner.is_some() && conversation.transfer.is_none()
         }
@@ -421,6 +461,7 @@ fn handle_refusal(
     }
     match (order, response.status) {
         (Order::Pause | Order::Resume, 503) => conversation.orders.pause = Pause::Draining(cx.now),
+        (Order::Hold, ..503) => conversation.hold = Hold::Off,
         (Order::Pause, _) => conversation.orders.pause = Pause::Off,
         _ => {}
     }

@@ -289,7 +289,8 @@ fn judge_links(conversation: &mut Conversation, records: &[&Value], context: &st
         .iter()
         .filter(|step| step.action.is_transfer());
     let consultations = (1..).zip(steps).filter(|(route, step)| {
-        step.action == Feature::Attended && !conversation.reached.contains(route)
+        matches!(step.action, Feature::Attended | Feature::HandOver)
+            && !conversation.reached.contains(route)
     });
     for link in records
         .iter()

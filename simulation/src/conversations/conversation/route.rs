@@ -25,6 +25,8 @@ pub(super) struct Route {
     pub offered: Option<Instant>,
     /// Whether the prompts of an earlier route may still be playing.
     pub follows_flow: bool,
+    /// Whether its parties keep the caller at its step: no key is pressed, the bot stays, and the agent is busy.
+    pub is_detained: bool,
     /// The stages so far, each with its start.
     stages: Vec<(Stage, Instant)>,
     /// The furthest position in the menu.
@@ -51,6 +53,7 @@ impl Route {
             began: now,
             offered: None,
             follows_flow: false,
+            is_detained: false,
             stages: vec![(Stage::Start, now)],
             position: Duration::ZERO,
             key_at: now + MENU_PART * 4,
@@ -76,6 +79,22 @@ impl Route {
         self.offered.is_some() || stage == Stage::Hunt && now < since + FIRST_INVITE
     }
 
+    /// Whether the caller stays at its step until it presses a key, the bot closes or the agent answers.
+    pub fn waits_for_party(&self, now: Instant) -> bool {
+        match self.stage() {
+            (Stage::Menu, _) => now < self.began + MENU_PART * 3,
+            (Stage::Bot, since) => now < since + BOT_DURATION,
+            (Stage::Hunt, _) => self.features.has(Feature::Queue),
+            (Stage::Start | Stage::Ringing, _) => false,
+        }
+    }
+
+    /// Whether the caller of a call's first flow has been in its queue since before a time, and no agent is about to answer.
+    pub fn is_queued_since(&self, at: Instant) -> bool {
+        let (stage, since) = self.stage();
+        self.index == 0 && self.features.has(Feature::Queue) && stage == Stage::Hunt && since < at
+    }
+
     pub fn enter(&mut self, now: Instant, stage: Stage) {
         if stage > self.stage().0 {
             self.stages.push((stage, now));
@@ -87,8 +106,9 @@ impl Route {
         self.offered = Some(now);
         self.enter(now, Stage::Hunt);
         let (stage, since) = self.stage();
-        let is_engaged =
-            self.features.has(Feature::Queue) && stage == Stage::Hunt && now < since + AGENT_BUSY;
+        let is_engaged = self.features.has(Feature::Queue)
+            && stage == Stage::Hunt
+            && (self.is_detained || now < since + AGENT_BUSY);
         match party {
             Party::Absent => 180,
             Party::Moved => 302,
@@ -248,6 +268,9 @@ pub(super) fn follow_route(
     let Some(route) = &mut conversation.route else {
         return;
     };
+    if route.is_detained {
+        return;
+    }
     let now = cx.now;
     match received_tone {
         _ if route.follows_flow && now < route.began + Duration::from_secs(1) => {}

@@ -6,11 +6,12 @@ use std::time::Duration;
 use machine::Instant;
 use serde_json::json;
 
+use super::hold::Hold;
 use super::legs::Role;
 use super::orders::Order;
 use super::restrictions::{Failure, Restriction, judge_failure};
 use super::route::{Route, Stage};
-use super::{Context, Conversation, Phase, audio, orders, route};
+use super::{Context, Conversation, Phase, audio, hand_over, orders, route};
 use crate::conversations::numbers::Party;
 use crate::conversations::oracle::{Endpoint, TRANSFER};
 use crate::conversations::parties::{Change, Device, Ending, Event};
@@ -26,10 +27,13 @@ pub(super) struct Transfer {
     pub route: Option<Route>,
     /// The transferor's leg; `None` if the API takes the caller from a flow.
     pub transferor: Option<usize>,
+    /// The leg that ends the call to the target, if that is never joined.
     pub consultation: Option<usize>,
+    /// The id of the placed call of a hand-over.
+    pub briefing: Option<String>,
     pub began: Instant,
     step: Step,
-    is_requested: bool,
+    pub is_requested: bool,
     /// The CSeq of its REFER.
     refer: Option<u32>,
     is_accepted: bool,
@@ -46,7 +50,11 @@ impl Transfer {
 
     /// Whether its failure would be signalled to no party.
     pub fn is_unreported(&self) -> bool {
-        self.step.action == Feature::ApiTransfer
+        self.step.action == Feature::ApiTransfer || self.is_hand_over()
+    }
+
+    fn is_hand_over(&self) -> bool {
+        self.step.action == Feature::HandOver
     }
 }
 
@@ -58,7 +66,7 @@ pub(super) fn begin_transfer(
     index: usize,
 ) -> bool {
     let is_able = match (step.action, conversation.partner) {
-        (Feature::ApiTransfer, Some(_)) => true,
+        (Feature::ApiTransfer, Some(_)) | (Feature::HandOver, _) => true,
         (Feature::ApiTransfer, None) => {
             let is_in_flow = |route: &Route| {
                 route.has_flow()
@@ -75,7 +83,11 @@ pub(super) fn begin_transfer(
         || conversation.transfer.is_some()
         || !conversation.orders.is_ready()
         || conversation.customer().is_none()
+        || conversation.hold != Hold::Off
     {
+        return false;
+    }
+    if step.action == Feature::HandOver && !hand_over::detain_caller(conversation, cx) {
         return false;
     }
     let mut consultation = None;
@@ -102,6 +114,7 @@ pub(super) fn begin_transfer(
         route: Some(Route::new(cx.now, index, &step.route)),
         transferor: conversation.partner,
         consultation,
+        briefing: None,
         began: cx.now,
         step: step.clone(),
         is_requested: false,
@@ -122,7 +135,10 @@ pub(super) fn poll_transfer(conversation: &mut Conversation, cx: &mut Context<'_
     let Some(route) = &transfer.route else {
         return conclude_transfer(conversation, cx);
     };
-    if !transfer.is_requested {
+    if !transfer.is_requested && transfer.is_hand_over() {
+        let index = route.index;
+        hand_over::poll_hand_over(conversation, cx, index);
+    } else if !transfer.is_requested {
         let has_consulted = transfer.consultation.is_none_or(|leg| {
             conversation.legs[leg].phone.is_stable()
                 && route::speaker_of(
@@ -186,7 +202,10 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
         return;
     };
     transfer.is_accepted = true;
-    // A flow takes an order only while it calls nobody. So if its own person rings by now, the order's target has failed
+    if transfer.is_hand_over() {
+        return;
+    }
+    // A flow that takes an order calls nobody any more. So if its own person rings by now, the order's target has failed
     // and the next step has followed.
     let person = conversation
         .route
@@ -322,6 +341,9 @@ pub(super) fn fail_transfer(
             format!("{found}, although it is done"),
         );
     };
+    if transfer.is_hand_over() {
+        return fail_hand_over(conversation, cx, &transfer, failure, found);
+    }
     if transfer.is_unreported() && !transfer.is_accepted && route.offered.is_some() {
         // Only a 503 leaves the outcome of an order open.
         let exception = if failure.status() == Some(503) {
@@ -353,12 +375,9 @@ pub(super) fn fail_transfer(
         }
     } else if transfer.transferor.is_none()
         && failure.status() == Some(409)
-        && conversation
-            .route
-            .as_ref()
-            .is_none_or(|route| route.may_have_called(cx.now))
+        && may_flow_refuse(conversation, cx, &transfer)
     {
-        // The API takes no caller from a flow that has begun to call its targets.
+        // The API takes no caller from a flow that calls a target outside a queue.
     } else {
         // The node that has received an order may die before it responds.
         let exception = if transfer.is_unreported() && !transfer.is_accepted {
@@ -387,6 +406,35 @@ pub(super) fn fail_transfer(
         Some(_) => conversation.end(cx),
         None => {}
     }
+}
+
+/// Whether a flow may have been calling a target that an order does not cancel.
+fn may_flow_refuse(conversation: &Conversation, cx: &Context<'_>, transfer: &Transfer) -> bool {
+    let Some(route) = &conversation.route else {
+        return true;
+    };
+    route.may_have_called(cx.now)
+        && (conversation.is_joined() || !route.is_queued_since(transfer.began))
+}
+
+/// No rule refuses a hand-over. Its parties hang up, since they have left the script of their flow.
+fn fail_hand_over(
+    conversation: &mut Conversation,
+    cx: &mut Context<'_>,
+    transfer: &Transfer,
+    failure: &Failure,
+    found: String,
+) {
+    let mut exception = conversation.exception(cx, transfer.began);
+    if exception.is_none() && failure.status().is_some() {
+        exception = conversation
+            .verdict
+            .if_disturbed(transfer.began, Exception::Unavailable);
+    }
+    if !conversation.orders.has_ended_call {
+        conversation.verdict.fail_unless(exception, TRANSFER, found);
+    }
+    conversation.abandon(cx);
 }
 
 /// The rules of the manual that may refuse a transfer.
@@ -521,7 +569,11 @@ fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
     let Some(mut route) = transfer.route.take() else {
         return;
     };
-    if transfer.transferor.is_some() {
+    if transfer.is_hand_over() {
+        conversation.hold = Hold::Off;
+        conversation.events.push("transferred");
+    }
+    if transfer.transferor.is_some() || transfer.is_hand_over() {
         conversation.transferred_at = Some(cx.now);
         conversation.was_transferred_in_pause |= conversation.orders.may_be_paused();
     } else {

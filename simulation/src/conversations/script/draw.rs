@@ -80,6 +80,8 @@ impl Generator<'_> {
                 Feature::Nat => deployment.nat,
                 // It depends on the conversations: see `check_dialogs`.
                 Feature::DialogCheck => return false,
+                // These have a random stream of their own.
+                Feature::HandOver | Feature::ApiHold => return false,
                 Feature::Agent | Feature::SecondAccount | Feature::Sofia => return false,
                 _ => true,
             };

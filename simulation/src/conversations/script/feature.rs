@@ -172,6 +172,10 @@ features! {
     Replaces = ("replaces", Action, 25),
     /// A transfer by the API.
     ApiTransfer = ("api-transfer", Action, 30),
+    /// A bot briefs a person in a placed call, to which the API then joins the caller of a menu, a bot or a queue.
+    HandOver = ("hand-over", Action, 40),
+    /// The API puts the customer on hold, and ends that.
+    ApiHold = ("api-hold", Action, 8),
     /// The API plays a prompt.
     Play = ("play", Action, 22),
     /// The API sends a digit.
@@ -208,6 +212,20 @@ impl Feature {
         Feature::Absent,
     ];
 
+    /// The features of calls that don't come in to a flow, and those that may refuse the call of a briefing.
+    pub(super) const AGAINST_HAND_OVER: [Feature; 10] = [
+        Feature::Outgoing,
+        Feature::Emergency,
+        Feature::Placed,
+        Feature::OneChannel,
+        Feature::Cap,
+        Feature::Suspend,
+        Feature::SuspendHangUp,
+        Feature::Block,
+        Feature::Delete,
+        Feature::Outage,
+    ];
+
     /// Every feature.
     pub fn all() -> impl Iterator<Item = Feature> {
         TABLE.iter().map(|row| row.0)
@@ -240,7 +258,11 @@ impl Feature {
     pub const fn is_transfer(self) -> bool {
         matches!(
             self,
-            Feature::Blind | Feature::Attended | Feature::Replaces | Feature::ApiTransfer
+            Feature::Blind
+                | Feature::Attended
+                | Feature::Replaces
+                | Feature::ApiTransfer
+                | Feature::HandOver
         )
     }
 
@@ -251,6 +273,7 @@ impl Feature {
             // The parties of direct media must reach and understand each other.
             Feature::Direct => other.needs_relay() || other == Feature::Kernel,
             Feature::HangUp => matches!(other, Feature::ApiHangUp | Feature::Long),
+            Feature::HandOver => Feature::AGAINST_HAND_OVER.contains(&other),
             Feature::ApiHangUp => other == Feature::Long,
             _ => false,
         };

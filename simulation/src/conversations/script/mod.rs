@@ -2,6 +2,7 @@
 
 mod draw;
 mod feature;
+mod hand_overs;
 mod shrink;
 mod validate;
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use draw::draw;
 pub use feature::{Feature, Features};
+pub(crate) use hand_overs::draw_hand_overs;
 pub(crate) use shrink::{part_count, retain_parts};
 pub use validate::ConversationsError;
 pub(crate) use validate::validate;
@@ -106,7 +108,7 @@ impl Script {
         let transfers = self.steps.iter().filter(|step| step.action.is_transfer());
         transfers
             .skip(route)
-            .any(|step| step.action == Feature::ApiTransfer)
+            .any(|step| matches!(step.action, Feature::ApiTransfer | Feature::HandOver))
     }
 
     /// Whether the PBX places the call.
