@@ -15,12 +15,15 @@ export class Phone {
   /** The bytes of each RTP payload that it has received. */
   audio = [];
   #messages = [];
+  /** The ports from which it has received RTP. */
+  #sources = new Set();
 
   static async start(host) {
     const phone = Object.assign(new Phone(), { host, sip: createSocket("udp4"), rtp: createSocket("udp4") });
     await Promise.all([once(phone.sip.bind(5080, host), "listening"), once(phone.rtp.bind(0, host), "listening")]);
     phone.sip.on("message", (bytes, from) => phone.#receive(bytes.toString(), from));
     phone.rtp.on("message", (packet) => phone.audio.push(packet.subarray(12)));
+    phone.rtp.on("message", (_, from) => phone.#sources.add(from.port));
     return phone;
   }
 
@@ -49,7 +52,9 @@ export class Phone {
       send("BYE", contact, to, 2);
       await until("the call has ended", async () => finalTo("BYE"));
     };
-    return { hangUp, press: (key) => this.#press(key, /c=IN IP4 (\S+)/.exec(answer)[1], Number(/m=audio (\d+)/.exec(answer)[1])) };
+    const mediaPort = Number(/m=audio (\d+)/.exec(answer)[1]);
+    const hasAudio = () => this.#sources.has(mediaPort);
+    return { hangUp, hasAudio, press: (key) => this.#press(key, /c=IN IP4 (\S+)/.exec(answer)[1], mediaPort) };
   }
 
   async #press(key, host, port) {

@@ -58,3 +58,8 @@ fn t30_the_figures_of_a_queue_are_drawn_in_the_console() {
 fn t30_a_month_is_closed_in_the_console() {
     run("statements.test.mjs");
 }
+
+#[test]
+fn t30_a_caller_who_gave_up_is_found_in_the_console() {
+    run("call-steps.test.mjs");
+}

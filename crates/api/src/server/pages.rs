@@ -43,6 +43,7 @@ const FILES: &[(&str, &str)] = files! {
     "console/parts/accounts.js"
     "console/parts/audio.js"
     "console/parts/call-parts.js"
+    "console/parts/call-steps.js"
     "console/parts/chart.js"
     "console/parts/dialog.js"
     "console/parts/flow-drawing.js"

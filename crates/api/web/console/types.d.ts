@@ -75,7 +75,7 @@ declare namespace Api {
   }
   interface Call {
     id: string; from: string; to: string; trunk: Maybe<string>; gateway: Maybe<string>; direction: string; state: string;
-    node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">; on_hold: Maybe<"caller" | "callee">;
+    node: Maybe<number>; started_at: string; answered_at: Maybe<string>; recording: Maybe<"on" | "paused">; stage?: string; on_hold: Maybe<"caller" | "callee">;
   }
   interface QueueSums {
     offered: number; answered: number; abandoned: number; overflowed: number; ended: number; service_level: number;
@@ -89,7 +89,10 @@ declare namespace Api {
     flow: string; trunk: Maybe<string>; step: number; name: Maybe<string>; waiting: number; ringing: number; longest_wait_ms: number;
     calls: string[];
   }
-  interface Attempt { target: string; gateway: Maybe<string>; status: Maybe<number>; started_at: string }
+  interface CallStep {
+    kind: string; at: Maybe<string>; duration_ms: Maybe<number>; name: Maybe<string>; target: Maybe<string>;
+    result: Maybe<string>; status: Maybe<number>;
+  }
   interface Cdr {
     [field: string]: unknown; seq: number; id: string; linked_id: Maybe<string>; from: string; to: string;
     trunk: Maybe<string>; gateway: Maybe<string>; direction: string; started_at: string; ended_at: string;
@@ -98,7 +101,8 @@ declare namespace Api {
     destination: Maybe<string>; mos: Maybe<number>; codec_a: Maybe<string>; packets_lost: Maybe<number>;
     packets_a: Maybe<number>; packets_b: Maybe<number>; loss_percent_a?: Maybe<number>; loss_percent_b?: Maybe<number>;
     jitter_ms_a?: Maybe<number>; jitter_ms_b?: Maybe<number>; bad_audio?: Maybe<"caller" | "callee" | "both">;
-    attempts: Attempt[]; events: string[]; warnings: string[];
+    events: string[]; warnings: string[];
+    outcome: string; answered_by: Maybe<string>; wait_ms: Maybe<number>; steps?: CallStep[];
   }
   interface Message {
     after_us: number; leg: string; direction: string; method: string; status: Maybe<number>; phrase: Maybe<string>;
@@ -142,7 +146,8 @@ declare namespace Api {
   interface Change { at: string; who: string; what: string; kind: string; name: string; keys: string[] }
   interface Recording {
     id: string; tenant: Maybe<string>; tenant_id: Maybe<string>; day: string; file: string; bytes: number; stored_at: string;
-    late_offset_ms: Maybe<number>; sha256: Maybe<string>;
+    late_offset_ms: Maybe<number>; sha256: Maybe<string>; from: Maybe<string>; to: Maybe<string>; started_at: Maybe<string>;
+    duration_ms: Maybe<number>; outcome: Maybe<string>; answered_by: Maybe<string>;
   }
   interface Checksum { sha256: string; intact: Maybe<boolean> }
   interface Prompt { name: string; tenant: Maybe<string>; duration_ms: number }

@@ -30,9 +30,10 @@ export const downloadButton = (label, name, address, query) =>
 /**
  * CSV (RFC 4180). Text that a spreadsheet would run as a formula gets `'` before it.
  * @param {Record<string, unknown>[]} rows
+ * @param {string[]} last The columns that follow all others.
  */
-export function csv(rows) {
-  const keys = [...new Set(rows.flatMap(Object.keys))];
+export function csv(rows, last = []) {
+  const keys = [...new Set(rows.flatMap(Object.keys))].filter((key) => !last.includes(key)).concat(last);
   const cell = (/** @type {unknown} */ value) => {
     const text = typeof value === "object" && value ? JSON.stringify(value) : String(value ?? "");
     const safe = /^\s*[=+\-@]|^[\t\r]/.test(text) && !/^[+-]?\d+(\.\d+)?$/.test(text) ? `'${text}` : text;

@@ -20,6 +20,34 @@ export function result(status) {
   return badge(`${status} ${RESULTS[status] ?? (status < 400 ? "Redirected" : "Failed")}`, isByCallee || status < 400 ? "" : "bad");
 }
 
+/** @type {Record<string, [label: string, level?: string]>} */
+export const OUTCOMES = {
+  answered: ["Answered", "good"], abandoned: ["Abandoned", "bad"], unanswered: ["Unanswered", "note"], cancelled: ["Cancelled"],
+  busy: ["Busy"], flow: ["Flow only"], bot: ["Bot only", "good"], failed: ["Failed", "bad"],
+};
+
+/** @type {Record<string, [label: string, level?: string]>} */
+export const STAGES = { ringing: ["Ringing", "note"], flow: ["In a flow"], waiting: ["Waiting", "note"], answered: ["Answered", "good"] };
+
+/** @type {(words: typeof STAGES) => [string, string][]} */
+export const choicesOf = (words) => [["", "Any"], ...Object.entries(words).map(([word, [label]]) => /** @type {[string, string]} */ ([word, label]))];
+
+/** @param {{outcome: Maybe<string>, sip_status?: number}} call */
+export function outcomeBadge({ outcome, sip_status = 200 }) {
+  // A node of an earlier release gives no outcome.
+  if (!outcome || (outcome === "failed" && sip_status >= 300)) return result(sip_status);
+  return badge(...OUTCOMES[outcome]);
+}
+
+/** @param {Api.Call} call */
+export const stageBadge = ({ stage, state }) => badge(...STAGES[stage ?? state]);
+
+/**
+ * The caller. A narrow screen has no column for the called number, which then stands below it.
+ * @type {(from: Child, to: Child) => Child}
+ */
+export const caller = (from, to) => [from || "anonymous", el("div", { class: "narrow quiet" }, "→ ", to)];
+
 /** @param {Api.Call} call */
 export function callButtons({ id, from, to, state, trunk }) {
   if (!may("operate")) return null;

@@ -64,6 +64,7 @@ function fileCard(file, page, afterDeletion) {
     else redraw();
   }
   const details = facts([
+    ["Call", file.started_at && [`${file.from || "anonymous"} → ${file.to}, `, time(file.started_at)]],
     ["File", [file.file, " ", lateBadge(file)]],
     ["Customer", isProvider() && named("tenants", file.tenant)],
     ["Stored", time(file.stored_at)],

@@ -3,7 +3,7 @@
 import { el } from "../lib/dom.js";
 
 /**
- * A heading, the cell of a row, and its look: `number`, `text` (which may wrap), `wide` (hidden on narrow screens).
+ * A heading, the cell of a row, and its look: `number`, `text` (which may wrap), `wraps` (only on narrow screens), `wide` (hidden on them).
  * @template T
  * @typedef {[heading: string, cell: (row: T) => Child, look?: string] | false} Column
  */

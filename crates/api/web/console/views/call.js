@@ -1,20 +1,23 @@
 // One call, in progress or past, with its SIP messages.
 
-import { find, isProvider, may, send } from "../lib/api.js";
-import { badge, card, el, facts, heading, link, notice, path } from "../lib/dom.js";
+import { find, isProvider, may, now, send } from "../lib/api.js";
+import { card, el, facts, heading, link, notice, path } from "../lib/dom.js";
 import { downloadButton } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
 import { audioCards, audioNotices } from "../parts/audio.js";
-import { DIRECTIONS, callButtons, recordingBadge, result } from "../parts/call-parts.js";
+import { DIRECTIONS, callButtons, outcomeBadge, recordingBadge, stageBadge } from "../parts/call-parts.js";
+import { timeline } from "../parts/call-steps.js";
 import { action } from "../parts/dialog.js";
 import { ladder } from "../parts/ladder.js";
 import { recordingCards } from "../parts/recordings.js";
 import { named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
-import { table } from "../parts/table.js";
 
 /** An event for a part that the recording lacks, in seconds. */
 const GAP = /^recording-gap:(\d+\.\d+)-(\d+\.\d+)$/;
+
+const NOT_KEPT = "Its messages are no longer kept. A trunk with the setting trace = disk keeps them longer.";
+const NOT_SHOWN = "Only recent messages to and from your own devices are shown. A call that reached none of them has none.";
 
 /** @param {Page} page */
 export default async function view(page) {
@@ -27,11 +30,12 @@ export default async function view(page) {
   if (!call) return [heading("Call"), empty("No call has this id. If it has just ended, its record follows within a second.")];
   const pcap = downloadButton("Download pcap", `${id}.pcapng`, path`trace/${id}`, { format: "pcapng" });
   const messages = (/** @type {Maybe<{messages: Api.Message[]}>} */ trace) =>
-    trace ? ladder(trace.messages) : empty("Its messages are no longer kept. A trunk with the setting trace = disk keeps them longer.");
+    trace ? ladder(trace.messages) : empty(isProvider() ? NOT_KEPT : NOT_SHOWN);
   const state = () => (record ? Promise.resolve(record) : current(id));
   return [
     heading(`${call.from || "anonymous"} → ${call.to}`, `${DIRECTIONS[call.direction]} call ${id}`, pcap),
     section(page, state, (it) => it && ("seq" in it ? past(it, page) : inProgress(it)), live ? 2000 : undefined),
+    live && liveSteps(live, page),
     card("SIP messages", section(page, () => find(path`trace/${id}`), messages, live ? 5000 : undefined)),
   ];
 }
@@ -39,10 +43,18 @@ export default async function view(page) {
 /** @type {(id: string) => Promise<Maybe<Api.Call | Api.Cdr>>} */
 const current = async (id) => (await find(path`calls/${id}`)) ?? find(path`cdrs/${id}`);
 
+/** @type {(call: Api.Call, page: Page) => Child} */
+function liveSteps(call, page) {
+  // With the time in it, the data changes and the bars grow.
+  /** @type {() => Promise<{steps: Maybe<Api.List<Api.CallStep>>, at: number}>} */
+  const load = async () => ({ steps: await find(path`calls/${call.id}/steps`), at: now() });
+  return section(page, load, ({ steps }) => !!steps?.items.length && card("Steps", timeline(steps.items, call)), 2000);
+}
+
 /** @param {Api.Call} call */
 function inProgress(call) {
   const details = facts([
-    ["State", badge(call.state, call.state === "answered" ? "good" : "note")],
+    ["State", stageBadge(call)],
     ["Recording", call.recording ? recordingBadge(call) : "off"],
     ["Started", time(call.started_at)],
     ["Answered", time(call.answered_at)],
@@ -94,7 +106,10 @@ function gap(event) {
 /** @type {(it: Api.Cdr, page: Page) => Child} */
 function past(it, page) {
   const summary = facts([
-    ["Result", [result(it.sip_status), ` ${it.reason}`]],
+    ["Outcome", [outcomeBadge(it), it.answered_by && ` by ${it.answered_by}`]],
+    ["Waited", it.wait_ms ? duration(it.wait_ms / 1000) : null],
+    ["SIP status", it.sip_status],
+    ["Reason", it.reason],
     ["Started", time(it.started_at)],
     ["Duration", `${duration(it.duration_ms / 1000)}, ended by the ${it.hangup_by}`],
     ["Trunk", named("trunks", it.trunk)],
@@ -112,18 +127,12 @@ function past(it, page) {
     ["Codec", it.codec_a],
     ["Packets lost", figure(it.packets_lost)],
   ]);
-  const attempts = table("Attempts", it.attempts, [
-    ["Started", (row) => time(row.started_at), "wide"],
-    isProvider() && ["Carrier", (row) => named("gateways", row.gateway)],
-    ["Result", (row) => result(row.status)],
-    ["Target", (row) => row.target],
-  ]);
   return [
     audioNotices(it),
     it.warnings.map((text) => notice("note", text)),
     el("div", { class: "columns" }, card("Summary", summary), card("Price and quality", figures)),
+    !!it.steps?.length && card("Steps", timeline(it.steps, it)),
     audioCards(it),
     it.events.includes("recorded") && recordingCards(page, { id: it.id }),
-    it.attempts.length > 1 && card("Attempts", attempts),
   ];
 }

@@ -4,9 +4,9 @@ import { overview } from "../app/status.js";
 import { Catalogue } from "../forms/catalogue.js";
 import { targetInput } from "../forms/target.js";
 import { find, get, isProvider, may, now, send } from "../lib/api.js";
-import { badge, card, el, heading, link, path } from "../lib/dom.js";
+import { card, el, heading, link, path } from "../lib/dom.js";
 import { duration, figure } from "../lib/format.js";
-import { DIRECTIONS, callButtons, recordingBadge } from "../parts/call-parts.js";
+import { DIRECTIONS, STAGES, callButtons, caller, choicesOf, recordingBadge, stageBadge } from "../parts/call-parts.js";
 import { action } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 import { named } from "../parts/resources.js";
@@ -15,12 +15,12 @@ import { table } from "../parts/table.js";
 
 /** @param {Page} page */
 export default function view(page) {
-  const { trunk, number } = page.query;
+  const { trunk, number, stage } = page.query;
   const count = el("span", {}, "Counting…");
   /** @param {string | undefined} after */
   async function load(after) {
     /** @type {[Api.List<Api.Call> & {count: number}, Api.Overview]} */
-    const [found, { status }] = await Promise.all([get("calls", { trunk, number, after: after ?? 0, limit: PAGE_ROWS }), overview()]);
+    const [found, { status }] = await Promise.all([get("calls", { trunk, number, stage, after: after ?? 0, limit: PAGE_ROWS }), overview()]);
     count.textContent = `${figure(found.count)} in progress.`;
     const rows = found.items.map((it) => ({
       ...it,
@@ -31,16 +31,16 @@ export default function view(page) {
   }
   return [
     heading("Live calls", count, may("operate") && placeButton(trunk)),
-    filters(page, [{ key: "number", label: "Number", type: "search" }, { key: "trunk", label: "Trunk", names: "trunks" }]),
+    filters(page, [{ key: "number", label: "Number", type: "search" }, { key: "trunk", label: "Trunk", names: "trunks" }, { key: "stage", label: "State", choices: choicesOf(STAGES) }]),
     list(page, {
       name: "Live calls",
       load,
       everyMs: 2000,
       none: "No call is in progress.",
       columns: [
-        ["From", (it) => it.from || "anonymous", "wide"],
-        ["To", (it) => link(it.to, path`calls/${it.id}`)],
-        ["State", (it) => [it.state === "answered" ? badge("Answered", "good") : badge("Ringing", "note"), " ", recordingBadge(it)]],
+        ["From", (it) => caller(it.from, link(it.to, path`calls/${it.id}`))],
+        ["To", (it) => link(it.to, path`calls/${it.id}`), "wide"],
+        ["State", (it) => [stageBadge(it), " ", recordingBadge(it)], "wraps"],
         ["For", (it) => duration(it.seconds), "number"],
         ["Direction", (it) => DIRECTIONS[it.direction], "wide"],
         ["Trunk", (it) => named("trunks", it.trunk), "wide"],

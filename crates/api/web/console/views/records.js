@@ -1,21 +1,24 @@
 // Past calls.
 
 import { get, isProvider } from "../lib/api.js";
-import { heading, link, path, toast } from "../lib/dom.js";
+import { badge, heading, link, path, toast } from "../lib/dom.js";
 import { csv, save, workButton } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
 import { badAudioBadge } from "../parts/audio.js";
-import { result } from "../parts/call-parts.js";
+import { DIRECTIONS, OUTCOMES, caller, choicesOf, outcomeBadge } from "../parts/call-parts.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 import { customerFilter, named } from "../parts/resources.js";
 
 const EXPORT_MAX = 100_000;
+/** The API adds these to each record, also to one that lacks the fields of later releases. */
+const DERIVED = ["outcome", "answered_by", "wait_ms", "steps"];
 
 /** @param {Page} page */
 export default function view(page) {
-  const { number, trunk, tenant, gateway, status, bad_audio, call_id, since, until } = page.query;
+  const { number, outcome, queue, trunk, tenant, gateway, status, bad_audio, call_id, since, until } = page.query;
   const instant = (/** @type {string | undefined} */ local) => (local && Date.parse(local) ? new Date(local).toISOString() : local);
-  const wanted = { number, trunk, tenant, gateway, status, bad_audio, call_id, since: instant(since), until: instant(until) };
+  const wanted = { number, outcome, queue, trunk, tenant, gateway, status, bad_audio, call_id, since: instant(since), until: instant(until) };
+  const isOfQueues = outcome === "abandoned" || !!queue;
   /** @param {string | undefined} after */
   async function load(after) {
     /** @type {Api.List<Api.Cdr>} */
@@ -27,6 +30,8 @@ export default function view(page) {
     heading("Past calls", since ? "The oldest first." : "The newest first.", workButton("Export CSV", (progress) => exportAll(wanted, progress))),
     filters(page, [
       { key: "number", label: "Number", type: "search", placeholder: "+316*" },
+      { key: "outcome", label: "Outcome", choices: choicesOf(OUTCOMES) },
+      { key: "queue", label: "Queue" },
       customerFilter(),
       { key: "trunk", label: "Trunk", names: "trunks" },
       isProvider() && { key: "gateway", label: "Carrier", names: "gateways" },
@@ -41,16 +46,18 @@ export default function view(page) {
       load,
       none: "No call has ended yet.",
       columns: [
-        ["Ended", (it) => link(time(it.ended_at), path`records/${it.id}`)],
-        ["From", (it) => it.from, "wide"],
-        ["To", (it) => it.to],
-        ["Result", (it) => result(it.sip_status), bad_audio ? "wide" : undefined],
+        ["Ended", (it) => link(time(it.ended_at), path`records/${it.id}`), "wraps"],
+        ["From", (it) => caller(it.from, it.to)],
+        ["To", (it) => it.to, "wide"],
+        ["Direction", (it) => DIRECTIONS[it.direction], "wide"],
+        ["Outcome", (it) => [outcomeBadge(it), " ", it.events?.includes("recorded") && badge("Recorded")], bad_audio ? "wide" : "wraps"],
+        isOfQueues && ["Waited", (it) => duration((it.wait_ms ?? 0) / 1000), "number wide"],
         ["Bad audio", badAudioBadge, bad_audio ? undefined : "wide"],
         ["Duration", (it) => (it.sip_status < 300 ? duration(it.duration_ms / 1000) : null), "number wide"],
         ["Price", (it) => (it.sip_status < 300 ? money(it.amount, it.currency) : null), "number wide"],
         ["Trunk", (it) => named("trunks", it.trunk), "wide"],
         isProvider() && ["Carrier", (it) => named("gateways", it.gateway), "wide"],
-        ["MOS", (it) => figure(it.mos, "", 1), "number wide"],
+        !isOfQueues && ["MOS", (it) => figure(it.mos, "", 1), "number wide"],
       ],
     }),
   ];
@@ -70,6 +77,6 @@ async function exportAll(wanted, progress) {
     rows.push(...items);
     isMore = items.length === 5000;
   }
-  if (rows.length) save("calls.csv", csv(rows));
+  if (rows.length) save("calls.csv", csv(rows, DERIVED));
   else toast("No call matches.");
 }
