@@ -96,6 +96,13 @@ fn t60_recorded_callers_wait_in_their_shards_and_keep_their_places_when_a_node_d
         "{calls:?}"
     );
     let order = waiting(trio.node(observer));
+    for call in order.iter().filter_map(Value::as_str) {
+        wait::until("a waiting caller's steps come from its node", || {
+            let steps = get(trio.node(observer), &format!("/v1/calls/{call}/steps"));
+            let mut steps = steps["items"].as_array().into_iter().flatten();
+            steps.any(|step| step["kind"] == "queue")
+        });
+    }
     trio.node_mut(victim).kill();
     trio.spread();
     assert_eq!(waiting(trio.node(observer)), order);

@@ -17,6 +17,7 @@ mod orders;
 mod records;
 mod restrictions;
 mod route;
+mod steps;
 mod transfer;
 
 use std::time::Duration;

@@ -7,7 +7,7 @@ use machine::Instant;
 use serde_json::Value;
 
 use super::legs::Leg;
-use super::{Context, Conversation, restrictions};
+use super::{Context, Conversation, restrictions, steps};
 use crate::conversations::numbers::Number;
 use crate::conversations::oracle::{
     CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, UNCONDITIONAL,
@@ -75,6 +75,7 @@ pub(in crate::conversations) fn judge_records(
         &mut conversation.verdict,
     );
     judge_links(conversation, &records, &context);
+    steps::judge_steps(conversation, cx, &records);
     restrictions::judge_silent_failures(conversation, &records);
     for record in records
         .iter()

@@ -83,6 +83,7 @@ pub(super) const PAUSED: &str = "I-69 no copy has anything of a pause";
 pub(super) const SERVED: &str = "I-70 a caller does not wait while a target is free";
 pub(super) const PRICED: &str = "I-71 each carrier leg has one price";
 pub(super) const EVENTS: &str = "I-72 a record has the events of its call";
+pub(super) const STEPS: &str = "I-72 a record has the steps and the outcome of its call";
 pub(super) const REQUESTS: &str = "I-73 a valid request is carried out";
 pub(super) const FLOW: &str = "I-82 a leg uses the flow of its registration";
 pub(super) const BUSY: &str = "I-91 a member is busy only with the calls that it has";

@@ -11,6 +11,7 @@ mod lookups;
 mod orders;
 mod queue_statistics;
 mod recorders;
+mod steps;
 mod storage;
 mod tenant_limit;
 mod waiting;

@@ -80,6 +80,7 @@ fn everything(client: &Client<'_>, tenant: &str, call: &str) -> Vec<(String, Str
     ];
     let paths = lists.into_iter().map(str::to_owned).chain([
         format!("calls/{call}"),
+        format!("calls/{call}/steps"),
         format!("cdrs/{call}"),
         format!("trace/{call}"),
         format!("statements/{tenant}"),
