@@ -339,6 +339,9 @@ pub enum Command {
         trunk: String,
         /// The number, as it dials it
         number: String,
+        /// TRUNK names a gateway: the call comes from that carrier
+        #[arg(long)]
+        gateway: bool,
         /// The caller ID in E.164, for prices that depend on it; by default the trunk's own
         #[arg(long, value_name = "NUMBER")]
         from: Option<String>,

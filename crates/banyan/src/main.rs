@@ -126,6 +126,7 @@ fn run(cli: Cli, names_endpoint: bool) -> Result {
         Command::Route {
             trunk,
             number,
+            gateway,
             from,
             at,
             output,
@@ -133,6 +134,7 @@ fn run(cli: Cli, names_endpoint: bool) -> Result {
             &client(),
             &trunk,
             &number,
+            gateway,
             [("from", from), ("at", at)],
             output,
         ),

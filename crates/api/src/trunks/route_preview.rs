@@ -24,12 +24,18 @@ pub(crate) struct RouteQuery {
     from: Option<String>,
     /// The time whose schedules and rates apply; by default now
     at: Option<String>,
+    /// The path names a gateway, not a trunk: the call comes from a carrier
+    gateway: Option<bool>,
 }
 
 /// The route that a call would take.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Way {
+    /// The trunk that calls. If a gateway calls, the trunk of the number, or empty
     trunk: String,
+    /// The gateway that calls
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gateway: Option<String>,
     /// The number that the trunk means
     called: String,
     /// The portability look-ups, of that number or of those to which it is forwarded
@@ -131,18 +137,12 @@ pub(crate) async fn get(
     Path((name, number)): Path<(String, String)>,
     Query(query): Query<RouteQuery>,
 ) -> Result<Json<Way>, Problem> {
-    let unknown = || Problem::not_found(format!("no trunk is called {name}"));
-    let caller = Party::Trunk {
-        name: Name::new(&name).map_err(|_| unknown())?,
-        account: None,
-    };
     let resources = node.cluster().read(|state| state.resources().clone());
+    let is_incoming = query.gateway == Some(true);
+    let caller = find_caller(&resources, &name, is_incoming)?;
     let own = || {
-        Some(
-            resources
-                .default_caller_id(resources.trunks.get(caller.name())?)
-                .into_owned(),
-        )
+        let trunk = resources.trunks.get(caller.trunk()?)?;
+        Some(resources.default_caller_id(trunk).into_owned())
     };
     // A plus that is not escaped arrives as a space.
     let from = query
@@ -161,46 +161,76 @@ pub(crate) async fn get(
             "this node holds no address yet; try again in a moment",
         ));
     };
-    let trunk = context
-        .resources
-        .trunks
-        .get(caller.name())
-        .ok_or_else(unknown)?;
     let routing = Routing {
         caller: &from,
         lookups: Lookups::Done(&numbers),
         ..context.routing(0, now)
     };
-    let schedules = schedules::of(&context.resources, trunk, &number, now);
-    let plan = plan.and_then(
-        |plan| match unpriced_rejection(trunk, &plan, &context, routing) {
+    // A carrier's call follows the settings of the trunk that has the number.
+    let (trunk, dialled) = match resources.gateways.get(caller.name()) {
+        Some(gateway) if is_incoming => {
+            let dialled = gateway.identity.number(&number).into_owned();
+            let hosted = resources.number(&dialled);
+            (
+                hosted.and_then(|number| resources.trunk_of(number)),
+                dialled,
+            )
+        }
+        _ => (resources.trunks.get(caller.name()), number.clone()),
+    };
+    let payer = if is_incoming { None } else { trunk };
+    let plan = plan.and_then(|plan| {
+        match payer.and_then(|trunk| unpriced_rejection(trunk, &plan, &context, routing)) {
             Some(answer) => Err(answer),
             None => Ok(plan),
-        },
-    );
-    Ok(Json(match plan {
-        Ok(plan) => Way {
-            price: price(trunk, &plan, &context, routing),
-            targets: targets(trunk, &plan, &context, routing),
-            trunk: name,
-            portability,
-            called: plan.called.to_string(),
-            refused: None,
-            schedules,
-        },
-        Err(answer) => Way {
-            trunk: name,
-            portability,
-            called: number,
-            refused: Some(Refusal {
-                status: answer.status,
-                reason: answer.text.to_string(),
-            }),
-            price: None,
-            targets: Vec::new(),
-            schedules,
-        },
-    }))
+        }
+    });
+    let mut way = Way {
+        trunk: String::new(),
+        gateway: is_incoming.then_some(name),
+        called: number,
+        portability,
+        refused: plan.as_ref().err().map(|answer| Refusal {
+            status: answer.status,
+            reason: answer.text.to_string(),
+        }),
+        price: None,
+        targets: Vec::new(),
+        schedules: Vec::new(),
+    };
+    if let Some(trunk) = trunk {
+        way.trunk = trunk.name.to_string();
+        way.schedules = schedules::of(&context.resources, trunk, &dialled, now);
+        if let Ok(plan) = plan {
+            way.price = payer.and_then(|trunk| price(trunk, &plan, &context, routing));
+            way.targets = targets(trunk, &plan, &context, routing);
+            way.called = plan.called;
+        }
+    }
+    Ok(Json(way))
+}
+
+fn find_caller(
+    resources: &trunk::Resources,
+    name: &str,
+    is_gateway: bool,
+) -> Result<Party, Problem> {
+    let kind = if is_gateway {
+        trunk::Kind::Gateway
+    } else {
+        trunk::Kind::Trunk
+    };
+    let known = Name::new(name)
+        .ok()
+        .filter(|name| resources.contains(kind, name));
+    match known {
+        Some(name) if is_gateway => Ok(Party::Gateway { name }),
+        Some(name) => Ok(Party::Trunk {
+            name,
+            account: None,
+        }),
+        None => Err(Problem::not_found(format!("no {kind} is called {name}"))),
+    }
 }
 
 /// The rejection of a call that has no rate, if its tenant has a credit limit or a spending cap.

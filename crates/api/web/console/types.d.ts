@@ -115,7 +115,7 @@ declare namespace Api {
   interface Refusal { source: string; rule: string; count: number; last_at: string; number: string; advice: string }
   interface Finding { check: string; result: string; found: string; advice: Maybe<string> }
   interface Way {
-    called: string; refused: Maybe<{ status: number; reason: string }>;
+    trunk: string; called: string; refused: Maybe<{ status: number; reason: string }>;
     price: Maybe<{ amount: Maybe<string>; currency: string; tariff: string; destination: Maybe<string> }>;
     targets: { party: string; uri: string; why: string; price: Maybe<string>; is_down: boolean; is_demoted: boolean }[];
     portability: { number: string; result: string }[]; schedules: { name: string; is_open: boolean; local_time: string }[];

@@ -20,12 +20,15 @@ pub fn route(
     client: &Client,
     trunk: &str,
     number: &str,
+    is_gateway: bool,
     options: [(&str, Option<String>); 2],
     format: Format,
 ) -> Result {
     let given = options
         .iter()
         .filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
+    let kind = if is_gateway { "gateway" } else { "trunk" };
+    let given = given.chain(is_gateway.then(|| "gateway=true".to_owned()));
     let query = given.collect::<Vec<_>>().join("&");
     let Some(response) = client.find(&format!(
         "/v1/way/{}/{}?{query}",
@@ -34,7 +37,7 @@ pub fn route(
     ))?
     else {
         return Err(Failure::General(format!(
-            "no trunk is called {trunk}; `banyan get trunks` lists them"
+            "no {kind} is called {trunk}; `banyan get {kind}s` lists them"
         )));
     };
     let targets = response
@@ -82,6 +85,9 @@ fn summary(response: &Value) -> String {
             .unwrap_or_default()
             .replace(char::is_control, " ");
         return format!("{called}: refused with {status}, {reason}");
+    }
+    if let (Some(gateway), Some(trunk)) = (text("/gateway"), text("/trunk")) {
+        return format!("{called}: from gateway {gateway} to trunk {trunk}");
     }
     match (
         text("/price/tariff"),

@@ -3,6 +3,7 @@
 import { get, isProvider } from "../lib/api.js";
 import { badge, card, el, facts, heading, notice, path, prose } from "../lib/dom.js";
 import { label, money } from "../lib/format.js";
+import { compactNumber } from "../lib/targets.js";
 import { filters } from "../parts/list.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
@@ -12,20 +13,25 @@ const RESULTS = { ok: ["OK", "good"], failed: ["Failed", "bad"], unknown: ["Unkn
 
 /** @param {Page} page */
 export default function view(page) {
-  const { trunk, number, from } = page.query;
+  const { trunk, gateway, number, from, at } = page.query;
   const provider = isProvider();
   const form = filters(page, [
-    { key: "trunk", label: "Trunk", names: "trunks", required: true },
+    { key: "trunk", label: provider ? "From trunk" : "Trunk", names: "trunks", required: !provider },
+    provider && { key: "gateway", label: "Or from carrier", names: "gateways" },
     provider && { key: "number", label: "Dialled number" },
     provider && { key: "from", label: "Caller ID" },
+    provider && { key: "at", label: "Time", type: "datetime-local" },
   ], "Check");
   const top = [heading(provider ? "Why would this call fail?" : "Check a trunk", "No call is placed. The trunk's PBX is sent an OPTIONS request."), form];
-  if (!trunk) return [top, empty(provider ? "Name a trunk, and the number that it dials." : "Name one of your trunks.")];
-  return [
-    top,
-    provider && !!number && card("The call", section(page, () => get(path`way/${trunk}/${number}`, { from }), way)),
-    card("The trunk", section(page, () => get(path`doctor/${trunk}`), findings)),
-  ];
+  if (!trunk === !gateway || (gateway && !number)) {
+    return [top, empty(provider ? "Name either a trunk or a carrier, and the number that it dials. Without a time, the call is now." : "Name one of your trunks.")];
+  }
+  /** @type {() => Promise<Api.Way>} */
+  const plan = async () => get(path`way/${trunk || gateway}/${compactNumber(number ?? "")}`, { from, gateway: gateway && "true", at: at && new Date(at).toISOString() });
+  /** @type {(title: string, name: string) => HTMLElement} */
+  const doctor = (title, name) => card(title, section(page, () => get(path`doctor/${name}`), findings));
+  if (!trunk) return [top, section(page, plan, (found) => [card("The call", way(found)), !!found.trunk && doctor(`The called trunk, ${found.trunk}`, found.trunk)])];
+  return [top, provider && !!number && card("The call", section(page, plan, way)), doctor("The trunk", trunk)];
 }
 
 /** @param {Api.Way} way */
@@ -55,6 +61,6 @@ function way({ called, refused, price, targets, portability, schedules }) {
 /** @param {{findings: Api.Finding[]}} diagnosis */
 function findings({ findings }) {
   const step = (/** @type {Api.Finding} */ it) =>
-    el("li", {}, badge(...RESULTS[it.result]), el("span", {}, el("b", {}, label(it.check)), ": ", prose(it.found), it.advice && el("p", { class: "quiet" }, prose(it.advice))));
+    el("li", {}, badge(...RESULTS[it.result]), el("span", {}, el("b", {}, label(it.check.replace("-", " "))), ": ", prose(it.found), it.advice && el("p", { class: "quiet" }, prose(it.advice))));
   return el("ul", { class: "steps" }, findings.map(step));
 }
