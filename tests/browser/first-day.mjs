@@ -102,7 +102,7 @@ export async function addCustomerAndCall(window, cluster, look) {
   await window.menu("Customers");
   await window.click("bakery");
   await window.click("Record a payment");
-  await window.fill({ Amount: "20", Currency: "EUR", Reference: "INV-1" });
+  await window.fill({ Amount: "20", Reference: "INV-1" });
   await window.click("Record");
   await window.sees("20.00 EUR");
 

@@ -74,7 +74,7 @@ async function buildMenu(staff) {
   }
   await set(group(staff, "Step 1"), { Number: "06-1234 0001", When: "Outside opening" });
   await press(group(staff, "Step 2"), "Upload");
-  await (await staff.field("WAV file")).setInputFiles({ name: "welcome.wav", mimeType: "audio/wav", buffer: wave() });
+  await (await staff.field("Sound file")).setInputFiles({ name: "welcome.wav", mimeType: "audio/wav", buffer: wave() });
   await staff.click("Upload");
   const listened = staff.page.waitForResponse((response) => response.url().includes("prompts/welcome.wav") && response.request().method() === "GET");
   await press(group(staff, "Step 2"), "Listen");
@@ -90,7 +90,7 @@ async function buildMenu(staff) {
   assert.deepEqual(await staff.page.locator("[aria-invalid]").evaluateAll((all) => all.map((field) => field.value)), [`sales@${NET}.201:port`, "long"]);
   await examine(staff, "flow with mistakes");
   await set(group(staff, "Step 3", "Choice 1"), { "SIP address": `sales@${NET}.201:5080` });
-  await set(group(staff, "Step 3", "Choice 2"), { "Ring each for": "20" });
+  await set(group(staff, "Step 3", "Choice 2"), { "Ring each for": "20 seconds" });
   await staff.page.getByRole("figure").getByText("+31612340002, ringing for 20s").waitFor();
   await staff.apply("0612340001 outside opening");
   assert.deepEqual((await cluster.banyan("get", "flow", "reception")).steps, [
@@ -105,7 +105,7 @@ async function buildMenu(staff) {
   await press(group(staff, "Deliver calls to"), "Add a target");
   await set(group(staff, "Deliver calls to"), { "Kind of target": "Flow or menu", "Flow or menu": "reception" });
   await examine(staff, "number");
-  await staff.apply("flow:reception");
+  await staff.apply("Those of its trunk", "Flow reception");
 }
 
 async function forwardAndSwitchBack(customer) {
@@ -127,6 +127,16 @@ async function forwardAndSwitchBack(customer) {
   await customer.click("Switch back");
   await customer.page.getByRole("cell", { name: "Flow reception" }).waitFor();
   await expectCall(pbx, "sales", 1);
+}
+
+/** 125 silent frames of MPEG-1 Layer III at 48 kHz and 32 kbit/s. Each has 96 bytes and 1,152 samples, so they last 3 s. */
+async function uploadMp3(customer) {
+  const frame = Buffer.concat([Buffer.from("fffb14c0", "hex")], 96);
+  await customer.menu("Flows");
+  await customer.click("Upload");
+  await (await customer.field("Sound file")).setInputFiles({ name: "winter.mp3", mimeType: "audio/mpeg", buffer: Buffer.alloc(125 * 96, frame) });
+  await customer.click("Upload");
+  await customer.page.getByRole("row", { name: "winter.wav 0:03" }).waitFor();
 }
 
 async function changeMenuAndClose(customer) {
@@ -166,6 +176,7 @@ test("a menu with opening hours is built and called, and its customer forwards i
   const customer = await Window.open(browser, cluster.url(1));
   await customer.signIn("owner", password);
   await forwardAndSwitchBack(customer);
+  await uploadMp3(customer);
   await changeMenuAndClose(customer);
   assert.deepEqual([...staff.errors, ...customer.errors], []);
 });

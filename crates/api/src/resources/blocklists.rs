@@ -7,7 +7,10 @@ use axum::response::Json;
 use import::{BlocklistOptions, Reading};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, Word as _};
+use trunk::{
+    Blocklist, Blocklists, DialPlan, Kind, ListChange, ListId, ListKind, NationalPlan, Pattern,
+    PatternError, Word as _,
+};
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -161,8 +164,12 @@ pub(crate) async fn entry(
     Query(query): Query<EntryQuery>,
 ) -> Result<Json<BlocklistChange>, Problem> {
     let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
-    let entry =
-        Pattern::parse(&entry, None).map_err(|error| Problem::bad_request(error.to_string()))?;
+    let entry = Pattern::parse(&entry, calling_code(&node, &id)).map_err(|error| match error {
+        PatternError::NoPlus(text) => Problem::bad_request(format!(
+            "`{text}` has no + and country code: write +31612345678, or +882* for a prefix"
+        )),
+        other => Problem::bad_request(other.to_string()),
+    })?;
     let mode = if method == axum::http::Method::DELETE {
         Mode::Remove
     } else {
@@ -230,6 +237,22 @@ pub(crate) async fn load(
         ));
     }
     change(&node, &client, id, (mode, entries), query.dry_run).await
+}
+
+/// The country code for national numbers in a tenant's list, unless its trunks are in several countries.
+fn calling_code(node: &NodeHandle, list: &ListId) -> Option<&'static str> {
+    let tenant = list.tenant.as_ref()?;
+    let all = node.cluster().read(|state| state.resources().clone());
+    if let Some(country) = &all.tenants.get(tenant)?.country {
+        return Some(NationalPlan::of(country)?.code);
+    }
+    let mut codes = all
+        .mentions(Kind::Tenant, tenant)
+        .filter(|by| by.kind == Kind::Trunk)
+        .filter_map(|by| DialPlan::new(&all, all.trunks.get(by.name.as_str())?).national_plan())
+        .map(|plan| plan.code);
+    let first = codes.next()?;
+    codes.all(|code| code == first).then_some(first)
 }
 
 /// The list that a request is about.

@@ -40,6 +40,7 @@ const FILES: &[(&str, &str)] = files! {
     "console/lib/format.js"
     "console/lib/steps.js"
     "console/lib/targets.js"
+    "console/lib/wave.js"
     "console/parts/accounts.js"
     "console/parts/audio.js"
     "console/parts/call-parts.js"

@@ -29,6 +29,22 @@ impl TestApi {
 }
 
 #[tokio::test]
+async fn a_national_number_is_blocked_in_the_country_of_the_lists_tenant() {
+    let api = TestApi::shared().await;
+    let entry = "/v1/blocklists/callers/06%201111%206666";
+    let global = api.request("PUT", entry, "text/plain", "").await;
+    assert!(
+        global.body.contains("write +31612345678"),
+        "{}",
+        global.body
+    );
+    api.request("PUT", &format!("{entry}?tenant=house"), "text/plain", "")
+        .await;
+    let list = api.get("/v1/blocklists/callers?tenant=house").await;
+    assert_eq!(column(&list, "entry"), "+31611116666");
+}
+
+#[tokio::test]
 async fn numbers_are_filtered_and_deleted_all_or_none() {
     let api = TestApi::shared().await;
     let file = "[[trunk]]\nname = 't'\ntenant = 'house'\ndefault_caller_id = '+31205550150'\n\

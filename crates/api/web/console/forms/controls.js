@@ -2,7 +2,7 @@
 
 import { el } from "../lib/dom.js";
 import { select } from "../parts/input.js";
-import { shown } from "./values.js";
+import { compactSpan, shown } from "./values.js";
 
 /** Lists whose items may have commas. */
 const BY_LINE = ["targets", "hours", "holidays", "servers", "siprec"];
@@ -68,11 +68,12 @@ function toText(input, value) {
  * Text that is not of the setting's type is sent as it is, so that the API says what is wrong with it.
  * @type {(field: Api.Field, text: string) => unknown}
  */
-function fromText({ input, key }, text) {
+function fromText({ input, key, takes }, text) {
   const parts = (/** @type {RegExp} */ separator) => text.split(separator).map((it) => it.trim()).filter(Boolean);
   const integer = (/** @type {string} */ it) => (/^-?\d+$/.test(it) ? Number(it) : it);
   if (!text) return undefined;
   if (input === "texts" && text === "none") return [];
+  if (takes === "time span") return compactSpan(text);
   if (input === "integer") return integer(text);
   if (input === "integers") return parts(/[\s,/]/).map(integer);
   if (input === "texts") return parts(BY_LINE.includes(key) ? /\n/ : /[\n,]/);

@@ -1,13 +1,15 @@
 // Edits one resource: a form, the difference, and then the change.
 
-import { ApiError, find } from "../lib/api.js";
+import { ApiError, find, isProvider } from "../lib/api.js";
 import { el, fill, link, notice, prose, toast } from "../lib/dom.js";
+import { label } from "../lib/format.js";
+import { describeTarget } from "../lib/targets.js";
 import { ask } from "../parts/dialog.js";
 import { flowDrawing } from "../parts/flow-drawing.js";
 import { failure } from "../parts/section.js";
 import { table } from "../parts/table.js";
 import { Catalogue } from "./catalogue.js";
-import { Form, needsCatalogue } from "./form.js";
+import { Form, TARGET_LISTS, needsCatalogue } from "./form.js";
 import { changedPaths, located, printed, setAt, shown, valueAt } from "./values.js";
 
 /**
@@ -98,7 +100,7 @@ export async function editor(options) {
     try {
       const preview = await options.store(text, true, value);
       if (preview.results.every((it) => it.change === "unchanged")) return void fill(problems, notice("note", "Nothing is changed."));
-      if (!(await confirmed(preview, isNew ? null : base, value, paths))) return;
+      if (!(await confirmed(preview, isNew ? null : base, value, paths, common))) return;
       await options.store(text, false, value);
       node.removeAttribute("data-dirty");
       toast(isNew ? "Created." : "The change is applied.");
@@ -114,23 +116,36 @@ export async function editor(options) {
 }
 
 /**
- * Shows what would change, and asks.
- * @type {(preview: Api.Applied, old: Maybe<Resource>, value: Resource, paths: string[]) => Promise<Maybe<boolean>>}
+ * The value of a setting as its form shows it. `written` is that value as a file has it.
+ * @type {(key: string, written: string, resource: Resource) => string}
  */
-function confirmed({ results, warnings }, old, value, paths) {
+function inWords(key, written, resource) {
+  const value = valueAt(resource, key);
+  if (written === "[]") return key === "delivery" ? "Those of its trunk" : "None";
+  if (key in TARGET_LISTS) return (value ?? written.match(/[^"[\], ][^"]*(?=")/g) ?? [written]).map(describeTarget).join(", ");
+  if (key === "account" && value) return value.map((/** @type {Resource} */ it) => it.username + (it.auth_username ? ` (${it.auth_username})` : "")).join(", ");
+  if (written === "true" || written === "false") return written === "true" ? "Yes" : "No";
+  return /^\[?"[^\\]*$/.test(written) ? written.replace(/^\[|\]$|"/g, "") : written;
+}
+
+/**
+ * Shows what would change, and asks.
+ * @type {(preview: Api.Applied, old: Maybe<Resource>, value: Resource, paths: string[], labels: Record<string, string>) => Promise<Maybe<boolean>>}
+ */
+function confirmed({ results, warnings }, old, value, paths, labels) {
   const created = old ? null : value;
   const isSecret = (/** @type {string} */ key) => /(^|\.)(password|secret)$/.test(key);
   const differences = created
     ? changedPaths({}, created).map((key) => ({ key, old: null, new: isSecret(key) ? "***" : shown(valueAt(created, key)) }))
     : results.flatMap((it) => it.differences ?? []);
   const others = differences.filter(({ key }) => key !== "steps");
-  /** @type {(label: string, flow: Resource) => HTMLElement} */
-  const picture = (label, flow) => el("figure", { class: "picture stack" }, el("figcaption", {}, el("b", {}, label)), flowDrawing(flow.steps ?? [], flow.fallout));
+  /** @type {(caption: string, flow: Resource) => HTMLElement} */
+  const picture = (caption, flow) => el("figure", { class: "picture stack" }, el("figcaption", {}, el("b", {}, caption)), flowDrawing(flow.steps ?? [], flow.fallout));
   const pictures = others.length < differences.length && el("div", { class: "pictures" }, old && picture("Now", old), picture("New", value));
   const list = (others.length > 0 || !pictures) && table("Changes", others, [
-    ["Setting", (it) => el("code", {}, it.key), "text"],
-    !created && ["Now", (it) => it.old && el("del", {}, it.old), "text"],
-    ["New", (it) => it.new && el("ins", {}, it.new), "text"],
+    ["Setting", ({ key }) => [labels[key] ?? key.split(".").map(label).join(": "), isProvider() && el("div", { class: "quiet" }, el("code", {}, key))], "text"],
+    !!old && ["Now", (it) => it.old && el("del", {}, inWords(it.key, it.old, old)), "text"],
+    ["New", (it) => it.new && el("ins", {}, inWords(it.key, it.new, value)), "text"],
   ]);
   const notes = warnings.map((it) => notice("note", prose(located(it, paths).text)));
   return ask({ title: created ? "Create this?" : "Apply these changes?", text: [notes, list, pictures], verb: "Apply", submit: async () => true });

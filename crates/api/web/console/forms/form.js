@@ -16,11 +16,18 @@ import { setAt, valueAt } from "./values.js";
 const REFERENCES = { tenant: "tenants", trunk: "trunks", tariff: "tariffs", region: "regions", during: "schedules", outside: "schedules" };
 
 /** @type {Record<string, string>} The settings that are lists of targets, and their help. */
-const TARGET_LISTS = {
+export const TARGET_LISTS = {
   forward: "Tried first, for as long as the number is forwarded.",
   delivery: "Tried in order. Without any, calls go where those of its trunk go.",
   "delivery.targets": "Tried in order. A device is a telephone or PBX that registers with an account of the trunk.",
   "delivery.failover": "Tried when the trunk is unreachable, has a fault or is full.",
+};
+
+/** @type {Record<string, string>} Help in place of that which is written for files. */
+const HELP = {
+  name: "Letters, digits, dots and dashes, without spaces. It can't be changed later.",
+  effective_from: "A date, such as 2027-01-08, or a time in UTC. Another date adds a rate, and the old one stays for its own period.",
+  fallout: "The extension or queue of the PBX that gets a call when the steps are over. Empty: the call ends.",
 };
 
 /**
@@ -98,7 +105,7 @@ export class Form {
     const special = { tables: () => this.#rows(field, valueAt(table, path) ?? [], whole, set), secret: () => secret(table, path, set) }[field.input];
     const { catalogue } = this.#options;
     let node;
-    let help = `${field.help} ${advice(field, usual)}`;
+    let help = `${HELP[whole] ?? field.help.replace("None:", "Empty:")} ${advice(field, usual)}`;
     if (whole === "steps") {
       node = stepsControl(table, catalogue, set);
       help = "";

@@ -4,8 +4,8 @@ import { get, send } from "../lib/api.js";
 import { go, path } from "../lib/dom.js";
 import { editor } from "./editor.js";
 
-/** The keys that identify a rate. */
-const IDENTITY = ["prefix", "incoming", "origins", "effective_from"];
+/** The keys that say which calls a rate is for. With another `effective_from`, it is added beside the old one. */
+const IDENTITY = ["prefix", "incoming", "origins"];
 
 /** @type {(tariff: string, rate: Maybe<Api.Rate>) => Promise<HTMLElement>} */
 export async function rateEditor(tariff, rate) {

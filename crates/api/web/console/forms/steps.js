@@ -7,6 +7,7 @@ import { select } from "../parts/input.js";
 import { captioned, part, partList } from "./part.js";
 import { promptPart } from "./prompt.js";
 import { targetList } from "./target.js";
+import { compactSpan } from "./values.js";
 
 /**
  * @typedef {import("./catalogue.js").Catalogue} Catalogue
@@ -193,7 +194,7 @@ function hangupPart(value) {
  */
 function timePart(label, value, placeholder) {
   const box = el("input", { value, placeholder, autocomplete: "off", spellcheck: "false" });
-  return part("time", captioned(label, box), () => box.value.replace(/\s/g, "").replace(/^\d+$/, "$&s").replace(/min$/, "m") || undefined);
+  return part("time", captioned(label, box), () => compactSpan(box.value) || undefined);
 }
 
 /**

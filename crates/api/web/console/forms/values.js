@@ -65,6 +65,15 @@ export function located(message, paths) {
 }
 
 /**
+ * A time span as the API takes it, from one such as `1 hour 30 minutes`. A bare number is seconds.
+ * @param {string} typed
+ */
+export function compactSpan(typed) {
+  const text = typed.trim().toLowerCase().replace(/^\d+$/, "$&s").replace(/milliseconds?/, "ms");
+  return text.replace(/(sec(ond)?|min(ute)?|h(ou)?r|day)s?/g, (unit) => unit[0]).replace(/\s*([a-z]+)\s*/g, "$1");
+}
+
+/**
  * A value for people, without its passwords.
  * @param {unknown} value
  */

@@ -2,6 +2,7 @@
 
 import { isProvider, request, send } from "../lib/api.js";
 import { button, path, toast } from "../lib/dom.js";
+import { asWave } from "../lib/wave.js";
 import { ask } from "./dialog.js";
 
 /** One prompt is played at a time. */
@@ -49,12 +50,14 @@ export const uploadPrompt = (tenant) =>
     title: "Upload a prompt",
     verb: "Upload",
     inputs: [
-      { key: "file", label: "WAV file", type: "file", required: true },
+      { key: "file", label: "Sound file", type: "file", required: true, help: "WAV, MP3, or another format that this browser plays." },
       { key: "name", label: "Name", help: "Empty: the file's name. A prompt of that name is replaced." },
       isProvider() && { key: "tenant", label: "Customer", value: tenant ?? "", names: "tenants", help: "Empty: all customers." },
     ],
-    submit(values, form) {
-      const body = form.querySelector("input")?.files?.[0];
-      return send("POST", path`prompts/${values.name || (body?.name ?? "")}`, { body, query: { tenant: values.tenant } });
+    async submit(values, form) {
+      const [file] = form.querySelector("input")?.files ?? [];
+      const body = await asWave(file);
+      const name = values.name || (body === file ? file.name : file.name.replace(/(\.\w+)?$/, ".wav"));
+      return send("POST", path`prompts/${name}`, { body, query: { tenant: values.tenant } });
     },
   });

@@ -3,6 +3,7 @@
 import { get, isProvider, may, send } from "../lib/api.js";
 import { el, heading, path } from "../lib/dom.js";
 import { figure } from "../lib/format.js";
+import { compactNumber } from "../lib/targets.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
 import { customerFilter } from "../parts/resources.js";
@@ -23,9 +24,9 @@ export default function view(page) {
   const add = action("Block a number", () => ({
     title: `Add to the blocked ${name}`,
     verb: "Block",
-    inputs: [{ key: "entry", label: "Number or prefix", required: true, help: "An international number, or a prefix with a star: `+882*`." }],
+    inputs: [{ key: "entry", label: "Number or prefix", required: true, help: `${isProvider() && !tenant ? "An international number" : "A number"}, or a prefix with a star: \`+882*\`.` }],
     done: "It is blocked.",
-    submit: ({ entry }) => send("PUT", `${address}/${encodeURIComponent(entry)}`, { query: { tenant } }),
+    submit: ({ entry }) => send("PUT", `${address}/${encodeURIComponent(compactNumber(entry))}`, { query: { tenant } }),
   }), "primary");
   /** @param {{entry: string}} row */
   const remove = ({ entry }) =>

@@ -31,7 +31,7 @@ export default async function view(page) {
       "div",
       { class: "columns" },
       card("Trunks", section(page, () => loadPage("trunks", { tenant: name }), (it) => trunks(it, own)), addButton("Add a trunk", "trunks", { tenant: name })),
-      card("Latest payments", payments(balance), providerMay("operate") && payButton(balance)),
+      card("Latest payments", payments(balance), providerMay("operate") && payButton({ ...balance, currency: balance.currency ?? (await tariffCurrency(name)) })),
     ),
     (tenant.reference || tenant.note) && card("Notes", facts([["Reference", tenant.reference], ["Note", tenant.note]])),
   ];
@@ -62,6 +62,15 @@ function trunks({ items, next }, own) {
 function payments({ last_payments, currency }) {
   if (!last_payments.length) return empty("There is no payment yet.");
   return table("Payments", last_payments, [["When", (it) => time(it.at)], ["Reference", (it) => it.id, "text"], ["Amount", (it) => money(it.amount, currency), "number"]]);
+}
+
+/**
+ * The currency in which a customer's calls are priced. Its balance has none before the first payment or call.
+ * @type {(tenant: string) => Promise<Maybe<string>>}
+ */
+async function tariffCurrency(tenant) {
+  const tariff = (await loadPage("trunks", { tenant })).items.find((it) => it.tariff)?.tariff;
+  return tariff ? (await get(path`tariffs/${tariff}/rates`, { limit: 0 })).tariff.currency : null;
 }
 
 /** @param {Api.Balance} balance */
