@@ -111,13 +111,13 @@ pub enum Command {
         banyan get cdrs --trunk easycall-ams --limit 10 -o json\n  banyan get cdrs --number +31201234567 --since \
         2026-11-21\n  banyan get cdrs --after 120000 -o csv\n\nKinds: tenants, trunks, numbers, gateways, \
         flows, tariffs, regions, sinks, routes, schedules, emergency, cnam, stir, all (every resource), \
-        profiles, nodes, homes, registrations, refused, certificates, calls, cdrs, recordings, audit, balances, takeovers"
+        profiles, nodes, homes, registrations, refused, certificates, calls, cdrs, recordings, audit, balances, takeovers, users, tokens"
     )]
     Get(GetArgs),
-    /// Print a trunk, gateway, number, sink or tenant with its defaults, and how it is doing
+    /// Print a resource with its defaults, and how it is doing
     #[command(after_help = "Example:\n  banyan describe trunk easycall-ams")]
     Describe {
-        /// trunk, gateway, number, sink or tenant
+        /// Its kind, such as trunk, gateway, number or flow
         kind: String,
         /// Its name
         name: String,

@@ -142,7 +142,8 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
     }
 }
 
-const COLUMNS: &[Column] = &[
+/// The columns of a list of tokens.
+pub const COLUMNS: &[Column] = &[
     column("NAME", "name"),
     column("ROLE", "role"),
     column("TENANT", "tenant"),

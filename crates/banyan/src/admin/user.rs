@@ -145,7 +145,8 @@ fn print(report: Report, change: &str, user: &Value) {
     );
 }
 
-const COLUMNS: &[Column] = &[
+/// The columns of a list of users.
+pub const COLUMNS: &[Column] = &[
     column("NAME", "name"),
     column("ROLE", "role"),
     column("TENANT", "tenant"),

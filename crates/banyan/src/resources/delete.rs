@@ -18,7 +18,11 @@ pub fn delete(
 ) -> Result {
     let kind = kind_of(kind)?;
     if !kind.is_resource && !["registrations", "recordings"].contains(&kind.name) {
-        return Err(Failure::Usage(format!("{} can't be deleted", kind.name)));
+        return Err(Failure::Usage(match kind.name {
+            "users" => "use `banyan user delete`".to_owned(),
+            "tokens" => "use `banyan token revoke`".to_owned(),
+            other => format!("{other} can't be deleted"),
+        }));
     }
     if binding.is_some() && kind.name != "registrations" {
         return Err(Failure::Usage(

@@ -128,13 +128,24 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     if kind.name == "tariffs" && args.output == Format::Csv {
         return imports::export_tariff(client, name);
     }
-    match client.find(&format!("/v1/{}/{}", kind.name, escape(name)))? {
+    match find(client, kind, name)? {
         Some(found) => output::item(kind.name, &found, args.output, kind.columns),
         None => Err(Failure::General(format!(
             "no {} is called {name}; `banyan get {}` lists them",
             args.kind, kind.name
         ))),
     }
+}
+
+/// One object by its name.
+fn find(client: &Client, kind: &Kind, name: &str) -> Result<Option<Value>> {
+    // The API has these only as lists.
+    if ["users", "tokens"].contains(&kind.name) {
+        let list = client.get(&format!("/v1/{}", kind.name))?;
+        let mut items = list["items"].as_array().into_iter().flatten();
+        return Ok(items.find(|item| item["name"] == name).cloned());
+    }
+    client.find(&format!("/v1/{}/{}", kind.name, escape(name)))
 }
 
 /// Prints resources as they come.
@@ -222,10 +233,11 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
 /// `banyan describe`.
 pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     let kind = kind_of(kind)?;
-    if !["trunks", "gateways", "numbers", "sinks", "tenants"].contains(&kind.name) {
-        return Err(Failure::Usage(
-            "describe supports trunk, gateway, number, sink and tenant".to_owned(),
-        ));
+    if !kind.is_resource {
+        return Err(Failure::Usage(format!(
+            "describe is for resources, such as a trunk or a flow: use `banyan get {}`",
+            kind.name
+        )));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
         Some(found) => output::item(

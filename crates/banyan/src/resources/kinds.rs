@@ -328,6 +328,18 @@ pub const KINDS: &[Kind] = &[
         ],
     },
     Kind {
+        name: "users",
+        singular: "user",
+        is_resource: false,
+        columns: crate::admin::user::COLUMNS,
+    },
+    Kind {
+        name: "tokens",
+        singular: "token",
+        is_resource: false,
+        columns: crate::admin::token::COLUMNS,
+    },
+    Kind {
         name: "audit",
         singular: "change",
         is_resource: false,
