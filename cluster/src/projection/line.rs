@@ -125,6 +125,7 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
         gateway: attempt.gateway.as_deref(),
         ringing_at: attempt.ringing_at.map(Timestamp),
         forwarded: attempt.forwarded_by.is_some(),
+        member: attempt.member.as_deref(),
         keys: attempt
             .keys
             .as_deref()
@@ -152,6 +153,8 @@ struct Attempt<'a> {
     gateway: Option<&'a str>,
     ringing_at: Option<Timestamp>,
     forwarded: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    member: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     keys: Option<Vec<Key<'a>>>,
 }

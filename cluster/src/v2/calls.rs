@@ -135,7 +135,7 @@ frozen! { Cdr = record::Cdr {
 } + callee, cost, later_tenant, owners, queues }
 
 frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
-+ gateway, ringing_at, forwarded_by, keys }
++ gateway, ringing_at, forwarded_by, keys, member }
 
 frozen! { CdrRedirect = record::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }
 

@@ -41,6 +41,9 @@ pub struct CdrAttempt {
     /// The caller's inputs to its menus, if it is a flow. Since version 17.
     #[serde(index = 30, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Box<[MenuKey]>>,
+    /// The member that was chosen or called. Since version 17.
+    #[serde(index = 31, skip_serializing_if = "Option::is_none")]
+    pub member: Option<Name>,
 }
 
 /// A redirect that was followed.
@@ -436,6 +439,7 @@ impl Cdr {
                 .as_ref()
                 .map(|forwarded| forwarded.trunk.clone()),
             keys: tried.keys.clone(),
+            member: tried.member.clone(),
         }
     }
 

@@ -213,6 +213,7 @@ mod tests {
                 ringing_at: words.contains(&"180").then_some(WallTime(at + 1_000)),
                 forwarded_by: None,
                 keys: None,
+                member: None,
             });
         }
         if cdr.sip_status == 200 {

@@ -224,6 +224,8 @@ pub(crate) struct CallAttempt {
     ringing_at: Option<String>,
     /// Whether a trunk forwarded the call to it: then it is also in the record with the direction `forward`
     forwarded: Option<bool>,
+    /// The member that was chosen or called, if any
+    member: Option<String>,
     /// The caller's inputs to its menus, if it is a flow
     keys: Option<Vec<RecordKey>>,
 }

@@ -349,6 +349,7 @@ mod tests {
             ringing_at: None,
             forwarded_by: None,
             keys: None,
+            member: None,
         };
         Cdr {
             gateway: Some(name("carrier")),

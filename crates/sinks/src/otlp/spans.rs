@@ -384,6 +384,7 @@ mod tests {
             ringing_at: None,
             forwarded_by: None,
             keys: None,
+            member: None,
         };
         let mut cdr = refused();
         cdr.attempts = vec![

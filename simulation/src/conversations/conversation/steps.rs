@@ -78,7 +78,11 @@ fn contradicted(
         facts.push("the caller has reached a person");
     }
     // The flow of a deleted trunk skips its steps.
-    if cx.operator.may_have_applied(&[Feature::Delete], cx.now) || !steps("omitted").is_empty() {
+    if cx
+        .operator
+        .may_have_applied(&[Feature::Delete], conversation.began)
+        || !steps("omitted").is_empty()
+    {
         return facts;
     }
     let route = conversation
