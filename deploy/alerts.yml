@@ -262,6 +262,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.sink }} takes no call detail records: `banyan describe sink {{ $labels.sink }}` says why"
+      - alert: BanyanCallersWaitForNobody
+        expr: max by (group) (banyan_group_unattended) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "callers wait for group {{ $labels.group }}, whose members are logged out, paused or unreachable: see `banyan member list`"
       - alert: BanyanFlowIsBroken
         expr: max by (flow) (banyan_flow_broken) == 1
         labels: { severity: ticket }

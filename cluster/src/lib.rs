@@ -51,6 +51,7 @@ pub use model::registration::{
     Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
 };
 pub use model::seq_gap::SeqGap;
+pub use model::shard::QueuedCaller;
 pub use model::sink::{SinkProgress, SinkReport, SinkStep};
 pub use model::skipped::{Sequence, Skipped};
 pub use model::stage::{Activation, StageOrder};
@@ -76,8 +77,8 @@ pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
 pub use seams::Seams;
 pub use services::lease_service::LeaseStatus;
 pub use state::{
-    Calendar, ClaimError, Delta, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures,
-    QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
+    Calendar, ClaimError, Delta, GroupDemand, LiveCall, LiveCallCounts, LiveCalls, Owners,
+    QueueFigures, QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
 };
 
 pub use state::{Placement, Prompt, Prompts};

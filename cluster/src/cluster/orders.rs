@@ -13,6 +13,7 @@ use crate::model::access::{AccessOrder, Attribution, Deed, Edit, Token};
 use crate::model::balance::{BalanceOrder, Payment};
 use crate::model::billing::BillingOrder;
 use crate::model::certificate::{CertificateNote, SharedCertificate};
+use crate::model::member::SetPresence;
 use crate::model::sink::SinkReport;
 use crate::replica::proposer::Urgency;
 use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_user_share};
@@ -224,6 +225,12 @@ impl Cluster {
             is_by_owner: owner.is_some() && author == tenant,
         };
         (deed, attribution)
+    }
+
+    /// Sets a member's presence. `None` if this process was fenced off meanwhile.
+    pub async fn set_presence(&self, change: SetPresence) -> Option<Result<(), Refused>> {
+        self.execute(self.with_tenant_ids(TenantCommand::Presence(change)))
+            .await
     }
 
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.

@@ -12,6 +12,7 @@ mod cdrs;
 mod commit;
 mod http;
 mod login;
+mod members;
 mod monitoring;
 mod nodes;
 mod problem;
@@ -24,6 +25,7 @@ mod trunks;
 mod uploads;
 mod view;
 
+pub use members::state::{MemberState, MemberStates};
 pub use nodes::invitation::Invitation;
 pub use server::https::{HandshakeFailure, Https};
 pub use server::in_memory::InMemory;

@@ -12,6 +12,7 @@ use crate::billing::pay::PayArgs;
 use crate::billing::rate::RateArgs;
 use crate::billing::usage::{StatementArgs, UsageArgs};
 use crate::calls::live::CallCommand;
+use crate::calls::member::MemberCommand;
 use crate::calls::recording::RecordingCommand;
 use crate::calls::trace::TraceArgs;
 use crate::demo::DemoCommand;
@@ -110,8 +111,8 @@ pub enum Command {
         after_help = "Examples:\n  banyan get trunks\n  banyan get trunk easycall-ams -o toml\n  banyan get all -o toml\n  \
         banyan get cdrs --trunk easycall-ams --limit 10 -o json\n  banyan get cdrs --number +31201234567 --since \
         2026-11-21\n  banyan get cdrs --after 120000 -o csv\n\nKinds: tenants, trunks, numbers, gateways, \
-        flows, tariffs, regions, sinks, routes, schedules, emergency, cnam, stir, all (every resource), \
-        profiles, nodes, homes, registrations, refused, certificates, calls, cdrs, recordings, audit, balances, takeovers, users, tokens"
+        flows, tariffs, regions, sinks, routes, schedules, groups, members, emergency, cnam, stir, all (every resource), \
+        profiles, nodes, homes, registrations, refused, certificates, calls, queues, cdrs, recordings, audit, balances, takeovers, users, tokens"
     )]
     Get(GetArgs),
     /// Print a resource with its defaults, and how it is doing
@@ -209,6 +210,12 @@ pub enum Command {
         after_help = "Example:\n  banyan call show 0000010000000001\n  banyan call hangup 0000010000000001"
     )]
     Call(CallCommand),
+    /// Show, log in and pause the members of groups: agents and PBXs
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  banyan member login anna\n  banyan member list --group support"
+    )]
+    Member(MemberCommand),
     /// Show the SIP messages of a call, from all nodes that handled it
     #[command(
         after_help = "Examples:\n  banyan get cdrs --number +31201234567 --since 2026-11-21T14:00Z   # which call, and why it \

@@ -28,7 +28,7 @@ use clap::{CommandFactory, FromArgMatches};
 
 use admin::{backup, members, token, user};
 use billing::{month, pay, rate, usage};
-use calls::{live, recording, trace};
+use calls::{live, member, recording, trace};
 use cli::{Cli, Command, ConfigCommand};
 use diagnostics::{capacity_plan, doctor, explain, load, route};
 use failure::Result;
@@ -88,6 +88,7 @@ fn run(cli: Cli, names_endpoint: bool) -> Result {
         Command::Token(command) => token::token(&client(), &command),
         Command::Calls { watch, output } => live::calls(&client(), watch, output),
         Command::Call(command) => live::call(&client(), &command),
+        Command::Member(command) => member::run(&client(), &command),
         Command::Cluster(command) => setup::run(client, &command),
         Command::Node(command) => members::run(&client(), &command),
         Command::Explain(args) => explain::explain(&args),

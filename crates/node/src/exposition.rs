@@ -4,11 +4,12 @@ use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
-use cluster::{SinkProgress, State, Usage};
+use cluster::{GroupDemand, SinkProgress, State, Usage};
 use trunk::Scope;
 
 use crate::lock;
 use crate::observe::attempts::write_demotions;
+use crate::observe::groups;
 use crate::observe::metrics::{counter, gauge, header};
 use crate::parts::Parts;
 
@@ -27,6 +28,7 @@ impl Parts {
         lock(&self.site.metrics.tally)
             .queues
             .write(&mut out, &self.site.cluster.resources());
+        self.write_groups(&mut out);
         gauge(
             &mut out,
             "timers",
@@ -79,6 +81,15 @@ impl Parts {
         self.reporter.health.write_metrics(&mut out);
         self.reporter.keys.write_metrics(&mut out);
         out
+    }
+
+    fn write_groups(&self, out: &mut String) {
+        let cluster = &self.site.cluster;
+        let resources = cluster.resources();
+        groups::write_members(out, &resources, |name| {
+            cluster.read(|state| state.member_status(name))
+        });
+        groups::write_demand(out, &resources, &cluster.read(GroupDemand::all));
     }
 
     fn write_retention(&self, out: &mut String) {

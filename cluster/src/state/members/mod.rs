@@ -3,6 +3,7 @@
 //! Their present calls are not stored here. Those are the holders of their slots.
 
 mod allotment;
+mod demand;
 mod free;
 mod status;
 
@@ -21,6 +22,7 @@ use crate::command::Refused;
 use crate::model::member::{Presence, SetPresence};
 
 pub(super) use allotment::{Allotment, Claimant};
+pub use demand::GroupDemand;
 pub(super) use status::{has_callee, status};
 
 /// The table of members.

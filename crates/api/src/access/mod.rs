@@ -269,6 +269,8 @@ pub(crate) fn owner<'a>(resource: &'a Resource, all: &'a Resources) -> Option<&'
         Resource::Gateway(gateway) => gateway.tenant.as_ref(),
         Resource::Schedule(schedule) => schedule.tenant.as_ref(),
         Resource::Flow(flow) => flow.tenant.as_ref(),
+        Resource::Group(group) => group.tenant.as_ref(),
+        Resource::Member(member) => all.tenant_of_member(member),
         Resource::Number(number) => all.trunk_of(number)?.tenant.as_ref(),
         _ => None,
     }

@@ -6,6 +6,7 @@ pub(crate) mod idempotency;
 pub(crate) mod live;
 mod originate;
 pub(crate) mod pause;
+mod queue_callers;
 mod queue_figures;
 pub(crate) mod queues;
 pub(crate) mod routes;

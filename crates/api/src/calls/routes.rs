@@ -3,7 +3,9 @@
 use cluster::Role::{Admin, Operate, Read};
 use serde_json::{Value, json};
 
-use super::{bots, control, live, originate, queue_figures, queues, steps, trace, transfer};
+use super::{
+    bots, control, live, originate, queue_callers, queue_figures, queues, steps, trace, transfer,
+};
 use crate::route::Access::{Own, StreamKeyOr};
 use crate::route::{Content, Route};
 
@@ -46,6 +48,10 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/queues", Own(Read), queues::list)
             .named("list_queues", "the queues that have callers")
             .ignores_unknown_parameters(),
+        Route::get("/v1/queues/callers", Own(Read), queue_callers::list).named(
+            "list_waiting_callers",
+            "the callers in queues, the longest wait first",
+        ),
         Route::get("/v1/queues/figures", Own(Read), queue_figures::report).named(
             "get_queue_figures",
             "each queue's callers in a period, their waits and the service level",

@@ -56,19 +56,20 @@ pub(crate) struct Busy {
 pub(crate) struct Alert {
     /// bad or note
     level: &'static str,
-    /// cluster, node, gateway, sink, flow, trunk or tenant
+    /// cluster, node, gateway, sink, flow, group, trunk or tenant
     kind: &'static str,
     name: Option<String>,
     what: String,
 }
 
 impl Alert {
-    /// The tenant that it is about, or that owns its gateway or flow.
+    /// The tenant that it is about, or that owns its gateway, flow or group.
     pub(crate) fn tenant(&self, resources: &trunk::Resources) -> Option<Name> {
         let name = self.name.as_deref()?;
         match self.kind {
             "tenant" => Name::new(name).ok(),
             "gateway" => resources.gateways.get(name)?.tenant.clone(),
+            "group" => resources.groups.get(name)?.tenant.clone(),
             "flow" => resources.flows.get(name)?.tenant.clone(),
             _ => None,
         }
@@ -146,6 +147,7 @@ pub(crate) fn alerts(node: &NodeHandle, client: &Client, status: &Status) -> Vec
         alerts.extend(without_majority.map(shard_alert));
     }
     alerts.extend(node.cluster().read(|state| resource_alerts(state, client)));
+    alerts.extend(node.cluster().read(|state| group_alerts(state, client)));
     let raised = node.cluster().read(|state| state.tenant_alerts().clone());
     for raised in raised.values() {
         if !client.can_see(Some(&raised.tenant)) {
@@ -311,6 +313,22 @@ fn resource_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
             }
         }
     }
+    alerts
+}
+
+/// Alerts about groups whose callers nobody can answer.
+fn group_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
+    let what = "callers wait, and each member is logged out, paused or unreachable";
+    let mut alerts = Vec::new();
+    for (name, demand) in cluster::GroupDemand::all(state) {
+        if demand.is_unattended
+            && let Some(group) = state.resources().groups.get(&name)
+            && client.can_see(group.tenant.as_ref())
+        {
+            alerts.push(alert("bad", "group", Some(name.as_str()), what));
+        }
+    }
+    alerts.truncate(ROWS_MAX);
     alerts
 }
 

@@ -33,6 +33,7 @@ pub(crate) fn all() -> Vec<Route> {
         crate::billing::routes::routes(),
         crate::trunks::routes::routes(),
         crate::calls::routes::routes(),
+        crate::members::routes::routes(),
         crate::recordings::routes::routes(),
         crate::cdrs::routes::routes(),
         crate::nodes::routes::routes(),

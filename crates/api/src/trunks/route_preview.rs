@@ -328,6 +328,11 @@ fn selection_reason(
     carried: Option<&Carried<'_>>,
     resources: &trunk::Resources,
 ) -> String {
+    if let Some(group) = target.group().and_then(|name| resources.groups.get(name)) {
+        let name = &group.name;
+        let strategy = trunk::Word::word(group.strategy);
+        return format!("a free member, {strategy}: see `banyan member list --group {name}`");
+    }
     let is_named = resources
         .emergency
         .as_ref()

@@ -102,6 +102,10 @@ impl Sample {
             "/v1/balances/bakery",
             json!({"id": "INV-1", "amount": "250", "currency": "EUR"}),
         )?;
+        // The third agent is left for the visitor to log in.
+        for path in ["/v1/presence/anna", "/v1/presence/ben"] {
+            post(path, json!({"presence": "ready"}))?;
+        }
         let user = post(
             "/v1/users",
             json!({"name": CUSTOMER_USER, "role": "admin", "tenant": "bakery"}),
@@ -159,7 +163,7 @@ impl Customer {
     }
 }
 
-/// Callers of the helpdesk's queue. They are more than its two agents can take, and some hang up before their turn.
+/// Callers of the helpdesk's queue. They are more than two agents can take, and some hang up before their turn.
 fn queue_load(target: SocketAddr, callers: SocketAddr, agents: SocketAddr) -> LoadArgs {
     let mix = Mix {
         answer: Duration::from_secs(2),

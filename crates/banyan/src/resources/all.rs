@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
 use crate::resources::get::{GetArgs, list};
-use crate::resources::kinds::resource_kinds;
+use crate::resources::kinds::{Kind, resource_kinds};
 
 /// `banyan get all`. Its TOML and its JSON are resource files.
 pub fn print(client: &Client, args: &GetArgs) -> Result {
@@ -23,9 +23,17 @@ pub fn print(client: &Client, args: &GetArgs) -> Result {
     }
 }
 
+/// The kinds that the node has. One of release 0.5 has neither groups nor members.
+fn kinds_of_node(client: &Client) -> Result<Vec<&'static Kind>> {
+    let has_groups = client.find("/v1/groups?limit=1")?.is_some();
+    Ok(resource_kinds()
+        .filter(|kind| has_groups || !matches!(kind.name, "groups" | "members"))
+        .collect())
+}
+
 fn tables(client: &Client, args: &GetArgs) -> Result {
     let mut gap = "";
-    for kind in resource_kinds() {
+    for kind in kinds_of_node(client)? {
         let mut has_any = false;
         client.each_item(
             &format!("/v1/{}?limit=1&summary=true", kind.name),
@@ -44,7 +52,7 @@ fn tables(client: &Client, args: &GetArgs) -> Result {
 }
 
 fn toml(client: &Client) -> Result {
-    for kind in resource_kinds() {
+    for kind in kinds_of_node(client)? {
         let response = client.download(&format!("/v1/{}?format=toml", kind.name))?;
         let response: Value = serde_json::from_slice(&response).unwrap_or_default();
         match response.get("toml").and_then(Value::as_str) {
@@ -68,7 +76,7 @@ fn json(client: &Client) -> Result {
     let mut write = |text: &str| out.write_all(text.as_bytes()).is_ok();
     let mut before_kind = "";
     write("{");
-    for kind in resource_kinds() {
+    for kind in kinds_of_node(client)? {
         let is_single = trunk::Kind::parse(kind.name).is_some_and(trunk::Kind::is_single);
         let (open, close) = if is_single {
             ("", "")

@@ -97,6 +97,9 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     if args.output == Format::Toml {
         return print_toml(client, kind, args.name.as_deref(), &numbers::query(args));
     }
+    if kind.name == "queues" {
+        return queues(client, args, kind);
+    }
     let Some(name) = &args.name else {
         if kind.name == "cdrs" {
             return records(client, args, kind.columns);
@@ -146,6 +149,21 @@ fn find(client: &Client, kind: &Kind, name: &str) -> Result<Option<Value>> {
         return Ok(items.find(|item| item["name"] == name).cloned());
     }
     client.find(&format!("/v1/{}/{}", kind.name, escape(name)))
+}
+
+/// Prints the queues that have callers.
+fn queues(client: &Client, args: &GetArgs, kind: &Kind) -> Result {
+    if args.name.is_some() {
+        return Err(Failure::Usage(
+            "`get queues` prints each queue that has callers: leave out the name".to_owned(),
+        ));
+    }
+    let Value::Array(queues) = client.get("/v1/queues")? else {
+        return Err(Failure::General(
+            "the node's response is no list of queues".to_owned(),
+        ));
+    };
+    output::list(kind.name, &queues, args.output, kind.columns)
 }
 
 /// Prints resources as they come.

@@ -172,6 +172,30 @@ pub const KINDS: &[Kind] = &[
         ],
     },
     Kind {
+        name: "groups",
+        singular: "group",
+        is_resource: true,
+        columns: &[
+            column("NAME", "name"),
+            column("TENANT", "tenant"),
+            column("STRATEGY", "strategy"),
+        ],
+    },
+    Kind {
+        name: "members",
+        singular: "member",
+        is_resource: true,
+        columns: &[
+            column("NAME", "name"),
+            column("TRUNK", "trunk"),
+            column("TARGET", "target"),
+            column("GROUPS", "groups"),
+            column("AGENT", "agent"),
+            column("CONCURRENT", "concurrent"),
+            column("WEIGHT", "weight"),
+        ],
+    },
+    Kind {
         name: "emergency",
         singular: "emergency",
         is_resource: true,
@@ -289,6 +313,20 @@ pub const KINDS: &[Kind] = &[
         singular: "call",
         is_resource: false,
         columns: CALLS,
+    },
+    Kind {
+        name: "queues",
+        singular: "queue",
+        is_resource: false,
+        columns: &[
+            column("TRUNK", "trunk"),
+            column("FLOW", "flow"),
+            column("STEP", "step"),
+            column("NAME", "name"),
+            column("WAITING", "waiting"),
+            column("RINGING", "ringing"),
+            column("LONGEST WAIT MS", "longest_wait_ms"),
+        ],
     },
     Kind {
         name: "cdrs",

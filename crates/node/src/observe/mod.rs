@@ -4,6 +4,7 @@ pub(crate) mod archive;
 pub(crate) mod attempts;
 pub(crate) mod call_watch;
 pub(crate) mod ended_calls;
+pub(crate) mod groups;
 pub(crate) mod metrics;
 pub(crate) mod queues;
 pub(crate) mod refused_sources;

@@ -9,6 +9,7 @@ mod hold;
 mod idempotency;
 mod lookups;
 mod orders;
+mod presence;
 mod queue_statistics;
 mod recorders;
 mod steps;

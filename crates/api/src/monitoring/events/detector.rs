@@ -336,7 +336,7 @@ fn current_alerts(node: &NodeHandle) -> BTreeSet<Alert> {
     alerts.into_iter().collect()
 }
 
-/// The tenants whose trunks and gateways name a target.
+/// The tenants whose trunks, members and gateways name a target.
 fn target_owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId> {
     let is_target = |other: &SipTarget| other.peer() == *target;
     let gateways = resources
@@ -352,7 +352,14 @@ fn target_owners(target: &SipTarget, resources: &Resources) -> BTreeSet<TenantId
         listed.any(|spec| matches!(spec.plain(), TargetSpec::Sip(other) if is_target(other)))
     });
     let gateways = gateways.filter_map(|gateway| gateway.tenant.clone());
+    let members = resources.members.values().filter(|member| {
+        member
+            .target
+            .sip_target()
+            .is_some_and(|other| is_target(&other))
+    });
     gateways
+        .chain(members.filter_map(|member| resources.tenant_of_member(member).cloned()))
         .chain(trunks.filter_map(|trunk| trunk.tenant.clone()))
         .map(|name| resources.tenant_id(&name))
         .collect()

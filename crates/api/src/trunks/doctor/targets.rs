@@ -1,9 +1,12 @@
-//! The SIP targets that a call to a trunk can reach: through its lists, other numbers and trunks, flows and its queue.
+//! The SIP targets that a call to a trunk can reach: through its lists, other numbers and trunks, flows, groups and its queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::Presence;
 use node::NodeHandle;
-use trunk::{FalloutVia, Gateway, Name, Party, Resources, SipTarget, TargetSpec, Trunk};
+use trunk::{
+    FalloutVia, Gateway, Kind, Member, Name, Party, Resources, SipTarget, TargetSpec, Trunk,
+};
 
 use crate::access::Client;
 
@@ -59,7 +62,11 @@ pub(super) fn of(
         walk.visited.clear();
         let is_indirect = matches!(
             entry.plain(),
-            TargetSpec::Number(_) | TargetSpec::Trunk { .. } | TargetSpec::Flow(_)
+            TargetSpec::Number(_)
+                | TargetSpec::Trunk { .. }
+                | TargetSpec::Flow(_)
+                | TargetSpec::Group(_)
+                | TargetSpec::Member(_)
         );
         if std::mem::take(&mut walk.is_hidden) {
             targets.hidden.insert(entry.to_string());
@@ -135,10 +142,17 @@ impl Walk<'_> {
                     self.follow_all(trunk, &trunk.delivery.targets);
                 }
             }
-            TargetSpec::Stream(_)
-            | TargetSpec::Lookup(_)
-            | TargetSpec::Group(_)
-            | TargetSpec::Member(_) => {}
+            TargetSpec::Stream(_) | TargetSpec::Lookup(_) => {}
+            TargetSpec::Group(name) => {
+                for member in resources.members_of(Kind::Group, name) {
+                    self.follow_member(member);
+                }
+            }
+            TargetSpec::Member(name) => {
+                if let Some(member) = resources.members.get(name) {
+                    self.follow_member(member);
+                }
+            }
             TargetSpec::Flow(name) => {
                 let Some(flow) = resources.flows.get(name).filter(|flow| flow.serves(owner)) else {
                     return;
@@ -185,6 +199,24 @@ impl Walk<'_> {
     fn follow_all(&mut self, owner: &Trunk, entries: &[TargetSpec]) {
         for entry in entries {
             self.follow(owner, entry);
+        }
+    }
+
+    /// A member that is paused or logged out may be switched off, so it is not probed.
+    fn follow_member(&mut self, member: &Member) {
+        let resources = self.resources;
+        let status = self
+            .node
+            .cluster()
+            .read(|state| state.member_status(&member.name));
+        if status.is_some_and(|status| status.presence == Presence::Ready)
+            && let Some(trunk) = resources.trunks.get(&member.trunk)
+        {
+            // Many agents share the address of one PBX, and must not use up `ENTRIES_MAX`.
+            let host = member.target.sip_target().map(|target| target.peer());
+            if host.is_none_or(|host| !self.found.contains(&host)) {
+                self.follow(trunk, &member.target);
+            }
         }
     }
 

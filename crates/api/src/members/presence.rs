@@ -1,0 +1,92 @@
+//! Reads and sets the presence of one member.
+
+use axum::Extension;
+use axum::extract::{Path, State};
+use axum::response::Json;
+use cluster::{Presence, Refused, SetPresence};
+use node::NodeHandle;
+use serde::Deserialize;
+use trunk::{Member, Resources};
+use utoipa::ToSchema;
+
+use super::state::MemberState;
+use crate::access::Client;
+use crate::commit::{await_commit, fenced};
+use crate::http::JsonBody;
+use crate::problem::Problem;
+use crate::view::VisibleCalls;
+
+/// A member's new presence. Its calls in progress continue.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PresenceChange {
+    /// ready, paused or logged-out. ready also ends a wrap-up
+    presence: String,
+}
+
+/// GET /v1/presence/{name}.
+pub(super) async fn get(
+    State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
+    Path(name): Path<String>,
+) -> Result<Json<MemberState>, Problem> {
+    read(&node, &client, &name).map(Json)
+}
+
+/// POST /v1/presence/{name}.
+pub(super) async fn set(
+    State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
+    Path(name): Path<String>,
+    JsonBody(change): JsonBody<PresenceChange>,
+) -> Result<Json<MemberState>, Problem> {
+    let presence = [Presence::Ready, Presence::Paused, Presence::LoggedOut]
+        .into_iter()
+        .find(|presence| presence.word() == change.presence)
+        .ok_or_else(|| {
+            Problem::field("presence", "presence: choose ready, paused or logged-out")
+        })?;
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let member = find(&resources, &client, &name)?;
+    let tenant = resources.tenant_of_member(member);
+    let cluster = client.cluster_for(&node, tenant);
+    let order = SetPresence {
+        member: member.name.clone(),
+        presence,
+    };
+    match await_commit(cluster.set_presence(order))
+        .await?
+        .ok_or_else(fenced)?
+    {
+        Ok(()) => {}
+        Err(Refused::Stale | Refused::OwnerChanged) => return Err(unknown(&name)),
+        Err(other) => return Err(Problem::conflict(other.to_string())),
+    }
+    let what = format!("set {}", presence.word());
+    client.audit(&node, &what, "member", &name, tenant).await;
+    read(&node, &client, &name).map(Json)
+}
+
+fn read(node: &NodeHandle, client: &Client, name: &str) -> Result<MemberState, Problem> {
+    let visible = VisibleCalls::of(node, client);
+    let member = find(visible.owners.resources(), client, name)?;
+    let status = node
+        .cluster()
+        .read(|state| state.member_status(&member.name));
+    let status = status.ok_or_else(|| unknown(name))?;
+    Ok(MemberState::new(node, &visible, member, &status))
+}
+
+fn find<'a>(resources: &'a Resources, client: &Client, name: &str) -> Result<&'a Member, Problem> {
+    match resources.members.get(name) {
+        Some(member) if client.can_see(resources.tenant_of_member(member)) => Ok(member),
+        _ => Err(unknown(name)),
+    }
+}
+
+fn unknown(name: &str) -> Problem {
+    let name = trunk::clipped(name);
+    Problem::not_found(format!(
+        "no member is called {name}; `banyan member list` lists them"
+    ))
+}

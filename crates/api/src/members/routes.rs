@@ -1,0 +1,20 @@
+//! The routes of members' presence. Their settings are resources.
+
+use cluster::Role::{Operate, Read};
+
+use super::{list, presence};
+use crate::route::Access::Own;
+use crate::route::Route;
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/presence", Own(Read), list::list)
+            .named("list_presence", "what agents and other members are doing"),
+        Route::get("/v1/presence/{name}", Own(Read), presence::get)
+            .named("get_presence", "what one member is doing"),
+        Route::post("/v1/presence/{name}", Own(Operate), presence::set).named(
+            "set_presence",
+            "logs a member in or out, pauses it, or ends its wrap-up",
+        ),
+    ]
+}

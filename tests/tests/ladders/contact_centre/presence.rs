@@ -1,0 +1,151 @@
+//! What the API and the metrics show of agents and waiting callers, and who may set an agent's presence.
+
+use serde_json::Value;
+
+use super::*;
+
+const GROUPS: &str = "
+    group = [{ name = 'sales', tenant = 'centre' }, { name = 'support', tenant = 'centre' }]
+    flow = [{ name = 'line', tenant = 'centre', steps = [{ queue = { targets = ['group:support', 'group:sales'] } }] }]
+    member = [
+        { name = 'anna', trunk = 'desk', target = 'sip:anna@192.0.2.20:5060', groups = ['support'], agent = true, wrap_up = '60s' },
+        { name = 'ben', display_name = 'B. Smit', trunk = 'desk', target = 'account:1', groups = ['sales'], agent = true },
+        { name = 'pbx', trunk = 'desk', target = 'sip:192.0.2.20:5060', concurrent = 30 },
+    ]";
+
+fn with_agents() -> Ladder {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.add("tenant = [{ name = 'centre' }, { name = 'shop' }]");
+    ladder.set("trunk desk", "tenant = 'centre'");
+    ladder.add(GROUPS);
+    deliver_to(&ladder, &["flow:line"]);
+    ladder
+}
+
+/// One field of each item of a list.
+fn column(items: &Value, field: &str) -> Vec<Value> {
+    let items = items.as_array().expect("a list");
+    items.iter().map(|item| item[field].clone()).collect()
+}
+
+fn metric(ladder: &Ladder, series: &str) -> Option<f64> {
+    let metrics = ladder.at(ladder.holder(), |node| node.metrics());
+    tests::metrics::sum(&metrics, series)
+}
+
+#[test]
+fn callers_who_wait_for_nobody_are_listed_and_raise_an_alert_for_their_tenant() {
+    let ladder = with_agents();
+    let [carrier, desk] = peers(&ladder);
+    let [centre, shop] = ["centre", "shop"].map(|name| ladder.api().for_tenant(name));
+    let alerts = || column(&centre.get("/v1/overview")["alerts"], "name");
+    let ready = json!({"presence": "ready"});
+    assert!(alerts().is_empty());
+    let [first, _second] = [(); 2].map(|()| carrier.calls(NUMBER).receives(200).sends("ACK"));
+    ladder.wait(seconds(3));
+
+    // He has not registered.
+    assert_eq!(
+        centre.post("/v1/presence/ben", &ready)["activity"],
+        "unreachable"
+    );
+    assert_eq!(alerts(), ["sales", "support"]);
+    assert_eq!(
+        metric(&ladder, r#"banyan_group_unattended{group="support"}"#),
+        Some(1.0)
+    );
+    assert_eq!(
+        metric(&ladder, r#"banyan_group_waiting_callers{group="support"}"#),
+        Some(2.0)
+    );
+    assert_eq!(shop.get("/v1/overview")["alerts"], json!([]));
+    assert_eq!(shop.get("/v1/queues/callers")["count"], 0);
+    assert_eq!(centre.get("/v1/queues/callers?group=other")["count"], 0);
+    let page = centre.get("/v1/queues/callers?group=support&limit=1");
+    assert_eq!(page["count"], 2);
+    assert!(
+        (2_500..5_000).contains(&page["items"][0]["wait_ms"].as_u64().unwrap()),
+        "{page}"
+    );
+
+    centre.post("/v1/presence/anna", &ready);
+    let agent = desk.is_called().responds(200).receives("ACK");
+    assert_eq!(
+        centre.get("/v1/presence/anna")["call"],
+        page["items"][0]["id"]
+    );
+    let rest = centre.get(&format!(
+        "/v1/queues/callers?after={}",
+        page["next"].as_str().unwrap()
+    ));
+    assert_eq!(column(&rest["items"], "state"), ["waiting"]);
+    // `sales` still has nobody, but she will take its caller.
+    assert!(alerts().is_empty());
+
+    first.hangs_up_on(agent);
+    ladder.wait(seconds(1));
+    let resting = r#"banyan_group_members{group="support",activity="wrap-up"}"#;
+    assert_eq!(metric(&ladder, resting), Some(1.0));
+    assert_eq!(metric(&ladder, "banyan_member_calls_limit"), Some(30.0));
+    centre.post("/v1/presence/anna", &json!({"presence": "paused"}));
+    assert_eq!(alerts(), ["sales", "support"]);
+}
+
+#[test]
+fn a_tenant_lists_and_pauses_only_its_own_members() {
+    let ladder = with_agents();
+    let [centre, shop] = ["centre", "shop"].map(|name| ladder.api().for_tenant(name));
+    for (path, count) in [("/v1/presence", 3), ("/v1/members", 3), ("/v1/groups", 2)] {
+        assert_eq!(
+            column(&centre.get(path)["items"], "name").len(),
+            count,
+            "{path}"
+        );
+        assert_eq!(shop.get(path)["items"], json!([]), "{path}");
+    }
+    assert_eq!(shop.get("/v1/presence")["counts"]["logged-out"], 0);
+    let pause = r#"{"presence": "paused"}"#;
+    let redirected = "member = [{ name = 'anna', trunk = 'desk', target = 'number:+12025550199' }]";
+    for (client, method, path, body, status) in [
+        (&shop, "GET", "/v1/presence/anna", "", 404),
+        (&shop, "POST", "/v1/presence/anna", pause, 404),
+        (&centre, "POST", "/v1/apply", redirected, 403),
+        (&centre, "GET", "/v1/presence?activity=asleep", "", 400),
+        (
+            &centre,
+            "POST",
+            "/v1/presence/anna",
+            r#"{"presence": "asleep"}"#,
+            400,
+        ),
+        (&centre, "POST", "/v1/presence/pbx", pause, 200),
+    ] {
+        assert_eq!(
+            client.request(method, path, body).status,
+            status,
+            "{method} {path} {body}"
+        );
+    }
+    let audit = centre.get("/v1/audit");
+    assert!(
+        column(&audit["items"], "what").contains(&json!("set paused")),
+        "{audit}"
+    );
+
+    for (query, names) in [
+        ("limit=2", vec!["anna", "ben"]),
+        ("after=ben", vec!["pbx"]),
+        ("group=sales", vec!["ben"]),
+        ("search=SMIT", vec!["ben"]),
+        ("agent=false", vec!["pbx"]),
+        ("activity=idle,paused", vec!["pbx"]),
+        ("tenant=shop", vec![]),
+        ("trunk=other", vec![]),
+    ] {
+        let page = ladder.api().get(&format!("/v1/presence?{query}"));
+        assert_eq!(column(&page["items"], "name"), names, "{query}");
+    }
+    let page = centre.get("/v1/presence?limit=1");
+    assert_eq!(page["next"], "anna");
+    assert_eq!(page["counts"]["logged-out"], 2);
+}
