@@ -33,13 +33,13 @@ export class Phone {
   }
 
   /** Calls a number at the node `HOST:PORT`, and waits for the answer. */
-  async call(node, number) {
+  async call(node, number, from = "+31309990000") {
     const [host, port] = node.split(":");
     const id = randomUUID();
     const finalTo = (method) => this.#messages.find((text) => /^SIP\/2.0 [2-6]/.test(text) && text.includes(id) && header(text, "CSeq").endsWith(method));
     const send = (method, uri, to, sequence, body = "") => {
       const via = `Via: SIP/2.0/UDP ${this.host}:5080;branch=z9hG4bK${method}${id}`;
-      const fields = [via, "Max-Forwards: 70", `From: <sip:+31309990000@${this.host}>;tag=1`, `To: ${to}`, `Call-ID: ${id}`, `CSeq: ${sequence} ${method}`];
+      const fields = [via, "Max-Forwards: 70", `From: <sip:${from}@${this.host}>;tag=1`, `To: ${to}`, `Call-ID: ${id}`, `CSeq: ${sequence} ${method}`];
       this.sip.send(this.#message(`${method} ${uri} SIP/2.0`, fields, body), Number(port), host);
     };
     send("INVITE", `sip:${number}@${node}`, `<sip:${number}@${node}>`, 1, this.#sdp());

@@ -55,6 +55,11 @@ fn t30_the_figures_of_a_queue_are_drawn_in_the_console() {
 }
 
 #[test]
+fn t30_agents_are_added_watched_and_paused_in_the_console() {
+    run("agents.test.mjs");
+}
+
+#[test]
 fn t30_a_month_is_closed_in_the_console() {
     run("statements.test.mjs");
 }

@@ -93,6 +93,15 @@ declare namespace Api {
     kind: string; at: Maybe<string>; duration_ms: Maybe<number>; name: Maybe<string>; target: Maybe<string>;
     result: Maybe<string>; status: Maybe<number>;
   }
+  interface WaitingCaller {
+    id: string; from: string; to: string; trunk: string; flow: string; step: number; name: Maybe<string>; state: string; wait_ms: number;
+  }
+  interface Member {
+    name: string; display_name: Maybe<string>; trunk: string; target: string; groups: string[]; agent: boolean; presence: string;
+    activity: string; calls: number; limit: Maybe<number>; unchanged_ms: Maybe<number>; rest_ms: Maybe<number>;
+    call: Maybe<string>; from: Maybe<string>;
+  }
+  interface Members extends List<Member> { counts: Record<string, number> }
   interface Cdr {
     [field: string]: unknown; seq: number; id: string; linked_id: Maybe<string>; from: string; to: string;
     trunk: Maybe<string>; gateway: Maybe<string>; direction: string; started_at: string; ended_at: string;

@@ -1,11 +1,11 @@
-// The flows, schedules and prompts that a form offers. They follow the customer whose resource it edits.
+// The flows, schedules, groups and prompts that a form offers. They follow the customer whose resource it edits.
 
 import { client, find, get, isProvider } from "../lib/api.js";
 import { el, fill, path } from "../lib/dom.js";
 
 /** @typedef {[value: string, label: string]} Choice */
 
-/** The most flows or schedules that one request reads. Any other can be written as text. */
+/** The most flows, schedules or groups that one request reads. Any other can be written as text. */
 const LISTED_MAX = 500;
 
 export class Catalogue extends EventTarget {
@@ -15,6 +15,8 @@ export class Catalogue extends EventTarget {
   flows = [];
   /** @type {string[]} */
   schedules = [];
+  /** @type {{name: string, strategy?: string}[]} */
+  groups = [];
   /** @type {Api.Prompt[]} */
   prompts = [];
   #loads = 0;
@@ -37,11 +39,11 @@ export class Catalogue extends EventTarget {
     const load = (this.#loads += 1);
     const ofTrunk = async () => trunk && (await find(path`trunks/${trunk}`, { brief: true }).catch(() => null))?.tenant;
     const owner = client.me.tenant ?? (tenant || (await ofTrunk()) || null);
-    const [flows, schedules, prompts] = await Promise.all([names("flows", owner), names("schedules", owner), items("prompts", {})]);
+    const [flows, schedules, prompts, groups] = await Promise.all([names("flows", owner), names("schedules", owner), items("prompts", {}), groupsOf(owner)]);
     if (load !== this.#loads) return;
     // A flow without an owner plays the prompts of whichever customer is called.
     const playable = prompts.filter((prompt) => !owner || !prompt.tenant || prompt.tenant === owner);
-    Object.assign(this, { tenant: owner, flows, schedules, prompts: playable });
+    Object.assign(this, { tenant: owner, flows, schedules, groups, prompts: playable });
     this.dispatchEvent(new Event("change"));
   }
 
@@ -73,4 +75,13 @@ async function names(kind, tenant) {
   const query = { brief: true, limit: LISTED_MAX };
   const [own, all] = await Promise.all([tenant ? items(kind, { ...query, tenant }) : [], isProvider() ? items(kind, query) : []]);
   return [...own, ...all.filter((resource) => !resource.tenant)].map((resource) => resource.name);
+}
+
+/**
+ * A group without an owner serves only trunks without one.
+ * @param {Maybe<string>} tenant
+ */
+async function groupsOf(tenant) {
+  const groups = await items("groups", { brief: true, limit: LISTED_MAX, tenant });
+  return groups.filter((group) => (group.tenant ?? null) === tenant);
 }

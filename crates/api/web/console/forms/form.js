@@ -5,9 +5,10 @@ import { button, el, fill, prose } from "../lib/dom.js";
 import { label } from "../lib/format.js";
 import { labelled, suggestions } from "../parts/input.js";
 import { advice, control } from "./controls.js";
+import { groupsControl } from "./group.js";
 import { showAtPart } from "./part.js";
 import { stepsControl } from "./steps.js";
-import { targetsControl } from "./target.js";
+import { memberTargetControl, targetsControl } from "./target.js";
 import { setAt, valueAt } from "./values.js";
 
 /** @typedef {import("../lib/api.js").Resource} Resource */
@@ -19,7 +20,7 @@ const REFERENCES = { tenant: "tenants", trunk: "trunks", tariff: "tariffs", regi
 export const TARGET_LISTS = {
   forward: "Tried first, for as long as the number is forwarded.",
   delivery: "Tried in order. Without any, calls go where those of its trunk go.",
-  "delivery.targets": "Tried in order. A device is a telephone or PBX that registers with an account of the trunk.",
+  "delivery.targets": "Tried in order. A device is a telephone or PBX that registers with an account of the trunk. A group shares the calls among several, by its strategy.",
   "delivery.failover": "Tried when the trunk is unreachable, has a fault or is full.",
 };
 
@@ -31,10 +32,10 @@ const HELP = {
 };
 
 /**
- * Whether any of these settings names flows, schedules or prompts.
+ * Whether any of these settings names flows, schedules, groups or prompts.
  * @param {Api.Field[]} fields
  */
-export const needsCatalogue = (fields) => fields.some(({ key }) => key === "steps" || key in TARGET_LISTS);
+export const needsCatalogue = (fields) => fields.some(({ key }) => key === "steps" || key === "groups" || key in TARGET_LISTS);
 
 export class Form {
   /** @type {Map<string, (text: Maybe<string>) => void>} By path. */
@@ -109,6 +110,12 @@ export class Form {
     if (whole === "steps") {
       node = stepsControl(table, catalogue, set);
       help = "";
+    } else if (whole === "groups") {
+      node = groupsControl(table.groups ?? [], catalogue, set);
+      help = "It takes the calls of each queue, trunk and number that has one of these groups as a target.";
+    } else if (whole === "target") {
+      node = memberTargetControl(table.target ?? usual, catalogue, set);
+      help = "A device that registers with the trunk, an address such as `201@192.0.2.10`, or a telephone number.";
     } else if (whole in TARGET_LISTS) {
       node = targetsControl(whole, valueAt(table, path), usual ?? [], catalogue, set);
       help = TARGET_LISTS[whole];

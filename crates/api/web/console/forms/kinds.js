@@ -36,6 +36,17 @@ export const KINDS = {
     common: { name: "Name", currency: "Currency", increments: "Increments", trunk_fee: "Monthly fee a trunk", number_fee: "Monthly fee a number" },
   },
   flows: { title: "flow", common: { name: "Name", tenant: "Customer", steps: "Steps", fallout: "Hand back to" } },
+  groups: { title: "group", hasPage: true, common: { name: "Name", tenant: "Customer", strategy: "Strategy" } },
+  members: {
+    title: "PBX",
+    common: { name: "Name", trunk: "Trunk", target: "Reached at", groups: "Groups", concurrent: "Concurrent calls", weight: "Weight", priority: "Priority" },
+  },
   schedules: { title: "schedule", common: { name: "Name", tenant: "Customer", time_zone: "Time zone", hours: "Hours", holidays: "Holidays" } },
   emergency: { title: "emergency routing", common: { numbers: "Emergency numbers", gateways: "Carriers" } },
+};
+
+/** @type {(typeof KINDS)[string]} A member that is an agent. */
+export const AGENT = {
+  title: "agent",
+  common: { name: "Name", display_name: "Full name", trunk: "Trunk", target: "Reached at", groups: "Groups", wrap_up: "Wrap-up time" },
 };

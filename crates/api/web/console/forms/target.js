@@ -3,6 +3,7 @@
 import { button, el, fill } from "../lib/dom.js";
 import { describeTarget, parseTarget, printTarget } from "../lib/targets.js";
 import { select } from "../parts/input.js";
+import { groupButton, groupSelect } from "./group.js";
 import { announce, part, partList } from "./part.js";
 
 /**
@@ -16,6 +17,8 @@ const KINDS = {
   number: ["Number", "06 1234 5678"],
   device: ["Device"],
   flow: ["Flow or menu"],
+  group: ["Group"],
+  member: ["Agent or PBX", "Its name"],
   bot: ["Voice bot", "wss://HOST/PATH"],
   address: ["SIP address", "192.0.2.10:5060"],
   lookup: ["Web look-up", "https://HOST/PATH"],
@@ -25,15 +28,16 @@ const KINDS = {
 /**
  * @param {string} text
  * @param {Catalogue} catalogue
- * @param {{hasWhen?: boolean, kind?: TargetKind}} options `kind` is that of an empty target.
+ * @param {{hasWhen?: boolean, kind?: TargetKind, only?: string[]}} options `kind` is that of an empty target, and `only` limits the kinds.
  * @returns {import("./part.js").Part<string>}
  */
-export function targetPart(text, catalogue, { hasWhen = true, kind: emptyKind = "number" } = {}) {
+export function targetPart(text, catalogue, { hasWhen = true, kind: emptyKind = "number", only = Object.keys(KINDS) } = {}) {
   const first = text ? parseTarget(text) : { kind: emptyKind, value: "", when: "" };
-  const kinds = select(Object.entries(KINDS).map(([word, [label]]) => [word, label]), first.kind);
+  const kinds = select(Object.entries(KINDS).filter(([word]) => only.includes(word)).map(([word, [label]]) => [word, label]), first.kind);
   const kind = () => /** @type {TargetKind} */ (kinds.value);
   let value = valueControl(first.kind, first.value, catalogue);
-  const holder = el("div", { class: "value" }, value);
+  const controls = () => [value, kind() === "group" && groupButton(value, catalogue)];
+  const holder = el("div", { class: "value" }, controls());
   /** @returns {Choice[]} */
   const times = () => [["", "Always"], ...catalogue.schedules.flatMap(conditions)];
   const when = catalogue.select(times, first.when);
@@ -42,7 +46,10 @@ export function targetPart(text, catalogue, { hasWhen = true, kind: emptyKind = 
   const showWhen = () => (when.hidden = !hasWhen || when.options.length < 2);
   showWhen();
   catalogue.addEventListener("change", showWhen);
-  kinds.addEventListener("input", () => fill(holder, (value = valueControl(kind(), "", catalogue))));
+  kinds.addEventListener("input", () => {
+    value = valueControl(kind(), "", catalogue);
+    fill(holder, controls());
+  });
   const print = () => printTarget({ kind: kind(), value: value.value, when: when.value });
   // A target that nobody has touched stays as it is stored.
   const untouched = print();
@@ -60,6 +67,7 @@ function valueControl(kind, value, catalogue) {
   let control;
   if (kind === "device") control = select([["1", "SIP account 1"], ["2", "SIP account 2"]], value);
   else if (kind === "flow") control = catalogue.select(flows, value);
+  else if (kind === "group") control = groupSelect(value, catalogue);
   else control = el("input", { type: kind === "number" ? "tel" : "text", value, placeholder, autocomplete: "off", spellcheck: "false" });
   control.ariaLabel = label;
   return control;
@@ -113,6 +121,17 @@ export function targetsControl(path, value, usual, catalogue, set) {
   read();
   node.addEventListener("input", () => set(read()));
   return node;
+}
+
+/**
+ * The control of a member's target.
+ * @type {(value: string, catalogue: Catalogue, set: (value: unknown) => void) => HTMLElement}
+ */
+export function memberTargetControl(value, catalogue, set) {
+  const target = targetPart(value, catalogue, { hasWhen: false, only: ["device", "address", "number"] });
+  target.node.role = "group";
+  target.node.addEventListener("input", () => set(target.read("target")));
+  return target.node;
 }
 
 /**

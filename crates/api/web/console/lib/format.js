@@ -49,10 +49,16 @@ export function time(text) {
 }
 
 /**
+ * The local time, as 2026-12-27T08:30.
+ * @param {Date} at
+ */
+export const isoMinute = (at) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+
+/**
  * The local date, as 2026-12-27.
  * @param {Date} at
  */
-export const isoDate = (at) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 10);
+export const isoDate = (at) => isoMinute(at).slice(0, 10);
 
 /**
  * A setting's key as a label.

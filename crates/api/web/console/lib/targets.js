@@ -1,7 +1,7 @@
 // The text of a target, such as `number:+31612345678 outside office`, and its parts.
 
 /**
- * @typedef {"device" | "number" | "flow" | "bot" | "address" | "lookup" | "text"} TargetKind
+ * @typedef {"device" | "number" | "flow" | "group" | "member" | "bot" | "address" | "lookup" | "text"} TargetKind
  * @typedef {object} Target
  * @property {TargetKind} kind
  * @property {string} value As people type or choose it, without the scheme that its kind implies.
@@ -13,6 +13,8 @@ const FORMS = [
   ["device", /^account:([12])$/],
   ["number", /^number:(\S+)$/],
   ["flow", /^flow:(\S+)$/],
+  ["group", /^group:(\S+)$/],
+  ["member", /^member:(\S+)$/],
   ["bot", /^stream:(\S+)$/],
   ["lookup", /^lookup:(\S+)$/],
   ["address", /^((?:sips?|srv):\S+)$/],
@@ -37,6 +39,8 @@ export function printTarget({ kind, value, when }) {
     device: `account:${typed}`,
     number: `number:${compactNumber(typed.replace(/^number:/, ""))}`,
     flow: `flow:${typed}`,
+    group: `group:${typed}`,
+    member: `member:${typed.replace(/^member:/, "")}`,
     bot: `stream:${typed.replace(/^stream:/, "")}`,
     lookup: `lookup:${typed.replace(/^lookup:/, "")}`,
     address: /^(sips?|srv):/.test(typed) ? typed : `sip:${typed}`,
@@ -65,6 +69,15 @@ export function describeTarget(text) {
   const { kind, value, when } = parseTarget(text);
   // The user and the query of a URL may be secret.
   const url = value.replace(/\/\/[^/]*@/, "//").replace(/[?#].*/, "");
-  const words = { device: `Device ${value}`, flow: `Flow ${value}`, bot: `Bot ${url}`, lookup: `Look-up ${url}`, number: value, address: value, text: value };
+  const words = {
+    device: `Device ${value}`, flow: `Flow ${value}`, group: `Group ${value}`, member: `Member ${value}`, bot: `Bot ${url}`,
+    lookup: `Look-up ${url}`, number: value, address: value, text: value,
+  };
   return [words[kind] || "Nobody yet", when].filter(Boolean).join(" ");
 }
+
+/** @type {Record<string, string>} How a group chooses among its members. */
+export const STRATEGIES = { "in-order": "In order", "by-weight": "By weight", "fewest-calls": "Fewest calls", "longest-idle": "Longest idle" };
+
+/** @param {{strategy?: string}} group */
+export const strategyOf = ({ strategy = "in-order" }) => STRATEGIES[strategy] ?? strategy;

@@ -38,6 +38,7 @@ export function section(page, load, draw, everyMs) {
       if (!problem.hasChildNodes()) fill(problem, failure(error, () => (fill(problem), refresh())));
     }
   }
+  body.addEventListener("reload", refresh);
   (async () => {
     await refresh();
     while (everyMs) {
@@ -48,6 +49,12 @@ export function section(page, load, draw, everyMs) {
   })();
   return el("div", { class: "stack" }, problem, body);
 }
+
+/**
+ * Loads the section around an element again, after a change.
+ * @param {HTMLElement} node
+ */
+export const reloadSection = (node) => node.dispatchEvent(new Event("reload", { bubbles: true }));
 
 /**
  * Whether text in it is selected, or a button of the mouse is down on it.

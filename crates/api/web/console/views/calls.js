@@ -63,8 +63,7 @@ function queues(all) {
     ["Waiting", (it) => figure(it.waiting), "number"],
     ["Ringing", (it) => figure(it.ringing), "number"],
     ["Longest wait", (it) => duration(it.longest_wait_ms / 1000), "number"],
-    ["First in line", (it) => it.calls[0] && link(it.calls[0], path`calls/${it.calls[0]}`), "wide"],
-  ]));
+  ]), link("Who waits", "queues", "button"));
 }
 
 /** Without HTTPS there is no randomUUID. */

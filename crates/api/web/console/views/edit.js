@@ -1,7 +1,7 @@
 // Creates or changes a resource of any kind.
 
 import { editor } from "../forms/editor.js";
-import { KINDS } from "../forms/kinds.js";
+import { AGENT, KINDS } from "../forms/kinds.js";
 import { get, may, request, send } from "../lib/api.js";
 import { go, heading, path } from "../lib/dom.js";
 import { deleteButton } from "../parts/resources.js";
@@ -10,7 +10,6 @@ import { deleteButton } from "../parts/resources.js";
 
 /** @param {Page} page */
 export default async function view({ params: { kind, name }, query }) {
-  const { title, key = "name", hasPage, common } = KINDS[kind] ?? { title: kind, common: { name: "Name" } };
   // A tariff's rates are edited one at a time.
   const amends = kind === "tariffs" && !!name;
   let etag = "";
@@ -21,8 +20,11 @@ export default async function view({ params: { kind, name }, query }) {
     etag = response.headers.get("etag") ?? "";
     return response.json();
   }
-  /** @type {[Api.Field, Resource, Api.List<{name: string}>]} */
-  const [form, value, profiles] = await Promise.all([get(path`forms/${kind}`), name ? read() : query, kind === "trunks" ? get("profiles") : { items: [] }]);
+  /** @type {[Api.Field, Maybe<Resource>, Api.List<{name: string}>]} */
+  const [form, stored, profiles] = await Promise.all([get(path`forms/${kind}`), name ? read() : null, kind === "trunks" ? get("profiles") : { items: [] }]);
+  const value = stored ?? preset(form, query);
+  const { title, key = "name", hasPage, common } = (value.agent ? AGENT : KINDS[kind]) ?? { title: kind, common: { name: "Name" } };
+  const article = /^[aeiou]/.test(title) ? "an" : "a";
   const fields = form.fields.filter((it) => it.key !== "rates").map((it) => (it.key === "profile" ? { ...it, choices: profiles.items.map((one) => one.name) } : it));
   const nameOf = (/** @type {Resource} */ it) => (kind === "emergency" ? kind : key === "e164" ? it.e164?.replace(/[\s().-]/g, "") : it[key]);
   const address = (/** @type {string | undefined} */ of) => (kind === "emergency" ? "routes" : hasPage && of ? path`${kind}/${of}` : kind);
@@ -33,7 +35,7 @@ export default async function view({ params: { kind, name }, query }) {
     /** @type {Record<string, string>} */
     const headers = name ? { "If-Match": etag } : { "If-None-Match": "*" };
     return send("PUT", path`${kind}/${name ?? nameOf(now) ?? "-"}`, { body, headers, query: { dry_run } }).catch((error) =>
-      Promise.reject(error.status === 412 && !name ? new Error(`There is a ${title} called ${nameOf(now)} already.`) : error),
+      Promise.reject(error.status === 412 && !name ? new Error(`There is ${article} ${title} called ${nameOf(now)} already.`) : error),
     );
   }
   /** @param {Resource} now Of a tariff, only the keys that were changed are sent, so that others' changes stay. */
@@ -41,7 +43,7 @@ export default async function view({ params: { kind, name }, query }) {
   const isReadOnly = !may("admin");
   return [
     heading(
-      name ? `${isReadOnly ? "Settings of" : "Edit"} ${kind === "emergency" ? title : name}` : `Add a ${title}`,
+      name ? `${isReadOnly ? "Settings of" : "Edit"} ${kind === "emergency" ? title : name}` : `Add ${article} ${title}`,
       isReadOnly ? "Your role can read these settings, but not change them." : "An empty field has the default that it shows.",
       !!name && !hasPage && deleteButton(kind, name),
     ),
@@ -56,4 +58,18 @@ export default async function view({ params: { kind, name }, query }) {
       done: (now) => go(address(name ?? nameOf(now))),
     }),
   ];
+}
+
+/**
+ * The settings of a new resource that the view's address has.
+ * @type {(form: Api.Field, query: Page["query"]) => Resource}
+ */
+function preset(form, query) {
+  /** @type {Resource} */
+  const value = { ...query };
+  for (const { key, input } of form.fields.filter((field) => field.key in query)) {
+    if (input === "boolean") value[key] = query[key] === "true";
+    if (input === "texts") value[key] = [query[key]];
+  }
+  return value;
 }

@@ -1,62 +1,98 @@
-// The figures of each queue, with their course over a period.
+// Who waits and what the agents do now, and the figures of each queue over a period.
 
-import { get, now } from "../lib/api.js";
-import { card, el, heading, link, queryString } from "../lib/dom.js";
-import { duration, figure } from "../lib/format.js";
+import { find, get } from "../lib/api.js";
+import { card, el, heading, link, path, queryString } from "../lib/dom.js";
+import { csv, save, workButton } from "../lib/files.js";
+import { duration, figure, isoDate, isoMinute } from "../lib/format.js";
 import { chart } from "../parts/chart.js";
 import { filters } from "../parts/list.js";
+import { ACTIVITIES, memberBoard } from "../parts/members.js";
+import { PERIODS, periodOf } from "../parts/queue-period.js";
 import { named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
+import { queueLabel, waitingCard } from "../parts/waiting.js";
 
-const HOUR_MS = 3_600_000;
 const THRESHOLDS_S = [5, 10, 15, 20, 30, 45, 60, 90, 120, 300];
+const LOGGED_IN = Object.keys(ACTIVITIES).filter((activity) => activity !== "logged-out").join();
 
-/** @type {Record<string, {label: string, by: string, count: number, lengthMs: number}>} */
-const PERIODS = {
-  shift: { label: "8 hours", by: "quarter", count: 32, lengthMs: HOUR_MS / 4 },
-  day: { label: "24 hours", by: "hour", count: 24, lengthMs: HOUR_MS },
-  week: { label: "7 days", by: "day", count: 7, lengthMs: 24 * HOUR_MS },
-};
-
-/** @typedef {(typeof PERIODS)[string]} Period */
+/** @typedef {import("../parts/queue-period.js").Period} Period */
 
 /** @param {Page} page */
-export default function view(page) {
-  const { period: periodName = "day", within_s = "20", trunk } = page.query;
-  const period = PERIODS[periodName] ?? PERIODS.day;
-
-  async function load() {
-    const wanted = { since: firstStart(period).toISOString(), within_s };
-    /** @type {Api.QueueReport} */
-    const report = await get("queues/figures", { ...wanted, trunk });
-    const [busiest] = [...report.items].sort((one, other) => other.offered - one.offered);
-    const chosen = report.items.find((queue) => keyOf(queue) === page.query.queue) ?? busiest;
-    if (!chosen) return { report };
-    /** @type {Api.QueueReport} */
-    const course = await get("queues/figures", { ...wanted, trunk: chosen.trunk, flow: chosen.flow, by: period.by });
-    return { report, chosen: course.items.find((queue) => keyOf(queue) === keyOf(chosen)) };
-  }
-
-  /** @param {Awaited<ReturnType<typeof load>>} loaded */
-  function draw({ report, chosen }) {
-    if (!chosen) return empty("No call that waited in a queue has ended in this period.");
-    return [
-      card("All queues", totals(page, report)),
-      el("h2", {}, `${chosen.flow}, ${chosen.name ?? `step ${chosen.step}`}, of ${chosen.trunk}`),
-      charts(report, chosen, period),
-    ];
-  }
-
+export default async function view(page) {
+  const { trunk } = page.query;
+  // The agents of a trunk's queues may belong to any trunk of its customer.
+  const tenant = trunk && (await find(path`trunks/${trunk}`, { brief: true }))?.tenant;
+  const { items: agents } = await get("presence", { tenant, agent: true, limit: 1 });
   return [
-    heading("Queues", ["A caller counts once its call has ended. Those who wait now are under ", link("Live calls", "calls"), "."]),
-    filters(page, [
-      { key: "period", label: "Period", value: periodName, choices: Object.entries(PERIODS).map(([name, { label }]) => [name, label]) },
-      { key: "within_s", label: "Answered within", value: within_s, choices: THRESHOLDS_S.map((seconds) => [String(seconds), `${seconds} s`]) },
-      { key: "trunk", label: "Trunk", names: "trunks" },
-    ], "Show"),
-    section(page, load, draw, 10_000),
+    heading("Queues", null, link("Agents", "members", "button")),
+    periodFilters(page),
+    waitingCard(page, { trunk }),
+    agents.length > 0 && card("Agents now", memberBoard(page, { tenant, agent: true, activity: LOGGED_IN }, "No agent is logged in.")),
+    section(page, () => load(page), (loaded) => figures(page, loaded), 10_000),
   ];
+}
+
+/** @param {Page} page */
+function periodFilters(page) {
+  const form = filters(page, [
+    { key: "period", label: "Period", value: "day", choices: Object.entries(PERIODS) },
+    { key: "from", label: "First day", type: "date" },
+    { key: "to", label: "Last day", type: "date" },
+    { key: "within_s", label: "Answered within", value: "20", choices: THRESHOLDS_S.map((seconds) => [String(seconds), `${seconds} s`]) },
+    { key: "trunk", label: "Trunk", names: "trunks" },
+  ], "Show");
+  function showDates() {
+    const hasDates = form.querySelector("select")?.value === "dates";
+    for (const field of form.querySelectorAll(".field:has([type=date])")) field.toggleAttribute("hidden", !hasDates);
+  }
+  showDates();
+  form.addEventListener("input", showDates);
+  return form;
+}
+
+/** @type {(page: Page, period: Period, more?: Query) => Promise<Api.QueueReport>} */
+const readReport = ({ query: { within_s, trunk } }, { since, until }, more) =>
+  get("queues/figures", { since: since.toISOString(), until: until.toISOString(), within_s, trunk, ...more });
+
+/** @param {Page} page */
+async function load(page) {
+  const period = periodOf(page.query);
+  const report = await readReport(page, period);
+  const [busiest] = [...report.items].sort((one, other) => other.offered - one.offered);
+  const chosen = report.items.find((queue) => keyOf(queue) === page.query.queue) ?? busiest;
+  if (!chosen) return { period, report };
+  const course = await readReport(page, period, { trunk: chosen.trunk, flow: chosen.flow, by: period.by });
+  return { period, report, chosen: course.items.find((queue) => keyOf(queue) === keyOf(chosen)) };
+}
+
+/** @type {(page: Page, loaded: Awaited<ReturnType<typeof load>>) => Child} */
+function figures(page, { period, report, chosen }) {
+  const kept = "Figures are kept for eight days.";
+  if (!chosen) return empty(`No call that waited in a queue has ended in this period. ${kept}`);
+  const about = el("p", { class: "quiet" }, `A caller counts once its call has ended. ${kept}`);
+  const gaveUp = link("Who gave up", abandoned(period, { trunk: page.query.trunk }), "button");
+  return [
+    card("All queues", [totals(page, report, period), about], gaveUp, workButton("Export CSV", () => exportFigures(page, period))),
+    el("h2", {}, `${queueLabel(chosen)}, of ${chosen.trunk}`),
+    charts(report, chosen, period),
+  ];
+}
+
+/**
+ * The address of the list of callers who hung up while they waited.
+ * @type {(period: Period, query: Query) => string}
+ */
+const abandoned = ({ since, until }, query) => `records${queryString({ outcome: "abandoned", ...query, since: isoMinute(since), until: isoMinute(until) })}`;
+
+/**
+ * Saves a row for each queue and interval.
+ * @type {(page: Page, period: Period) => Promise<void>}
+ */
+async function exportFigures(page, period) {
+  const { items, within_s } = await readReport(page, period, { by: period.by });
+  const rows = items.flatMap(({ trunk, flow, step, name, intervals }) => intervals.map((sums) => ({ trunk, flow, step, name, ...sums, within_s })));
+  save(`queues-${isoDate(period.since)}.csv`, csv(rows));
 }
 
 /** @param {Api.QueueSummary} queue */
@@ -65,25 +101,14 @@ const keyOf = (queue) => [queue.tenant_id ?? "", queue.trunk, queue.flow, queue.
 /** @param {Maybe<number>} ms */
 const wait = (ms) => (typeof ms === "number" ? duration(ms / 1000) : null);
 
-/**
- * The start of a period's first bar, in local time. Its last bar is the current one.
- * @param {Period} period
- */
-function firstStart({ count, lengthMs }) {
-  const present = new Date(now());
-  const local = present.getTime() - present.getTimezoneOffset() * 60_000;
-  return new Date(present.getTime() - (local % lengthMs) - (count - 1) * lengthMs);
-}
-
-/** @type {(page: Page, report: Api.QueueReport) => Child} */
-function totals(page, report) {
+/** @type {(page: Page, report: Api.QueueReport, period: Period) => Child} */
+function totals(page, report, period) {
   return table("Queues", report.items, [
-    ["Flow", (queue) => link(queue.name ? `${queue.flow}: ${queue.name}` : queue.flow, `queues${queryString({ ...page.query, queue: keyOf(queue) })}`)],
-    ["Step", (queue) => queue.step, "number wide"],
+    ["Queue", (queue) => link(queueLabel(queue), `queues${queryString({ ...page.query, queue: keyOf(queue) })}`), "text"],
     ["Trunk", (queue) => named("trunks", queue.trunk), "wide"],
     ["Offered", (queue) => figure(queue.offered), "number"],
     ["Answered", (queue) => figure(queue.answered), "number wide"],
-    ["Abandoned", (queue) => figure(queue.abandoned), "number wide"],
+    ["Abandoned", (queue) => link(figure(queue.abandoned), abandoned(period, { trunk: queue.trunk, queue: queue.name ?? queue.flow })), "number wide"],
     ["Overflowed", (queue) => figure(queue.overflowed), "number wide"],
     ["Ended", (queue) => figure(queue.ended), "number wide"],
     ["Mean wait", (queue) => wait(queue.mean_wait_ms), "number wide"],
