@@ -1,5 +1,6 @@
 //! The one word for what has become of a call.
 
+use call::CdrEvent;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -55,6 +56,11 @@ impl CallOutcome {
                     continue;
                 }
             };
+        }
+        // Targets that were full or not registered have no attempts.
+        if source.has_event(CdrEvent::FlowLimited) || source.has_event(CdrEvent::FlowWithoutTarget)
+        {
+            return CallOutcome::Unanswered;
         }
         CallOutcome::Flow
     }

@@ -1,6 +1,6 @@
 //! The fields of a CDR from which its steps follow. A record of an earlier release lacks some.
 
-use call::HangupBy;
+use call::{CdrEvent, HangupBy};
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -19,7 +19,7 @@ pub(crate) struct Source {
     pub(super) hangup_by: Option<HangupBy>,
     pub(super) attempts: Vec<Attempt>,
     pub(super) queues: Vec<Visit>,
-    pub(super) events: Vec<String>,
+    events: Vec<String>,
 }
 
 impl Source {
@@ -36,6 +36,12 @@ impl Source {
     /// Whether the last queue that the caller was in has this name.
     pub(crate) fn has_last_queue(&self, name: &str) -> bool {
         self.queues.last().is_some_and(|visit| visit.name() == name)
+    }
+
+    pub(super) fn has_event(&self, wanted: CdrEvent) -> bool {
+        self.events
+            .iter()
+            .any(|event| event.split(':').next() == Some(wanted.name()))
     }
 
     pub(super) fn is_ended_by_caller(&self) -> bool {

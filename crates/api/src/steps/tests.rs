@@ -79,3 +79,12 @@ fn a_long_list_keeps_its_beginning_and_its_end() {
     let kinds = [0, 31, 63, 64].map(|index: usize| record["steps"][index]["kind"].as_str());
     assert_eq!(kinds, [Some("flow"), Some("omitted"), Some("talk"), None]);
 }
+
+#[test]
+fn a_flow_that_could_call_nobody_leaves_its_call_unanswered() {
+    for event in ["flow-limited:concurrent", "flow-without-target"] {
+        let mut record = call(200, "system", "flow:f 200 0 1");
+        record["events"] = json!([event]);
+        assert_eq!(with_steps(record)["outcome"], "unanswered");
+    }
+}

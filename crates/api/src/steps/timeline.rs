@@ -30,11 +30,7 @@ pub(super) fn steps(source: &Source) -> Vec<CallStep> {
             ..CallStep::new(StepKind::Talk, answered_at)
         });
     }
-    if source
-        .events
-        .iter()
-        .any(|event| event == CdrEvent::Transferred.name())
-    {
+    if source.has_event(CdrEvent::Transferred) {
         // The record does not tell when the last party has left.
         if let Some(last) = steps.last_mut()
             && last.kind == StepKind::Bot
