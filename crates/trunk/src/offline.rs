@@ -64,6 +64,10 @@ impl KnownAddresses for Offline {
         Claims::default()
     }
 
+    fn addresses_of(&self, _: &Name, _: &SipTarget) -> Vec<SocketAddr> {
+        Vec::new()
+    }
+
     fn is_cluster_address(&self, _: IpAddr) -> bool {
         false
     }

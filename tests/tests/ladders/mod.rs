@@ -35,6 +35,7 @@ mod prepaid;
 mod providers;
 mod quality;
 mod recorded_codecs;
+mod redirected_members;
 mod redirects;
 mod registered_flows;
 mod reinvites;

@@ -1,5 +1,5 @@
 //! Resolves the host names of trunks' targets in the background, so that the owner of their addresses is known before a
-//! tenant names one.
+//! tenant or a redirect names one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -51,10 +51,20 @@ impl TargetNames {
         lock(&self.table).claims.clone()
     }
 
+    /// Those of one target of a trunk.
+    pub(crate) fn addresses_of(&self, trunk: &Name, target: &SipTarget) -> Vec<SocketAddr> {
+        let key = (target.peer(), trunk.clone());
+        lock(&self.table)
+            .addresses
+            .get(&key)
+            .cloned()
+            .unwrap_or_default()
+    }
+
     /// Starts the look-ups that are due.
     pub(crate) fn refresh(self: &Arc<TargetNames>) {
         let resources = self.site.cluster.resources();
-        if resources.tenants.is_empty() {
+        if resources.tenants.is_empty() && resources.members.is_empty() {
             return;
         }
         let due = {

@@ -1,9 +1,9 @@
 //! What a running node knows about addresses, beyond the resources.
 
 use std::fmt::Debug;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use crate::model::target::Host;
+use crate::model::target::{Host, SipTarget};
 use crate::policy::address_claims::Claims;
 use crate::value::name::Name;
 
@@ -20,6 +20,9 @@ pub trait KnownAddresses: Debug + Send + Sync {
 
     /// The addresses of the host names that the provider has given trunks as targets.
     fn resolved_targets(&self) -> Claims;
+
+    /// Those of one such target.
+    fn addresses_of(&self, trunk: &Name, target: &SipTarget) -> Vec<SocketAddr>;
 
     /// Whether a node or a floating home has this address.
     fn is_cluster_address(&self, address: IpAddr) -> bool;

@@ -142,6 +142,10 @@ impl KnownAddresses for RegisteredFrom {
         Claims::default()
     }
 
+    fn addresses_of(&self, _: &Name, _: &crate::SipTarget) -> Vec<SocketAddr> {
+        Vec::new()
+    }
+
     fn is_cluster_address(&self, _: IpAddr) -> bool {
         false
     }

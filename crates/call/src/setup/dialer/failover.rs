@@ -14,7 +14,7 @@ use crate::dialogs::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::screening::is_trusted_redirect;
-use crate::setup::dialer::{AttemptState, Dialer, hunt};
+use crate::setup::dialer::{AttemptState, Dialer, hunt, member_contact};
 use crate::wire::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
@@ -338,7 +338,7 @@ impl Dialer {
         let mut followed = settings.redirect.follow(
             response.status()?,
             has_rung,
-            target,
+            &member_contact::redirecting(resources, target),
             offered.clone(),
             &known,
             &forwards,
@@ -357,6 +357,7 @@ impl Dialer {
                 .as_ref()
                 .is_some_and(|redirected| !redirected.reauthorized)
             {
+                member_contact::assign(cx.context(), target);
                 settings.outbound.send_to_proxy(target);
             }
             if cx.context().features().has_numbered_fields {

@@ -41,7 +41,11 @@ impl Dialer {
             .count();
         again.slots.truncate(own);
         onward.push(again);
+        self.continue_with(cx, status, onward);
+    }
 
+    /// Ends the current attempt, which has sent no INVITE, and proposes these targets in its place.
+    pub(super) fn continue_with(&mut self, cx: &mut CallContext, status: u16, onward: Vec<Target>) {
         let ended = AttemptEnd {
             status,
             at: cx.wall(),

@@ -19,7 +19,7 @@ use crate::dialogs::new_invite;
 use crate::media::Media;
 use crate::media::transcoding::is_listed;
 use crate::setup::dialer::host_failover::HostFailover;
-use crate::setup::dialer::{Dialer, DialerEvent, screening};
+use crate::setup::dialer::{Dialer, DialerEvent, member_contact, screening};
 use crate::wire::context::settings;
 use crate::wire::next_hop::{connection_to, current_address, ringing_hop};
 use crate::wire::reject;
@@ -123,6 +123,18 @@ impl Dialer {
         let is_denied = was_found && hops.is_empty() && barred.is_none() && self.is_at_contact();
         if is_denied {
             cx.note(CdrEvent::RedirectUntrusted);
+        }
+        if self.located.is_some() && self.open_attempt().is_some() {
+            let tried = self
+                .admit
+                .plan
+                .targets
+                .get(..=usize::from(self.target_index()?))?;
+            let copies = member_contact::divide(cx.context(), tried, &mut hops);
+            if !copies.is_empty() && self.invite().is_none() {
+                self.continue_with(cx, 302, copies);
+                return None;
+            }
         }
         let context = cx.context();
         let leads_nowhere = hops.is_empty() && barred.is_none();

@@ -8,6 +8,7 @@ mod host_failover;
 mod http_lookup;
 pub(crate) mod hunt;
 mod invite;
+mod member_contact;
 mod redial;
 mod screening;
 mod timers;

@@ -1,11 +1,11 @@
 //! The addresses of registrations, of resolved targets and of the cluster itself.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use cluster::Cluster;
-use trunk::{Claims, Host, KnownAddresses, Name};
+use trunk::{Claims, Host, KnownAddresses, Name, SipTarget};
 
 use crate::sip::target_names::TargetNames;
 
@@ -45,6 +45,10 @@ impl KnownAddresses for NodeAddresses {
 
     fn resolved_targets(&self) -> Claims {
         self.target_names.claims()
+    }
+
+    fn addresses_of(&self, trunk: &Name, target: &SipTarget) -> Vec<SocketAddr> {
+        self.target_names.addresses_of(trunk, target)
     }
 
     fn is_cluster_address(&self, address: IpAddr) -> bool {
