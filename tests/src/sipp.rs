@@ -12,6 +12,9 @@ use crate::{source, wait};
 /// The scenario `caller`, whose calls stay up until [`Running::release`]. UDP only.
 pub const HELD_CALLER: &str = "held_caller";
 
+/// The scenario `callee`, which logs `up` at each call's INVITE and `down` at its BYE.
+pub const LOGGING_CALLEE: &str = "logging_callee";
+
 /// A SIPp process about to start.
 #[derive(Debug)]
 pub struct Sipp {
@@ -61,9 +64,18 @@ impl Sipp {
         let mut command = Command::new("sipp");
         if ["uac", "uas"].contains(&scenario) {
             command.args(["-sn", scenario]);
+        } else if scenario == LOGGING_CALLEE {
+            let mut callee = include_str!("../scenarios/callee.xml").to_owned();
+            for (step, word) in [(r#""INVITE" crlf="true""#, "up"), (r#""BYE""#, "down")] {
+                let logging = format!(r#"{step}><action><log message="{word}" /></action></recv>"#);
+                callee = callee.replace(&format!("{step} />"), &logging);
+            }
+            let file = dir.join(format!("{name}.xml"));
+            fs::write(&file, callee).expect("the scenario is written");
+            command.arg("-sf").arg(file);
         } else if scenario == HELD_CALLER {
             let caller = include_str!("../scenarios/caller.xml");
-            let file = dir.join("held_caller.xml");
+            let file = dir.join(format!("{name}.xml"));
             fs::write(
                 &file,
                 caller.replace("<pause />", "<recv request=\"MESSAGE\" />"),

@@ -95,6 +95,7 @@ mod t60_register;
 mod t60_routing;
 mod t60_sharded_centre;
 mod t60_shards;
+mod t60_shared_calls;
 mod t60_sink_keys;
 mod t60_sink_outage;
 mod t60_sinks;
