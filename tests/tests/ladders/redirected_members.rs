@@ -104,3 +104,22 @@ fn a_pbx_that_redirects_a_call_is_free_for_the_next() {
     west.answers(redirected([carrier, east], "<sip:7@192.0.2.62>"));
     east.answers(carrier.calls(NUMBER));
 }
+
+#[test]
+fn keys_that_a_pbx_or_an_agent_ignores_get_warnings() {
+    let ladder = with_east_at("sip:192.0.2.61");
+    let ignored = |key: &str| {
+        ladder
+            .warnings()
+            .concat()
+            .contains(&format!("`{key}` has no effect"))
+    };
+    let keys = ["concurrent", "wrap_up", "retry"];
+    ladder.set(
+        "member east",
+        "concurrent = 2\nwrap_up = '5s'\nretry = '5s'",
+    );
+    assert_eq!(keys.map(ignored), [false, true, true]);
+    ladder.set("member east", "agent = true");
+    assert_eq!(keys.map(ignored), [true, false, false]);
+}

@@ -1,11 +1,12 @@
-//! Keys of the shared tables that have an effect only under a trunk, or only under a gateway.
+//! Keys of the shared tables that have an effect only under a trunk, or only under a gateway, and those of a
+//! member that depend on `agent`.
 //!
 //! Under the other kind such a key gets a warning. It is no error, because files that have it must stay valid.
 
 use trunk::declare::Declared;
-use trunk::{Kind, Resource, Settings};
+use trunk::{Kind, Member, Resource, Settings};
 
-use crate::load::Loaded;
+use crate::load::{Item, Loaded};
 use crate::syntax::problem::Problems;
 
 /// Warns of each key that has no effect where it is written. Its default is accepted, since `banyan get` prints it.
@@ -15,6 +16,10 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
         let (settings, ignored) = match &item.resource {
             Resource::Trunk(trunk) => (&trunk.settings, GATEWAYS_ONLY),
             Resource::Gateway(gateway) => (&gateway.settings, TRUNKS_ONLY),
+            Resource::Member(member) => {
+                check_member(item, member, problems);
+                continue;
+            }
             _ => continue,
         };
         for (key, hint) in ignored {
@@ -28,6 +33,30 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                 let message = format!("`{key}` has no effect under a {}", item.resource.kind());
                 problems.warning(item.file, &span, message, Some((*hint).to_owned()));
             }
+        }
+    }
+}
+
+fn check_member(item: &Item, member: &Member, problems: &mut Problems<'_>) {
+    let default = Member::default();
+    let mut warn = |key: &str, message: &str, hint: &str| {
+        let span = item.node.span_at(&[key], None);
+        let message = format!("`{key}` has no effect {message}");
+        problems.warning(item.file, &span, message, Some(hint.to_owned()));
+    };
+    if member.agent && member.concurrent.is_some_and(|limit| limit != 1) {
+        warn(
+            "concurrent",
+            "for an agent",
+            "an agent takes one call at a time",
+        );
+    }
+    for (key, is_set) in [
+        ("wrap_up", member.wrap_up != default.wrap_up),
+        ("retry", member.retry != default.retry),
+    ] {
+        if is_set && !member.agent {
+            warn(key, "unless the member is an agent", "set `agent = true`");
         }
     }
 }
