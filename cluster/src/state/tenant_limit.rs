@@ -7,6 +7,7 @@ use record::{CallId, Limited, LimitedBy};
 use trunk::{Name, Scope, Side, Slot};
 
 use super::State;
+use super::members::Allotment;
 use super::queues::Rank;
 
 /// One tenant's `concurrent`.
@@ -29,11 +30,6 @@ impl<'a> TenantLimit<'a> {
         })
     }
 
-    /// The limit under which a caller needs a channel when its turn comes in a scope.
-    fn awaited_in(state: &'a State, scope: &Scope) -> Option<TenantLimit<'a>> {
-        TenantLimit::over(state, scope)
-    }
-
     /// The channels that no call holds.
     pub(super) fn free(self) -> u32 {
         let used = self.state.slots.tenants().used(self.tenant);
@@ -42,19 +38,29 @@ impl<'a> TenantLimit<'a> {
 
     /// The free channels that a caller of this rank, or a new call, may take, lent or not.
     pub(super) fn room(self, rank: Option<Rank>) -> u32 {
+        match self.room_for_members(rank) {
+            0 => 0,
+            room => room.saturating_sub(Allotment::kept_of(self.state, self.tenant, rank)),
+        }
+    }
+
+    /// The same, before any channel is kept for the callers that wait for members.
+    pub(super) fn room_for_members(self, rank: Option<Rank>) -> u32 {
         let free = self.free();
         if free == 0 {
             return 0;
         }
         // Only a caller whose own trunk has room keeps a channel. Otherwise one long queue would block the other trunks.
-        let due = self.state.calls.queues().due(|scope| {
-            match TenantLimit::awaited_in(self.state, scope) {
-                Some(limit) if limit.tenant == self.tenant => {
-                    self.state.slots.free(scope, &self.state.resources)
-                }
-                _ => Some(0),
-            }
-        });
+        let due =
+            self.state
+                .calls
+                .queues()
+                .due(|scope| match TenantLimit::over(self.state, scope) {
+                    Some(limit) if limit.tenant == self.tenant => {
+                        self.state.slots.free(scope, &self.state.resources)
+                    }
+                    _ => Some(0),
+                });
         let ahead: BTreeSet<Rank> = due
             .into_iter()
             .map(|(_, caller)| caller)
@@ -129,7 +135,7 @@ pub(super) fn turns(state: &State, due: Vec<(&Scope, Rank)>) -> Vec<CallId> {
     let mut turns = Vec::new();
     let mut limited = BTreeMap::new();
     for (scope, rank) in due {
-        match TenantLimit::awaited_in(state, scope) {
+        match TenantLimit::over(state, scope) {
             Some(limit) => {
                 let (_, callers) = limited
                     .entry(limit.tenant)

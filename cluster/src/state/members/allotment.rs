@@ -44,6 +44,13 @@ impl<'a> Allotment<'a> {
         Allotment::new(state, None, |_| true).served
     }
 
+    /// The channels of a tenant that are kept for the callers before a rank, or for all, for which a member is free.
+    pub(in crate::state) fn kept_of(state: &'a State, tenant: &Name, before: Option<Rank>) -> u32 {
+        let competes = |scope: &Scope| state.resources.tenant_of_scope(scope) == Some(tenant);
+        let kept = Allotment::new(state, before, competes).kept_of_tenants;
+        kept.get(tenant).copied().unwrap_or(0)
+    }
+
     /// The slots that a call gets for a group or a member: first the member's own, then its trunk's.
     pub(in crate::state) fn claim(
         state: &'a State,
@@ -132,7 +139,7 @@ impl<'a> Allotment<'a> {
             .find_map(|slot| TenantLimit::over(state, &slot.scope))
         {
             let kept = self.kept_of_tenants.entry(limit.tenant).or_default();
-            if limit.room(Some(rank)) <= *kept {
+            if limit.room_for_members(Some(rank)) <= *kept {
                 return;
             }
             *kept += 1;

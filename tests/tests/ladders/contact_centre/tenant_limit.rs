@@ -62,10 +62,28 @@ fn a_tenants_limit_counts_the_calls_of_all_its_trunks_and_spares_emergency_calls
 
 #[test]
 fn a_queue_waits_for_its_tenants_limit_and_keeps_only_channels_that_it_can_use() {
-    let ladder = two_trunks("limits.concurrent = 1");
+    waits_and_keeps_a_channel(&two_trunks("limits.concurrent = 1"));
+}
+
+#[test]
+fn a_queue_for_a_group_waits_for_its_tenants_limit_too() {
+    let ladder = two_trunks("limits.concurrent = 9");
+    ladder.add(&format!(
+        "group = [{{ name = 'pbxs', tenant = 'centre' }}]
+        member = [{{ name = 'pbx', trunk = 'desk', target = '{AGENT}', groups = ['pbxs'], concurrent = 1 }}]"
+    ));
+    ladder.set(
+        "flow line",
+        "tenant = 'centre'\nsteps = [{ queue = { targets = ['group:pbxs'] } }]",
+    );
+    waits_and_keeps_a_channel(&ladder);
+}
+
+/// The queue's target takes one call.
+fn waits_and_keeps_a_channel(ladder: &Ladder) {
     ladder.set("tenant centre", "concurrent = 2");
-    deliver_to(&ladder, &["flow:line"]);
-    let [carrier, desk] = peers(&ladder);
+    deliver_to(ladder, &["flow:line"]);
+    let [carrier, desk] = peers(ladder);
     let shop = ladder.udp(SHOP);
     let [first, second] = [(); 2].map(|()| {
         let caller = shop.calls(OUTSIDE);
@@ -85,7 +103,7 @@ fn a_queue_waits_for_its_tenants_limit_and_keeps_only_channels_that_it_can_use()
     ladder.wait(seconds(4));
     desk.is_called().responds(200).receives("ACK");
 
-    // The other callers wait for their own trunk now.
+    // The other callers wait for their target now.
     second.0.hangs_up_on(second.1);
     carrier.answers(shop.calls(OUTSIDE));
 }
