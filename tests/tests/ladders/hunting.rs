@@ -41,6 +41,22 @@ fn call(carrier: Peer<'_>) -> Leg<'_> {
 }
 
 #[test]
+fn the_doctor_expects_no_audio_from_an_agent_that_only_rang() {
+    let ladder = cluster(&format!("queue = {{ {AGENTS} }}"));
+    let [first, _] = agents(&ladder);
+    let caller = call(ladder.udp("198.51.100.1"));
+    first.is_called().responds(180);
+    caller.sends_audio(vec![vec![0xff; 160]; 20]);
+    caller.sends("BYE").receives(200);
+    ladder.wait(Duration::from_secs(40));
+    let diagnosis = ladder.api().get("/v1/doctor/desk").to_string();
+    assert!(
+        diagnosis.contains("RTP packets came from the caller"),
+        "{diagnosis}"
+    );
+}
+
+#[test]
 fn the_second_agent_is_called_whatever_the_first_responds() {
     for step in ["queue", "connect"] {
         let ladder = cluster(&format!("{step} = {{ {AGENTS} }}"));

@@ -6,6 +6,7 @@ use serde_json::Value;
 use trunk::Trunk;
 
 use super::{Finding, Outcome, audio};
+use crate::steps::CallOutcome;
 use crate::view::{self, TenantView};
 
 /// Checks the trunk's latest CDRs: whether calls arrived, and from which sides audio was received.
@@ -76,7 +77,7 @@ pub(super) fn findings(
         ));
     }
     if let Some(record) = answered {
-        let finding = check_audio(record, &describe_call(record));
+        let finding = check_audio(record, &describe_call(record), ended_in_flow(node, record));
         // Audio that arrived, but damaged, has a finding of its own.
         if finding.result != Outcome::Ok || record["bad_audio"].is_null() {
             findings.push(finding);
@@ -110,7 +111,7 @@ fn flows(record: &Value) -> impl Iterator<Item = &str> {
     targets_tried(record).filter_map(|target| target.strip_prefix("flow:"))
 }
 
-fn targets_tried(record: &Value) -> impl DoubleEndedIterator<Item = &str> {
+fn targets_tried(record: &Value) -> impl Iterator<Item = &str> {
     record["attempts"]
         .as_array()
         .into_iter()
@@ -118,11 +119,29 @@ fn targets_tried(record: &Value) -> impl DoubleEndedIterator<Item = &str> {
         .filter_map(|attempt| attempt["target"].as_str())
 }
 
+/// Whether an answered call had no callee at its end. It reads the whole CDR, since a tenant's view lacks the flows of
+/// other tenants.
+fn ended_in_flow(node: &NodeHandle, shown: &Value) -> bool {
+    let filter = CdrFilter {
+        after: shown["seq"].as_u64().map(|seq| seq.saturating_sub(1)),
+        limit: Some(1),
+        ..CdrFilter::default()
+    };
+    let whole = view::latest_records(node, filter, None);
+    let outcome = whole.first().unwrap_or(shown)["outcome"].as_str();
+    matches!(
+        outcome.and_then(CallOutcome::parse),
+        Some(
+            CallOutcome::Flow
+                | CallOutcome::Abandoned
+                | CallOutcome::Cancelled
+                | CallOutcome::Unanswered
+        )
+    )
+}
+
 /// Whether the relay received RTP from both sides of an answered call.
-fn check_audio(record: &Value, call: &str) -> Finding {
-    let ended_in_flow = targets_tried(record)
-        .next_back()
-        .is_some_and(|target| target.starts_with("flow:"));
+fn check_audio(record: &Value, call: &str, ended_in_flow: bool) -> Finding {
     let has_event = |side: &str| {
         record["events"].as_array().is_some_and(|events| {
             events
