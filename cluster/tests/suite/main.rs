@@ -14,6 +14,7 @@ mod connections;
 mod crash;
 mod frozen;
 mod golden;
+mod groups;
 mod handover;
 mod health;
 mod homes;

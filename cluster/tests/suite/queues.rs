@@ -17,7 +17,7 @@ use crate::support::{Bench, admit, confirm, end, gateway, name, slot, target, tr
 /// 2027-01-15T00:00:00Z.
 const MIDNIGHT: i64 = 1_799_971_200_000;
 
-fn newest_version() -> Bench {
+pub fn newest_version() -> Bench {
     let mut bench = Bench::new();
     bench.supports = APPLY_VERSION;
     bench.boot(2);

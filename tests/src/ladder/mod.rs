@@ -480,6 +480,17 @@ impl Ladder {
         paid.expect("a majority").expect("a valid payment");
     }
 
+    /// Logs a member in or out, or pauses it.
+    pub fn set_presence(&self, member: &str, presence: cluster::Presence) {
+        let member = trunk::Name::new(member).expect("a name");
+        let node = self.most_current_node();
+        let set = self.runtime.block_on(
+            node.cluster()
+                .set_presence(cluster::SetPresence { member, presence }),
+        );
+        set.expect("a majority").expect("a known member");
+    }
+
     /// A tenant's balance and what is reserved of it.
     pub fn balance(&self, tenant: &str) -> (String, String) {
         let tenant = trunk::Name::new(tenant).expect("a name");

@@ -18,6 +18,7 @@ mod emergency_callbacks;
 mod emergency_codecs;
 mod forgotten_calls;
 mod going_live;
+mod groups;
 mod hunting;
 mod instructions;
 mod kernel_relay;

@@ -13,6 +13,7 @@ mod contact_centre;
 mod customers;
 mod delivery;
 mod forwarding;
+mod groups;
 mod header_rules;
 mod limits;
 mod media;
@@ -128,10 +129,11 @@ impl Table {
 }
 
 /// The tables of each file in this folder.
-const ALL: [fn() -> Vec<Table>; 16] = [
+const ALL: [fn() -> Vec<Table>; 17] = [
     access::tables,
     contact_centre::tables,
     customers::tables,
+    groups::tables,
     billing::tables,
     numbers::tables,
     outbound::tables,
