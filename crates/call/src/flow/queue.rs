@@ -99,7 +99,7 @@ impl Runner<'_> {
             let has_called_group = round.iter().any(|target| target.group().is_some());
             let pause = if has_only_agents(round, self.cx.resources()) {
                 // An agent that has missed the call rests instead, so the next free one need not wait for this caller.
-                shortest
+                Duration::ZERO
             } else if self.app.was_limited && !has_called_group {
                 LIMITED
             } else {
