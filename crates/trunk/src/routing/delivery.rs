@@ -21,6 +21,8 @@ use crate::value::party::{Party, Scope, Side, Slot, Transport};
 
 /// The longest chain of numbers that lead to other numbers.
 const HOPS_MAX: usize = 8;
+/// The most numbers and trunks that one call expands. Numbers that all name each other have a factorial count of paths.
+const STEPS_MAX: usize = 1_000;
 /// The maximum number of targets of one call.
 const TARGETS_MAX: usize = 64;
 
@@ -35,6 +37,8 @@ pub(crate) struct Expansion<'a> {
     targets: Order,
     /// The trunks and numbers being expanded; a repeated one is a loop.
     path: Vec<Step>,
+    /// The number of steps that were ever pushed onto `path`.
+    steps: usize,
     has_loop: bool,
     /// Whether flow targets are skipped, because a flow has just handed the call back.
     skips_flows: bool,
@@ -84,6 +88,7 @@ impl<'a> Expansion<'a> {
             routing,
             targets: Order::default(),
             path: Vec::new(),
+            steps: 0,
             has_loop: false,
             skips_flows: false,
             forwards: Vec::new(),
@@ -514,13 +519,14 @@ impl<'a> Expansion<'a> {
         self.targets.push(target, is_down);
     }
 
-    /// Pushes a step onto the path. Returns false if it closes a loop, or the path is too long.
+    /// Pushes a step onto the path. Returns false if it closes a loop, or there are too many steps.
     fn enter(&mut self, step: Step) -> bool {
-        if self.path.len() >= HOPS_MAX || self.path.contains(&step) {
+        if self.path.len() >= HOPS_MAX || self.steps >= STEPS_MAX || self.path.contains(&step) {
             self.has_loop = true;
             return false;
         }
         self.path.push(step);
+        self.steps += 1;
         true
     }
 }
@@ -763,5 +769,29 @@ mod tests {
             uris(&call.connected(&resources(), &to)),
             ["sip:agent@127.0.0.3", "sip:+4930555@192.0.2.1"]
         );
+    }
+
+    #[test]
+    fn numbers_that_all_name_each_other_are_expanded_in_bounded_work() {
+        let mut resources = resources();
+        let all: Vec<String> = (0..8).map(|last| format!("+3120222000{last}")).collect();
+        for e164 in &all {
+            let mut number = number(e164, "desk");
+            number.delivery = all
+                .iter()
+                .map(|other| spec(&format!("number:{other}")))
+                .collect();
+            resources.put(Resource::Number(number)).unwrap();
+        }
+        let first = resources.number(&all[0]).unwrap();
+        let mut expansion = Expansion::of(&resources, None, routing());
+        expansion.add_number(
+            first,
+            &first.e164,
+            resources.trunk_of(first).unwrap(),
+            false,
+        );
+        // There are 13,700 paths without a loop.
+        assert_eq!(expansion.steps, 1_000);
     }
 }
