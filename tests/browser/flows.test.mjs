@@ -162,6 +162,26 @@ async function changeMenuAndClose(customer) {
   await expectCall(carrier, "0612340001");
 }
 
+async function meetWarnings(staff, customer) {
+  await customer.menu("Flows");
+  await customer.click("Delete");
+  await customer.sees("flow reception: steps[1].play: there is no prompt");
+  await examine(customer, "deleting a prompt");
+  await customer.click("Cancel");
+
+  await customer.menu("Numbers");
+  await customer.click(NUMBER);
+  await set(group(customer, "Deliver calls to"), { When: "Outside opening" });
+  await customer.apply("reach nobody while schedule opening is open");
+
+  await staff.menu("Why would it fail?");
+  await staff.fill({ "Or from carrier": "carrier", "Dialled number": NUMBER, Time: `${new Date().getFullYear() + 2}-06-01T10:00` });
+  await staff.click("Check");
+  await staff.sees("It would be rejected with 480");
+  await staff.sees("add a target for those times");
+  await examine(staff, "a carrier's call");
+}
+
 test("a menu with opening hours is built and called, and its customer forwards its number and switches back", async () => {
   await cluster.start(1);
   await cluster.apply(RESOURCES);
@@ -178,5 +198,6 @@ test("a menu with opening hours is built and called, and its customer forwards i
   await forwardAndSwitchBack(customer);
   await uploadMp3(customer);
   await changeMenuAndClose(customer);
+  await meetWarnings(staff, customer);
   assert.deepEqual([...staff.errors, ...customer.errors], []);
 });

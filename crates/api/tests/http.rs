@@ -2,6 +2,8 @@
 
 #[path = "http/access.rs"]
 mod access;
+#[path = "http/dead_ends.rs"]
+mod dead_ends;
 #[path = "http/errors.rs"]
 mod errors;
 #[path = "http/flows.rs"]
@@ -761,7 +763,8 @@ fn answered(seq: u64, trunk: &str, events: &str, packets_b: u64) -> String {
         "{{\"seq\":{seq},\"id\":\"{seq:016x}\",\"call_id_a\":\"a{seq}\",\"trunk\":\"{trunk}\",\"from\":\"+1\",\"to\":\"+2\",\"started_at\":\
              \"2026-11-21T05:00:00.000Z\",\"answered_at\":\"2026-11-21T05:00:01.000Z\",\"ended_at\":\
              \"2026-11-21T05:00:09.000Z\",\"sip_status\":200,\"events\":[{events}],\"packets_a\":150,\
-             \"packets_b\":{packets_b},\"attempts\":[{{\"target\":\"flow:menu\"}},{{\"target\":\"sip:pbx\"}}]}}\n"
+             \"packets_b\":{packets_b},\"attempts\":[{{\"target\":\"flow:menu\"}},{{\"target\":\"sip:pbx\",\
+             \"status\":200,\"ended_at\":\"2026-11-21T05:00:03.000Z\"}}]}}\n"
     )
 }
 

@@ -20,6 +20,7 @@
 
 mod billing;
 mod change;
+pub mod dead_ends;
 pub mod declare;
 mod dns;
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::access::Client;
 use crate::commit::{await_commit, fenced};
 use crate::http::JsonBody;
 use crate::problem::Problem;
+use crate::resources::dead_ends;
 use crate::view::VisibleCalls;
 
 /// A member's new presence. Its calls in progress continue.
@@ -64,7 +65,12 @@ pub(super) async fn set(
     }
     let what = format!("set {}", presence.word());
     client.audit(&node, &what, "member", &name, tenant).await;
-    read(&node, &client, &name).map(Json)
+    let mut state = read(&node, &client, &name)?;
+    if presence != Presence::Ready {
+        let warnings = dead_ends::of_absence(&node, &client, &member.name).await;
+        state.warnings = (!warnings.is_empty()).then_some(warnings);
+    }
+    Ok(Json(state))
 }
 
 fn read(node: &NodeHandle, client: &Client, name: &str) -> Result<MemberState, Problem> {

@@ -46,6 +46,9 @@ pub struct MemberState {
     pub call: Option<String>,
     /// The caller's number in that call
     pub from: Option<String>,
+    /// Of a pause or log-out: the calls that now reach nobody
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warnings: Option<Vec<String>>,
 }
 
 /// A page of members, by name.
@@ -96,6 +99,7 @@ impl MemberState {
                 .and_then(|until| until.0.checked_sub(now.0)),
             call: call.map(|call| call.id().to_string()),
             from: call.map(|call| live::numbers(call, visible.view.as_ref())[0].to_owned()),
+            warnings: None,
         }
     }
 }

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
 use super::checks::{Stored, check_allowed, check_targets};
-use super::{flows, parse_kind, precedence};
+use super::{dead_ends, flows, parse_kind, precedence};
 use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
@@ -50,7 +50,7 @@ pub(crate) struct Application {
     /// With `dry_run`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) differences: Option<Vec<KeyChange>>,
-    /// Of a deletion: what still refers to the resource
+    /// Of a deletion: what still refers to the resource, and the calls that it cuts off
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) warnings: Option<Vec<String>>,
 }
@@ -237,11 +237,8 @@ pub(crate) async fn put_all(
         report.warnings.extend(mixed_currencies);
         report.warnings.extend(reused_names);
         report.warnings.extend(handover_warnings);
-        let overruled = precedence::of_set(node, client, &set.resources, dry_run).await;
-        report.warnings.extend(overruled);
-        report
-            .warnings
-            .extend(flows::missing_prompts(node, &set.resources).await);
+        let effects = effect_warnings(node, client, resources, &set.resources, dry_run).await;
+        report.warnings.extend(effects);
         report.warnings.extend(set.kept_key_warnings(version));
         report
             .warnings
@@ -252,6 +249,29 @@ pub(crate) async fn put_all(
         return Ok(Json(report));
     }
     Err(busy())
+}
+
+/// The warnings about what a set does to calls. Unless this is a dry run, the cluster has the set already.
+async fn effect_warnings(
+    node: &NodeHandle,
+    client: &Client,
+    before: Arc<Resources>,
+    set: &[Resource],
+    dry_run: bool,
+) -> Vec<String> {
+    let after = if dry_run {
+        let mut after = Resources::clone(&before);
+        let set = set.to_vec();
+        match blocking::run(move || after.apply(set).map(|_| after)).await {
+            Ok(Ok(after)) => Arc::new(after),
+            _ => return Vec::new(),
+        }
+    } else {
+        node.cluster().read(|state| state.resources().clone())
+    };
+    let mut warnings = precedence::of_set(after.clone(), client, set).await;
+    warnings.extend(dead_ends::of_change(node, client, before, after, set).await);
+    warnings
 }
 
 /// The tenants from which a set takes a resource.

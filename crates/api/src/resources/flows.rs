@@ -212,47 +212,6 @@ pub(crate) fn check_unnamed(
     )))
 }
 
-/// A warning for each prompt that a flow of the set can't play.
-pub(crate) async fn missing_prompts(node: &NodeHandle, set: &[Resource]) -> Vec<String> {
-    let uploaded = node.cluster().read(|state| state.prompts().clone());
-    let mut any_tenants = None;
-    let mut wanted = Vec::new();
-    for resource in set {
-        let Resource::Flow(flow) = resource else {
-            continue;
-        };
-        for (field, name) in flow.outline().prompts {
-            let is_uploaded = match &flow.tenant {
-                Some(tenant) => uploaded.played(Some(tenant.as_str()), &name).is_some(),
-                // It plays the prompts of whichever tenant is called.
-                None => any_tenants
-                    .get_or_insert_with(|| {
-                        uploaded
-                            .iter()
-                            .map(|(key, _)| key.name.as_str())
-                            .collect::<BTreeSet<_>>()
-                    })
-                    .contains(name.as_str()),
-            };
-            if !is_uploaded {
-                wanted.push((format!("flow {}: {field}", flow.name), name));
-            }
-        }
-    }
-    let missing = without_file(node, wanted)
-        .await
-        .into_iter()
-        .take(LISTED_MAX);
-    missing
-        .map(|(location, name)| {
-            format!(
-                "{location}: {}, or callers will not hear it",
-                no_prompt(&name)
-            )
-        })
-        .collect()
-}
-
 /// Refuses a prompt that can't be played for a tenant.
 pub(crate) async fn check_prompt(
     node: &NodeHandle,
@@ -267,32 +226,29 @@ pub(crate) async fn check_prompt(
             .is_some()
     });
     if is_uploaded
-        || without_file(node, vec![((), name.to_owned())])
+        || without_file(node, BTreeSet::from([name.to_owned()]))
             .await
             .is_empty()
     {
         return Ok(());
     }
-    Err(Problem::field(field, no_prompt(name)))
-}
-
-fn no_prompt(name: &str) -> String {
-    format!("there is no prompt `{}`: upload it", trunk::clipped(name))
+    let detail = format!("there is no prompt `{}`: upload it", trunk::clipped(name));
+    Err(Problem::field(field, detail))
 }
 
 /// Those of some prompts that have no file on this node. None is reported if the folder can't be asked.
-async fn without_file<T: Send + 'static>(
+pub(super) async fn without_file(
     node: &NodeHandle,
-    mut prompts: Vec<(T, String)>,
-) -> Vec<(T, String)> {
+    mut prompts: BTreeSet<String>,
+) -> BTreeSet<String> {
     let Some(folder) = node.config().prompts.clone() else {
-        return Vec::new();
+        return BTreeSet::new();
     };
     if prompts.is_empty() {
         return prompts;
     }
     let check = blocking::run(move || {
-        prompts.retain(|(_, name)| !folder.join(name).is_file());
+        prompts.retain(|name| !folder.join(name).is_file());
         prompts
     });
     tokio::time::timeout(FOLDER_TIMEOUT, check)

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod blocklists;
 pub(crate) mod body;
 mod checks;
+pub(crate) mod dead_ends;
 mod describe;
 mod flow_use;
 pub(crate) mod flows;
@@ -18,6 +19,8 @@ pub(crate) mod routes;
 pub(crate) mod sinks;
 pub(crate) mod suspension;
 
+use std::sync::Arc;
+
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, header};
@@ -25,7 +28,7 @@ use axum::response::{IntoResponse, Json, Response};
 use cluster::Refused;
 use node::NodeHandle;
 use serde::Deserialize;
-use trunk::{DeleteError, Kind, Resource};
+use trunk::{DeleteError, Kind, Resource, Resources};
 use utoipa::ToSchema;
 
 use crate::access::{self, Client};
@@ -111,7 +114,7 @@ pub(crate) async fn delete(
         let resources = node.cluster().read(|state| state.resources().clone());
         let old = resources.get(kind, &name);
         condition.check(old.as_ref(), kind, &name)?;
-        let mut warnings = flows::check_unnamed(kind, &name, &resources)?;
+        let warnings = flows::check_unnamed(kind, &name, &resources)?;
         let tenant = old
             .as_ref()
             .and_then(|old| access::owner(old, &resources))
@@ -130,25 +133,65 @@ pub(crate) async fn delete(
             Err(other) => return Err(Problem::conflict(other.to_string())),
             Ok(outcome) => outcome,
         };
-        outcome.map_err(|error| match error {
-            DeleteError::Unknown { .. } => Problem::not_found(error.to_string()),
-            _ => deletion_conflict(&error),
-        })?;
+        outcome.map_err(|error| deletion_refusal(&error))?;
         client
             .audit(&node, "deleted", &kind.to_string(), &name, tenant.as_ref())
             .await;
-        if let Some(Resource::Number(number)) = &old {
-            warnings.extend(config::stale_caller_ids(number, &resources));
-        }
-        return Ok(Json(Application {
-            kind: trunk::Word::word(kind),
-            name,
-            change: "deleted",
-            differences: None,
-            warnings: (!warnings.is_empty()).then_some(warnings),
-        }));
+        return Ok(Json(
+            deletion(&node, &client, resources, kind, name, warnings).await,
+        ));
     }
     Err(busy())
+}
+
+/// GET /v1/deletions/{kind}/{name}. It is no `dry_run` of DELETE, because release 0.4 would ignore that and delete.
+pub(crate) async fn preview_deletion(
+    State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
+    Path((kind, name)): Path<(String, String)>,
+) -> Result<Json<Application>, Problem> {
+    let kind = parse_kind(&kind)?;
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let warnings = flows::check_unnamed(kind, &name, &resources)?;
+    Resources::clone(&resources)
+        .delete(kind, &name)
+        .map_err(|error| deletion_refusal(&error))?;
+    Ok(Json(
+        deletion(&node, &client, resources, kind, name, warnings).await,
+    ))
+}
+
+/// The result of deleting a resource from `before`, with further warnings.
+async fn deletion(
+    node: &NodeHandle,
+    client: &Client,
+    before: Arc<Resources>,
+    kind: Kind,
+    name: String,
+    mut warnings: Vec<String>,
+) -> Application {
+    if let Some(Resource::Number(number)) = before.get(kind, &name) {
+        warnings.extend(config::stale_caller_ids(&number, &before));
+    }
+    let mut after = Resources::clone(&before);
+    // It fails if this node lagged behind the one that committed the deletion.
+    if after.delete(kind, &name).is_ok() {
+        warnings.extend(dead_ends::of_change(node, client, before, Arc::new(after), &[]).await);
+    }
+    Application {
+        kind: trunk::Word::word(kind),
+        name,
+        change: "deleted",
+        differences: None,
+        warnings: (!warnings.is_empty()).then_some(warnings),
+    }
+}
+
+fn deletion_refusal(error: &DeleteError) -> Problem {
+    match error {
+        DeleteError::Unknown { .. } => Problem::not_found(error.to_string()),
+        _ => deletion_conflict(error),
+    }
 }
 
 /// 409: a resource can't be deleted. The next step is added here, because the error is part of the stored format.

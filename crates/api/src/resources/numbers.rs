@@ -46,7 +46,7 @@ pub(crate) struct DeleteQuery {
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct DeletedNumbers {
     deleted: Vec<String>,
-    /// Trunks that still present one of the numbers
+    /// Trunks that still present one of the numbers, and the calls that are cut off
     warnings: Vec<String>,
 }
 
@@ -91,6 +91,16 @@ pub(crate) async fn delete(
                 .collect();
             client.audit_all(&node, "deleted", &audited).await;
         }
+        let after = if query.dry_run {
+            let names: Vec<_> = numbers.iter().map(|number| number.e164.clone()).collect();
+            let mut after = Resources::clone(&resources);
+            let outcome = permit.run(move |_| after.delete_numbers(&names).map(|()| after));
+            outcome.await?.map_or_else(|_| resources.clone(), Arc::new)
+        } else {
+            node.cluster().read(|state| state.resources().clone())
+        };
+        let cut_off =
+            super::dead_ends::of_change(&node, &client, resources.clone(), after, &[]).await;
         return Ok(Json(DeletedNumbers {
             deleted: numbers
                 .iter()
@@ -99,6 +109,7 @@ pub(crate) async fn delete(
             warnings: numbers
                 .iter()
                 .flat_map(|number| config::stale_caller_ids(number, &resources))
+                .chain(cut_off)
                 .collect(),
         }));
     }

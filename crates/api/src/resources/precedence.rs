@@ -2,22 +2,28 @@
 //! dialled form a more specific one. They depend on several resources, so they are found in the cluster's.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
-use node::NodeHandle;
 use trunk::{DialPlan, Kind, Name, PrefixOverlap, Resource, Resources, TargetSpec, Trunk};
 
 use super::LISTED_MAX;
 use crate::access::Client;
 use crate::http::blocking;
 
-/// A setting that overrules another.
+/// A likely mistake in the resources.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Warning {
     /// The name of the check in `banyan doctor`.
     pub(crate) check: &'static str,
     pub(crate) found: String,
     pub(crate) advice: String,
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.found, self.advice)
+    }
 }
 
 /// The warnings about one trunk that a client may see.
@@ -31,29 +37,17 @@ pub(crate) fn of_trunk(all: &Resources, trunk: &Trunk, client: &Client) -> BTree
     warnings
 }
 
-/// The warnings about the trunks that a set affects. Unless this is a dry run, the cluster has the set already.
-pub(super) async fn of_set(
-    node: &NodeHandle,
-    client: &Client,
-    set: &[Resource],
-    dry_run: bool,
-) -> Vec<String> {
-    let mut all = node.cluster().read(|state| state.resources().clone());
+/// The warnings about the trunks that a set affects. `all` has the set already.
+pub(super) async fn of_set(all: Arc<Resources>, client: &Client, set: &[Resource]) -> Vec<String> {
     let affected = Affected::by(set);
-    let pending = dry_run.then(|| set.to_vec());
     let client = client.clone();
-    let find = move || {
-        if let Some(set) = pending {
-            Arc::make_mut(&mut all).apply(set).ok()?;
-        }
-        Some(affected.warnings(&all, &client))
-    };
+    let find = move || affected.warnings(&all, &client);
     // A failure here must not hide that the change is committed.
-    let warnings = blocking::run(find).await.ok().flatten().unwrap_or_default();
+    let warnings = blocking::run(find).await.unwrap_or_default();
     warnings
-        .into_iter()
+        .iter()
         .take(LISTED_MAX)
-        .map(|warning| format!("{}: {}", warning.found, warning.advice))
+        .map(ToString::to_string)
         .collect()
 }
 

@@ -27,6 +27,17 @@ pub(crate) struct PromptQuery {
     tenant: Option<String>,
 }
 
+/// Query parameters of a prompt's deletion.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PromptDeleteQuery {
+    /// The tenant whose prompt it is; left out: that of the token, if it has one
+    tenant: Option<String>,
+    /// Report the warnings, and delete nothing
+    #[serde(default)]
+    dry_run: bool,
+}
+
 /// A prompt, without its audio.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct PromptRow {
@@ -36,6 +47,9 @@ pub(crate) struct PromptRow {
     tenant: Option<String>,
     duration_ms: usize,
     uploaded_at: String,
+    /// Of a deletion: the steps that still play it
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
 /// Prompts, by tenant and name.
@@ -155,10 +169,18 @@ pub(crate) async fn delete(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
-    Query(query): Query<PromptQuery>,
+    Query(PromptDeleteQuery { tenant, dry_run }): Query<PromptDeleteQuery>,
 ) -> Result<Json<PromptRow>, Problem> {
-    let key = query.key(&client, name)?;
+    let key = PromptQuery { tenant }.key(&client, name)?;
     let prompt = find(&node, &key)?;
+    let warnings = super::dead_ends::of_deleted_prompt(&node, &client, &key).await;
+    let deleted = PromptRow {
+        warnings: (!warnings.is_empty()).then_some(warnings),
+        ..row(&key, prompt.samples(), prompt.uploaded_at())
+    };
+    if dry_run {
+        return Ok(Json(deleted));
+    }
     let cluster = client.cluster_for(&node, &key.tenant);
     if !await_commit(cluster.delete_prompt(key.clone()))
         .await?
@@ -169,7 +191,7 @@ pub(crate) async fn delete(
     client
         .audit(&node, "deleted", "prompt", &key.name, key.tenant.as_ref())
         .await;
-    Ok(Json(row(&key, prompt.samples(), prompt.uploaded_at())))
+    Ok(Json(deleted))
 }
 
 impl PromptQuery {
@@ -226,6 +248,7 @@ fn row(key: &PromptKey, samples: usize, uploaded_at: WallTime) -> PromptRow {
         tenant: key.tenant.as_ref().map(ToString::to_string),
         duration_ms: samples / 8,
         uploaded_at: uploaded_at.to_rfc3339(),
+        warnings: None,
     }
 }
 

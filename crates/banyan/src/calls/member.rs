@@ -110,6 +110,9 @@ fn set(client: &Client, member: &OneMember, presence: Presence) -> Result {
             state.target, state.trunk
         );
     }
+    for warning in state.warnings.iter().flatten() {
+        eprintln!("warning: {warning}");
+    }
     member.report.print(&text, &json!(state));
     Ok(())
 }

@@ -5,8 +5,25 @@ use serde_json::json;
 use crate::client::{Client, escape};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
-use crate::resources::kinds::kind_of;
+use crate::resources::kinds::{Kind, kind_of};
 use crate::resources::numbers;
+
+/// `banyan delete --dry-run` of one resource.
+pub fn preview(client: &Client, kind: &Kind, name: &str, report: Report) -> Result {
+    if !kind.is_resource {
+        return Err(Failure::Usage(format!(
+            "--dry-run is not for {}",
+            kind.name
+        )));
+    }
+    let response = client.get(&format!("/v1/deletions/{}/{}", kind.name, escape(name)))?;
+    numbers::warn(&response);
+    report.print(
+        &format!("{} {name} would be deleted", kind.singular),
+        &response,
+    );
+    Ok(())
+}
 
 /// `banyan delete`.
 pub fn delete(

@@ -28,7 +28,7 @@ pub struct ManyNumbers {
     /// All numbers without a trunk
     #[arg(long)]
     unassigned: bool,
-    /// Print the numbers that would be deleted, and delete nothing
+    /// Print what would be deleted, with its warnings, and delete nothing
     #[arg(long)]
     dry_run: bool,
 }
@@ -36,24 +36,19 @@ pub struct ManyNumbers {
 impl ManyNumbers {
     /// Whether any of them is given.
     pub fn is_given(&self) -> bool {
-        let ManyNumbers {
-            more,
-            trunk,
-            tenant,
-            prefix,
-            unassigned,
-            dry_run,
-        } = self;
-        !more.is_empty()
-            || trunk.is_some()
-            || tenant.is_some()
-            || prefix.is_some()
-            || *unassigned
-            || *dry_run
+        self.selects_several() || self.dry_run
+    }
+
+    fn selects_several(&self) -> bool {
+        !self.more.is_empty()
+            || self.trunk.is_some()
+            || self.tenant.is_some()
+            || self.prefix.is_some()
+            || self.unassigned
     }
 }
 
-/// `banyan delete numbers`.
+/// `banyan delete numbers`, and `banyan delete --dry-run`.
 pub fn delete(
     client: &Client,
     kind: &str,
@@ -61,7 +56,14 @@ pub fn delete(
     args: &ManyNumbers,
     report: Report,
 ) -> Result {
-    if kind_of(kind)?.name != "numbers" || !args.is_given() {
+    let known = kind_of(kind)?;
+    if let Some(name) = &first
+        && known.name != "numbers"
+        && !args.selects_several()
+    {
+        return super::delete::preview(client, known, name, report);
+    }
+    if known.name != "numbers" || !args.is_given() {
         return Err(Failure::Usage(format!(
             "name one {kind}; only numbers are deleted several at once, by name or by --trunk, --tenant, --prefix or --unassigned"
         )));

@@ -46,6 +46,9 @@ pub enum PromptCommand {
     Delete {
         /// Its name
         name: String,
+        /// Print the flows that play it, and delete nothing
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         options: PromptOptions,
     },
@@ -90,12 +93,20 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             fs::write(file, client.download(&path(Some(name), tenant.as_deref()))?)
                 .map_err(|error| Failure::cannot_write(file, &error))
         }
-        PromptCommand::Delete { name, options } => output::item(
-            "prompts",
-            &client.delete(&path(Some(name), options.tenant.as_deref()))?,
-            options.output,
-            COLUMNS,
-        ),
+        PromptCommand::Delete {
+            name,
+            dry_run,
+            options,
+        } => {
+            let mut path = path(Some(name), options.tenant.as_deref());
+            if *dry_run {
+                path.push(if options.tenant.is_some() { '&' } else { '?' });
+                path.push_str("dry_run=true");
+            }
+            let deleted = client.delete(&path)?;
+            super::numbers::warn(&deleted);
+            output::item("prompts", &deleted, options.output, COLUMNS)
+        }
     }
 }
 

@@ -19,7 +19,8 @@ use utoipa::ToSchema;
 use crate::access::Client;
 use crate::http::blocking;
 use crate::problem::Problem;
-use crate::resources::precedence;
+use crate::resources::dead_ends;
+use crate::resources::precedence::{self, Warning};
 use crate::trunks::pbx::Addresses;
 use crate::view::TenantView;
 
@@ -76,6 +77,11 @@ impl Finding {
         }
     }
 
+    /// What is warned of may be meant, so it does not fail.
+    fn todo(warning: Warning) -> Finding {
+        Finding::new(warning.check, Outcome::Todo, warning.found, warning.advice)
+    }
+
     fn row(self) -> FindingRow {
         let result = match self.result {
             Outcome::Ok => "ok",
@@ -124,6 +130,8 @@ pub(crate) async fn examine(
             ),
         );
     }
+    let cut_off = dead_ends::present(&node, &client, Some(trunk.name.clone())).await;
+    findings.extend(cut_off.into_iter().map(Finding::todo));
     findings.extend(probes::source_names(&node, &trunk).await);
     findings.extend(accounts(&node, &trunk, &ours));
     let view = TenantView::of(&node, &client);
@@ -139,14 +147,8 @@ pub(crate) async fn examine(
     if let Some((found, advice)) = config::emergency_problem(&resources, &trunk) {
         findings.push(Finding::new("emergency", Outcome::Todo, found, advice));
     }
-    for warning in precedence::of_trunk(&resources, &trunk, &client) {
-        findings.push(Finding::new(
-            warning.check,
-            Outcome::Todo,
-            warning.found,
-            warning.advice,
-        ));
-    }
+    let overruled = precedence::of_trunk(&resources, &trunk, &client);
+    findings.extend(overruled.into_iter().map(Finding::todo));
     findings.extend(majority::findings(&node, &trunk));
     let own = resources
         .numbers_of(&trunk.name)

@@ -147,6 +147,7 @@ function confirmed({ results, warnings }, old, value, paths, labels) {
     !!old && ["Now", (it) => it.old && el("del", {}, inWords(it.key, it.old, old)), "text"],
     ["New", (it) => it.new && el("ins", {}, inWords(it.key, it.new, value)), "text"],
   ]);
-  const notes = warnings.map((it) => notice("note", prose(located(it, paths).text)));
+  // A warning may be about another resource, so it keeps its place unless that is a line of the request.
+  const notes = warnings.map((it) => notice("note", prose(it.startsWith("body.json") ? located(it, paths).text : it)));
   return ask({ title: created ? "Create this?" : "Apply these changes?", text: [notes, list, pictures], verb: "Apply", submit: async () => true });
 }

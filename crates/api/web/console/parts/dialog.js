@@ -1,7 +1,7 @@
 // A modal dialog with a few inputs. It stays open, with what was typed, until its request succeeds.
 
 import { ApiError } from "../lib/api.js";
-import { button, el, fill, newId, redraw, toast } from "../lib/dom.js";
+import { button, el, fill, newId, notice, prose, redraw, toast } from "../lib/dom.js";
 import { input } from "./input.js";
 import { failure } from "./section.js";
 
@@ -62,14 +62,31 @@ export function ask({ title, text, inputs = [], verb, isDangerous, mayCancel = t
 }
 
 /**
+ * The warnings of a dry run, once they arrive. If it fails, the request itself will say why.
+ * @param {Promise<{warnings?: string[]}>} dryRun
+ */
+export function expectedWarnings(dryRun) {
+  const node = el("div", { class: "stack", "aria-live": "polite" }, el("p", { class: "quiet" }, "Checking which calls need it…"));
+  dryRun.then(({ warnings }) => (warnings?.length ? fill(node, warnings.map((text) => notice("note", prose(text)))) : node.remove()), () => node.remove());
+  return node;
+}
+
+/**
+ * Reports that a change is made, with the warnings of its response.
+ * @type {(done: string, response: any) => void}
+ */
+export const reportDone = (done, response) => toast([done, ...(response?.warnings ?? []).map((/** @type {string} */ text) => `Warning: ${text.replace(/^\S+ warning: |`/g, "")}.`)].join(" "));
+
+/**
  * A button that asks, sends, and then draws the view again.
  * @type {(label: string, question: () => Omit<Question<unknown>, "verb"> & {verb?: string, done: string}, look?: string) => HTMLElement}
  */
 export function action(label, question, look) {
   const act = async () => {
     const { done, ...rest } = question();
-    if ((await ask({ verb: label, ...rest })) === null) return;
-    toast(done);
+    const response = await ask({ verb: label, ...rest });
+    if (response === null) return;
+    reportDone(done, response);
     redraw();
   };
   return button(label, act, look);

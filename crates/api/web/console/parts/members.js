@@ -3,6 +3,7 @@
 import { get, may, providerMay, send } from "../lib/api.js";
 import { badge, button, el, link, path, queryString, toast } from "../lib/dom.js";
 import { duration, figure } from "../lib/format.js";
+import { reportDone } from "./dialog.js";
 import { PAGE_ROWS } from "./list.js";
 import { addButton, named } from "./resources.js";
 import { empty, reloadSection, section } from "./section.js";
@@ -101,9 +102,9 @@ function presenceButtons(member) {
 function presenceButton(member, label, presence) {
   async function change() {
     /** @type {Api.Member} */
-    const { calls } = await send("POST", path`presence/${member.name}`, { body: { presence } });
-    const more = calls > 0 && presence !== "ready" ? " Calls in progress continue." : "";
-    toast(`${labelOf(member)} is ${presence.replace("-", " ")}.${more}`);
+    const state = await send("POST", path`presence/${member.name}`, { body: { presence } });
+    const more = state.calls > 0 && presence !== "ready" ? " Calls in progress continue." : "";
+    reportDone(`${labelOf(member)} is ${presence.replace("-", " ")}.${more}`, state);
     reloadSection(self);
   }
   const self = button(label, () => change().catch((error) => toast(error.message)));

@@ -1,8 +1,8 @@
 // Lists of resources, and the buttons that each kind shares.
 
 import { get, isProvider, may, providerMay, send } from "../lib/api.js";
-import { badge, button, el, go, link, path, queryString, toast } from "../lib/dom.js";
-import { action, ask } from "./dialog.js";
+import { badge, button, el, go, link, path, queryString } from "../lib/dom.js";
+import { action, ask, expectedWarnings, reportDone } from "./dialog.js";
 import { PAGE_ROWS } from "./list.js";
 
 /** @typedef {import("../lib/api.js").Resource} Resource */
@@ -37,14 +37,14 @@ export function deleteButton(kind, name, consequence = "") {
     /** @type {{warnings?: string[]} | null} */
     const deleted = await ask({
       title: `Delete ${name}?`,
-      text: el("p", {}, `${consequence} This can't be undone.`),
+      text: [el("p", {}, `${consequence} This can't be undone.`), expectedWarnings(get(path`deletions/${kind}/${name}`))],
       verb: "Delete",
       isDangerous: true,
       submit: () => send("DELETE", path`${kind}/${name}`),
     });
     if (!deleted) return;
     document.querySelector("form[data-dirty]")?.removeAttribute("data-dirty");
-    toast([`${name} is deleted.`, ...(deleted.warnings ?? [])].join(" "));
+    reportDone(`${name} is deleted.`, deleted);
     go(kind === "emergency" ? "routes" : kind);
   };
   return providerMay("admin") && button("Delete", remove, "risky");

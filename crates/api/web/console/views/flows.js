@@ -5,7 +5,7 @@ import { button, card, heading, path, redraw, toast } from "../lib/dom.js";
 import { downloadButton } from "../lib/files.js";
 import { duration } from "../lib/format.js";
 import { describeStep } from "../lib/steps.js";
-import { action } from "../parts/dialog.js";
+import { action, expectedWarnings } from "../parts/dialog.js";
 import { filters, list } from "../parts/list.js";
 import { listenButton, uploadPrompt } from "../parts/prompts.js";
 import { SEARCH, addButton, customerFilter, editable, loadPage, named } from "../parts/resources.js";
@@ -41,6 +41,7 @@ function prompts({ items }) {
     downloadButton("Download", name, path`prompts/${name}`, { tenant }),
     may("admin") && action("Delete", () => ({
       title: `Delete ${name}?`,
+      text: expectedWarnings(send("DELETE", path`prompts/${name}`, { query: { tenant, dry_run: true } })),
       isDangerous: true,
       done: `${name} is deleted.`,
       submit: () => send("DELETE", path`prompts/${name}`, { query: { tenant } }),

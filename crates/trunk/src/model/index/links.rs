@@ -79,13 +79,7 @@ impl Links {
         kind: Kind,
         name: &'a Name,
     ) -> impl Iterator<Item = ResourceRef> + 'a {
-        let from = self
-            .others
-            .range(((kind, name.clone()), (Kind::Region, Name::least()))..);
-        let others = from.take_while(move |((of, named), _)| (*of, named) == (kind, name));
-        let others = others
-            .filter(|(named, by)| named != by)
-            .map(|(_, (kind, name))| (*kind, name));
+        let others = self.users(kind, name);
         let numbers = if kind == Kind::Trunk {
             self.numbers_of(name)
         } else {
@@ -104,6 +98,20 @@ impl Links {
         let from = self.others.range((named.clone(), (by, Name::least()))..);
         from.take_while(move |(key, (kind, _))| *key == named && *kind == by)
             .map(|(_, (_, name))| name)
+    }
+
+    /// The same without a trunk's own numbers.
+    pub(crate) fn users<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a Name,
+    ) -> impl Iterator<Item = (Kind, &'a Name)> + 'a {
+        let from = self
+            .others
+            .range(((kind, name.clone()), (Kind::Region, Name::least()))..);
+        from.take_while(move |((of, named), _)| (*of, named) == (kind, name))
+            .filter(|(named, by)| named != by)
+            .map(|(_, (kind, name))| (*kind, name))
     }
 
     /// A trunk's own numbers, if it has any.

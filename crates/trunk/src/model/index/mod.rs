@@ -2,6 +2,7 @@
 //! share their memory.
 
 mod flows;
+mod indirect;
 mod links;
 mod probes;
 mod ranges;
@@ -23,6 +24,7 @@ use crate::settings::{RareSettings, Trace};
 use crate::value::name::Name;
 use crate::value::rare::Rare;
 
+pub(crate) use indirect::has_indirect_target;
 pub(crate) use ranges::span;
 pub use sources::Hosts;
 pub(crate) use sources::{Admitted, Candidate, Found, Sources};
@@ -35,6 +37,7 @@ pub(crate) struct Index {
     pub(crate) sources: Sources,
     pub(crate) links: links::Links,
     pub(crate) flows: flows::Flows,
+    pub(crate) indirect: indirect::Indirect,
     pub(crate) probes: probes::Probes,
     pub(crate) ranges: ranges::Ranges,
     pub(crate) targets: targets::Targets,
@@ -85,6 +88,7 @@ impl Index {
     /// Adds a resource that has been put into its table.
     pub(crate) fn add(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.add(resource);
+        self.indirect.add(resource);
         self.routing_changes.add(resource);
         self.targets.change(resource, true);
         self.suspended.add(resource);
@@ -143,6 +147,7 @@ impl Index {
     /// Removes a resource that is still in its table.
     pub(crate) fn remove(&mut self, resource: &Resource, parties: Parties<'_>) {
         self.links.remove(resource);
+        self.indirect.remove(resource);
         self.routing_changes.note_change(resource.kind());
         self.flows.remove(resource);
         self.targets.change(resource, false);

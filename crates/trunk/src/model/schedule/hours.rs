@@ -60,6 +60,11 @@ impl Hours {
             || (self.has_day((today + 6) % 7) && minute < self.until)
     }
 
+    /// Their start and their end, in minutes since midnight.
+    pub(super) fn boundaries(self) -> [u16; 2] {
+        [self.from, self.until]
+    }
+
     fn has_day(self, day: u8) -> bool {
         day < 7 && self.days & (1 << day) != 0
     }

@@ -69,6 +69,16 @@ impl Schedule {
         }
     }
 
+    /// The next time at which its state can change. On a day on which the clocks change, it may be off by that change.
+    pub(crate) fn next_boundary(&self, now: WallTime) -> WallTime {
+        let local = self.time_zone.local(now);
+        let minute = i64::from(local.hour()) * 60 + i64::from(local.minute());
+        let boundaries = self.hours.iter().flat_map(|hours| hours.boundaries());
+        let later = boundaries.map(i64::from).filter(|other| *other > minute);
+        let next = later.min().unwrap_or(24 * 60);
+        WallTime((now.0.div_euclid(60_000) + next - minute) * 60_000)
+    }
+
     /// A time in its zone, as `mon 2027-01-04 09:30`.
     pub fn local_time(&self, now: WallTime) -> String {
         let local = self.time_zone.local(now);

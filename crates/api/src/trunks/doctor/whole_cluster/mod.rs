@@ -5,6 +5,7 @@ mod ports;
 mod redundancy;
 mod tls;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
 use node::NodeHandle;
@@ -13,9 +14,12 @@ use trunk::Trunk;
 use utoipa::ToSchema;
 
 use super::{Finding, FindingRow, Outcome, majority};
+use crate::access::Client;
 use crate::http::blocking;
 use crate::nodes::status;
 use crate::problem::Problem;
+use crate::resources::dead_ends;
+use crate::resources::precedence::Warning;
 
 /// The results of all checks of the cluster.
 #[derive(Debug, Serialize, ToSchema)]
@@ -30,16 +34,18 @@ pub(crate) struct ClusterDiagnosis {
 /// GET /v1/doctor.
 pub(crate) async fn examine(
     State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
 ) -> Result<Json<ClusterDiagnosis>, Problem> {
     // A witness's file lacks the homes.
     status::refuse_at_witness(&node)?;
+    let cut_off = dead_ends::present(&node, &client, None).await;
     // This plans the emergency calls of every trunk.
-    blocking::off_thread(move || diagnose(&node))
+    blocking::off_thread(move || diagnose(&node, cut_off))
         .await
         .map(Json)
 }
 
-fn diagnose(node: &NodeHandle) -> ClusterDiagnosis {
+fn diagnose(node: &NodeHandle, cut_off: Vec<Warning>) -> ClusterDiagnosis {
     let resources = node.cluster().read(|state| state.resources().clone());
     let mut findings = redundancy::findings(node);
     findings.push(ports::finding(node, &resources));
@@ -52,6 +58,7 @@ fn diagnose(node: &NodeHandle) -> ClusterDiagnosis {
         });
     }
     findings.extend(customers::spending(&resources));
+    findings.extend(cut_off.into_iter().map(Finding::todo));
     findings.extend(tls::findings(node));
     ClusterDiagnosis {
         domain: node.domain().to_owned(),

@@ -1,0 +1,214 @@
+//! Puts dead ends into words. Those that differ only in their number, prefix or trunk share a warning.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trunk::Name;
+use trunk::dead_ends::{Calls, DeadEnd, DeadEnds, Lack, Situation};
+
+use crate::resources::LISTED_MAX;
+use crate::resources::precedence::Warning;
+
+/// The text of a warning around the list of its subjects.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sentence {
+    start: String,
+    end: String,
+    advice: &'static str,
+}
+
+/// The warnings, without the names that the asking tenant may not see.
+pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warning> {
+    let mut sentences: BTreeMap<Sentence, BTreeSet<String>> = BTreeMap::new();
+    let mut described = BTreeSet::new();
+    for dead_end in &result.found {
+        if sentences.len() == LISTED_MAX {
+            break;
+        }
+        // One state of the schedules is enough to show a gap.
+        if described.insert((&dead_end.calls, &dead_end.lack)) {
+            let (sentence, subjects) = describe(situation, dead_end);
+            sentences.entry(sentence).or_default().extend(subjects);
+        }
+    }
+    let mut warnings = Vec::new();
+    for (sentence, subjects) in sentences {
+        warnings.push(Warning {
+            check: CHECK,
+            found: format!("{}{}{}", sentence.start, listed(&subjects), sentence.end),
+            advice: sentence.advice.to_owned(),
+        });
+    }
+    if result.is_partial {
+        warnings.push(Warning {
+            check: CHECK,
+            found: "there are too many lists of targets to check them all for dead ends".to_owned(),
+            advice: "check single trunks, or place test calls".to_owned(),
+        });
+    }
+    warnings
+}
+
+fn describe(situation: Situation<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String>) {
+    let when = when(situation, dead_end);
+    match &dead_end.calls {
+        Calls::Emergency { trunk, numbers } => {
+            let sentence = Sentence {
+                start: format!("emergency calls to {} from trunk ", numbers.join(", ")),
+                end: " reach no gateway".to_owned(),
+                advice: "name these numbers and a gateway in [emergency]",
+            };
+            (sentence, vec![format!("`{trunk}`")])
+        }
+        Calls::Outgoing { tenant, prefix } => {
+            let sentence = Sentence {
+                start: match tenant {
+                    Some(tenant) => format!("calls of tenant `{tenant}` to "),
+                    None => "calls to ".to_owned(),
+                },
+                end: format!(" reach no gateway{when}"),
+                advice: "add a route or a gateway for them",
+            };
+            let subject = match prefix.as_str() {
+                "" => "numbers that no prefix matches".to_owned(),
+                prefix => format!("{prefix}*"),
+            };
+            (sentence, vec![subject])
+        }
+        Calls::Incoming { trunk, number } => {
+            let (outcome, advice) = outcome(dead_end);
+            let sentence = Sentence {
+                start: "calls to ".to_owned(),
+                end: format!(" of trunk `{trunk}` {outcome}{when}"),
+                advice,
+            };
+            let subjects = match number {
+                Some(number) => vec![number.to_string()],
+                None => {
+                    let numbers = situation
+                        .numbers_without_targets(trunk)
+                        .take(SUBJECTS_MAX + 1);
+                    numbers.map(ToString::to_string).collect()
+                }
+            };
+            (sentence, subjects)
+        }
+        Calls::InFlow { flow, field, trunk } => {
+            let owner = situation
+                .resources
+                .flows
+                .get(flow)
+                .and_then(|flow| flow.tenant.as_ref());
+            if !situation.shows(owner) {
+                return (in_providers_flow(dead_end, &when), Vec::new());
+            }
+            let sentence = in_flow(
+                dead_end,
+                &format!("flow {flow}: {field}"),
+                trunk.as_ref(),
+                &when,
+            );
+            (
+                sentence,
+                trunk.iter().map(|trunk| format!("`{trunk}`")).collect(),
+            )
+        }
+    }
+}
+
+fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) -> Sentence {
+    match &dead_end.lack {
+        Lack::Prompt(name) => {
+            let whose = if trunk.is_some() { " for trunk " } else { "" };
+            Sentence {
+                start: format!(
+                    "{place}: there is no prompt `{}`{whose}",
+                    trunk::clipped(name)
+                ),
+                end: String::new(),
+                advice: "upload it, or callers will not hear it",
+            }
+        }
+        Lack::ValidStep(mistake) => Sentence {
+            start: format!("{place}: {mistake}"),
+            end: String::new(),
+            advice: "correct that step",
+        },
+        Lack::Target | Lack::ReadyMember => {
+            let (outcome, advice) = outcome(dead_end);
+            Sentence {
+                start: format!("{place}: callers of trunk "),
+                end: format!(" {outcome}{when}"),
+                advice,
+            }
+        }
+    }
+}
+
+/// A tenant does not see the provider's flows, so it learns only what its callers meet.
+fn in_providers_flow(dead_end: &DeadEnd, when: &str) -> Sentence {
+    let outcome = match dead_end.lack {
+        Lack::Prompt(_) => "miss a prompt",
+        _ => outcome(dead_end).0,
+    };
+    Sentence {
+        start: format!("in a flow of the provider, your callers {outcome}{when}"),
+        end: String::new(),
+        advice: "ask the provider what that flow needs",
+    }
+}
+
+/// What callers without a target meet, and the advice.
+fn outcome(dead_end: &DeadEnd) -> (&'static str, &'static str) {
+    match dead_end.lack {
+        Lack::ReadyMember => (
+            "find every member paused or logged out",
+            "make one ready, or add another target",
+        ),
+        _ if dead_end.states.is_empty() => (
+            "reach nobody",
+            "add a target, or the account, member or route that one needs",
+        ),
+        _ => ("reach nobody", "add a target for those times"),
+    }
+}
+
+/// The states of the schedules and their next time, with a leading space. Empty if the dead end is there at all times.
+fn when(situation: Situation<'_>, dead_end: &DeadEnd) -> String {
+    let mut states = Vec::new();
+    let mut next = None;
+    for state in &dead_end.states {
+        let Some(schedule) = situation.resources.schedules.get(&state.schedule) else {
+            continue;
+        };
+        let opening = if state.is_open { "open" } else { "closed" };
+        states.push(if situation.shows(schedule.tenant.as_ref()) {
+            format!("schedule `{}` is {opening}", schedule.name)
+        } else {
+            format!("a schedule of the provider is {opening}")
+        });
+        next.get_or_insert_with(|| schedule.local_time(dead_end.next_at));
+    }
+    let states = states.join(" and ");
+    match next {
+        None => String::new(),
+        Some(_) if dead_end.next_at == situation.now => format!(" while {states} (as now)"),
+        Some(time) => format!(" while {states} (next on {time})"),
+    }
+}
+
+fn listed(subjects: &BTreeSet<String>) -> String {
+    let first: Vec<&str> = subjects
+        .iter()
+        .take(SUBJECTS_MAX)
+        .map(String::as_str)
+        .collect();
+    let more = if subjects.len() > SUBJECTS_MAX {
+        " and others"
+    } else {
+        ""
+    };
+    first.join(", ") + more
+}
+
+const CHECK: &str = "dead-end";
+const SUBJECTS_MAX: usize = 3;

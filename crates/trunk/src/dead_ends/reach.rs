@@ -1,0 +1,256 @@
+//! Whom one entry of a list of targets reaches, and on which schedules that depends.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+
+use machine::WallTime;
+
+use super::Situation;
+use super::budget::Budget;
+use crate::{
+    DialPlan, Features, Hop, Host, InFlow, Kind, Name, Party, Registered, Registration,
+    Registrations, Resources, Route, Routing, Schedule, SipTarget, Target, TargetSpec, Transport,
+    Trunk,
+};
+
+/// Plans calls in one situation.
+pub(super) struct Planner<'a> {
+    situation: Situation<'a>,
+    budget: &'a Budget,
+    scheduled_routes: OnceCell<Vec<&'a Route>>,
+    groups: RefCell<BTreeMap<Name, Reach>>,
+}
+
+/// Whom a call reaches, from the worst to the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reach {
+    Nobody,
+    /// Members that are paused or logged out.
+    AbsentMembers,
+    Somebody,
+}
+
+/// What lies behind an entry.
+#[derive(Default)]
+pub(super) struct Trail {
+    pub(super) schedules: BTreeSet<Name>,
+    /// Each trunk with a flow that runs for it.
+    pub(super) flows: Vec<(Name, Name)>,
+    entries: usize,
+    /// Whether it is too long to plan, or leads to a trunk that the asking tenant may learn nothing about.
+    is_opaque: bool,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(situation: Situation<'a>, budget: &'a Budget) -> Planner<'a> {
+        Planner {
+            situation,
+            budget,
+            scheduled_routes: OnceCell::new(),
+            groups: RefCell::default(),
+        }
+    }
+
+    pub(super) fn trail(&self, owner: &Trunk, entry: &TargetSpec) -> Trail {
+        let mut trail = Trail::default();
+        self.follow(owner, entry, &mut Vec::new(), &mut trail);
+        self.budget.spend(trail.entries);
+        trail
+    }
+
+    /// Whom an entry with this trail reaches at a time.
+    pub(super) fn reach(
+        &self,
+        owner: &Trunk,
+        entry: &TargetSpec,
+        trail: &Trail,
+        at: WallTime,
+    ) -> Reach {
+        let resources = self.situation.resources;
+        self.budget.spend(trail.entries);
+        if let TargetSpec::Scheduled(scheduled) = entry
+            && !Schedule::holds(resources, &scheduled.schedule, scheduled.is_during, at)
+        {
+            return Reach::Nobody;
+        }
+        if trail.is_opaque || self.budget.is_spent() {
+            return Reach::Somebody;
+        }
+        self.plan(&owner.name, entry.plain(), at)
+    }
+
+    /// The schedules of the routes that may carry a tenant's call to a number.
+    pub(super) fn route_schedules(&self, tenant: Option<&Name>, number: &str) -> BTreeSet<Name> {
+        let resources = self.situation.resources;
+        let routes = self.scheduled_routes.get_or_init(|| {
+            let all = resources.routes.values().map(|route| &**route);
+            all.filter(|route| route.is_scheduled()).collect()
+        });
+        let mut schedules = BTreeSet::new();
+        let mut prefixes = 0;
+        for route in routes {
+            prefixes += 1 + route.prefixes.len();
+            if (route.tenant.is_none() || route.tenant.as_ref() == tenant)
+                && route
+                    .table_prefixes()
+                    .any(|prefix| number.starts_with(prefix))
+            {
+                schedules.extend(route.during.iter().chain(&route.outside).cloned());
+            }
+        }
+        self.budget.spend(prefixes / PREFIXES_PER_STEP);
+        schedules
+    }
+
+    /// Takes every way that routing can take, so that `trail.entries` bounds the work of a plan.
+    fn follow(
+        &self,
+        owner: &Trunk,
+        entry: &TargetSpec,
+        path: &mut Vec<(Name, TargetSpec)>,
+        trail: &mut Trail,
+    ) {
+        let resources = self.situation.resources;
+        trail.entries += 1;
+        trail.schedules.extend(entry.schedule().cloned());
+        let (next, entries): (&Trunk, Vec<&TargetSpec>) = match entry.plain() {
+            TargetSpec::Flow(name) => {
+                trail.flows.push((owner.name.clone(), name.clone()));
+                return;
+            }
+            TargetSpec::Trunk { name, .. } if let Some(trunk) = resources.trunks.get(name) => {
+                (&**trunk, trunk.delivery.targets.iter().collect())
+            }
+            TargetSpec::Number(written) => {
+                let called = DialPlan::new(resources, owner).target(written);
+                let hosted = called
+                    .hosted(resources)
+                    .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)));
+                let Some((number, trunk)) = hosted else {
+                    for form in called.forms() {
+                        trail
+                            .schedules
+                            .extend(self.route_schedules(owner.tenant.as_ref(), form));
+                    }
+                    return;
+                };
+                (
+                    &**trunk,
+                    number
+                        .targets(trunk)
+                        .chain(&trunk.delivery.failover)
+                        .collect(),
+                )
+            }
+            _ => return,
+        };
+        let step = (next.name.clone(), entry.plain().clone());
+        if path.contains(&step) {
+            return;
+        }
+        if !self.situation.shows(next.tenant.as_ref()) {
+            trail.is_opaque = true;
+            return;
+        }
+        path.push(step);
+        for entry in entries {
+            if trail.entries >= ENTRIES_MAX {
+                trail.is_opaque = true;
+                break;
+            }
+            self.follow(next, entry, path, trail);
+        }
+        path.pop();
+    }
+
+    fn plan(&self, owner: &Name, entry: &TargetSpec, at: WallTime) -> Reach {
+        let resources = self.situation.resources;
+        let registrations = AllRegistered(resources);
+        let call = InFlow {
+            ingress: None,
+            is_before_queue: false,
+            owner,
+            called: "",
+            is_failover: false,
+            routing: Routing {
+                registrations: &registrations,
+                features: Features::ALL,
+                ..Routing::offline(0, at)
+            },
+        };
+        let targets = call.connected(resources, std::slice::from_ref(entry));
+        let reaches = targets.iter().map(|target| self.of_target(target));
+        reaches.max().unwrap_or(Reach::Nobody)
+    }
+
+    fn of_target(&self, target: &Target) -> Reach {
+        let resources = self.situation.resources;
+        if let Some(group) = target.group().and_then(|name| resources.groups.get(name)) {
+            return self.of_group(&group.name);
+        }
+        match target.member().and_then(|name| resources.members.get(name)) {
+            Some(member) if !self.situation.availability.is_ready(member) => Reach::AbsentMembers,
+            _ => Reach::Somebody,
+        }
+    }
+
+    fn of_group(&self, group: &Name) -> Reach {
+        if let Some(known) = self.groups.borrow().get(group) {
+            return *known;
+        }
+        let mut best = Reach::Nobody;
+        for member in self.situation.resources.members_of(Kind::Group, group) {
+            self.budget.spend(1);
+            if best == Reach::AbsentMembers && !self.situation.availability.is_ready(member) {
+                continue;
+            }
+            let entry = TargetSpec::Member(member.name.clone());
+            best = best.max(self.plan(&member.trunk, &entry, self.situation.now));
+            if best == Reach::Somebody {
+                break;
+            }
+        }
+        self.groups.borrow_mut().insert(group.clone(), best);
+        best
+    }
+}
+
+/// Every account that exists has a binding.
+#[derive(Debug)]
+struct AllRegistered<'a>(&'a Resources);
+
+impl Registrations for AllRegistered<'_> {
+    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
+        let accounts = self
+            .0
+            .trunks
+            .get(trunk)
+            .map_or(0, |trunk| trunk.accounts.len());
+        if usize::from(account) > accounts {
+            return Vec::new();
+        }
+        let binding = Registered {
+            uri: String::new(),
+            host: Host::Ip(Ipv4Addr::UNSPECIFIED.into()),
+            port: None,
+            transport: Transport::Udp,
+            route: Vec::new(),
+            is_source: false,
+            local: None,
+        };
+        vec![(0, binding)]
+    }
+
+    fn at_gateway(&self, _: &Name, _: &SipTarget) -> Option<Registration> {
+        None
+    }
+
+    fn local_ends(&self, _: &Party, _: Hop) -> Vec<SocketAddr> {
+        Vec::new()
+    }
+}
+
+/// The most entries that are followed from one.
+const ENTRIES_MAX: usize = 256;
+const PREFIXES_PER_STEP: usize = 100;

@@ -1,0 +1,282 @@
+//! Examines the calls of an extent in one situation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use machine::WallTime;
+
+use super::budget::Budget;
+use super::calendar::{self, Moments};
+use super::reach::{Planner, Reach};
+use super::{Calls, DeadEnd, DeadEnds, Extent, Lack, Situation, flow_lists};
+use crate::routing::carriers::{self, Prefixes, Routed};
+use crate::{DialPlan, Flow, Name, Rated, TargetSpec, Trunk};
+
+/// One search for dead ends.
+pub(super) struct Survey<'a> {
+    situation: Situation<'a>,
+    budget: &'a Budget,
+    planner: &'a Planner<'a>,
+    moments: BTreeMap<BTreeSet<Name>, Moments>,
+    /// Each trunk with a flow that its calls reach.
+    seen_flows: BTreeSet<(Name, Name)>,
+    /// Those that are not examined yet.
+    pending_flows: Vec<(Name, Name)>,
+    found: BTreeSet<DeadEnd>,
+}
+
+impl Survey<'_> {
+    pub(super) fn run(situation: Situation<'_>, extent: &Extent) -> DeadEnds {
+        let resources = situation.resources;
+        let budget = Budget::default();
+        let planner = Planner::new(situation, &budget);
+        let mut survey = Survey {
+            situation,
+            budget: &budget,
+            planner: &planner,
+            moments: BTreeMap::new(),
+            seen_flows: BTreeSet::new(),
+            pending_flows: Vec::new(),
+            found: BTreeSet::new(),
+        };
+        // Only the provider can change carriers, or knows them.
+        if situation.tenant.is_none() {
+            if extent.has_emergency_calls {
+                for trunk in resources.trunks.values() {
+                    survey.emergency_calls(trunk);
+                }
+            }
+            for (tenant, prefix) in extent.prefixes.iter().take_while(|_| !budget.is_spent()) {
+                survey.outgoing_calls(tenant.as_ref(), prefix);
+            }
+        }
+        for trunk in extent
+            .trunks
+            .iter()
+            .filter_map(|name| resources.trunks.get(name))
+        {
+            survey.incoming_calls(trunk, None, trunk.delivery.targets.iter());
+        }
+        let of_trunks = extent
+            .trunks
+            .iter()
+            .flat_map(|trunk| resources.index.indirect.numbers_of(trunk))
+            .filter(|number| !extent.numbers.contains(*number));
+        let numbers = extent.numbers.iter().chain(of_trunks);
+        for name in numbers.take_while(|_| !budget.is_spent()) {
+            if let Some(number) = resources.numbers.get(name)
+                && let Some(trunk) = resources.trunk_of(number)
+            {
+                survey.incoming_calls(trunk, Some(name), number.targets(trunk));
+            }
+        }
+        DeadEnds {
+            found: survey.found,
+            is_partial: extent.is_partial || budget.is_spent(),
+        }
+    }
+
+    fn emergency_calls(&mut self, trunk: &Trunk) {
+        self.budget.spend(1);
+        let numbers =
+            DialPlan::new(self.situation.resources, trunk).unreachable_emergency_numbers();
+        if !numbers.is_empty() {
+            let calls = Calls::Emergency {
+                trunk: trunk.name.clone(),
+                numbers,
+            };
+            self.found
+                .insert(always(self.situation, calls, Lack::Target));
+        }
+    }
+
+    fn outgoing_calls(&mut self, tenant: Option<&Name>, prefix: &str) {
+        let resources = self.situation.resources;
+        let calls = Calls::Outgoing {
+            tenant: tenant.cloned(),
+            prefix: prefix.to_owned(),
+        };
+        self.budget.spend(1);
+        let schedules = self.planner.route_schedules(tenant, prefix);
+        self.judge(&calls, schedules, |at| {
+            // The prefix stands for its numbers that no longer prefix matches.
+            let routed = Routed {
+                call: Rated::outgoing(prefix, "", at),
+                country: None,
+                reach: carriers::Reach::Public,
+                prefixes: Prefixes::All,
+            };
+            if resources.carriers_of(tenant, routed, 0).is_empty() {
+                Reach::Nobody
+            } else {
+                Reach::Somebody
+            }
+        });
+    }
+
+    fn incoming_calls<'t>(
+        &mut self,
+        trunk: &'t Trunk,
+        number: Option<&Name>,
+        targets: impl Iterator<Item = &'t TargetSpec>,
+    ) {
+        let resources = self.situation.resources;
+        // A suspension is meant to refuse calls.
+        if !self.situation.shows(trunk.tenant.as_ref())
+            || resources.suspensions().check(trunk).is_err()
+        {
+            return;
+        }
+        let calls = Calls::Incoming {
+            trunk: trunk.name.clone(),
+            number: number.cloned(),
+        };
+        self.list(&calls, trunk, targets.chain(&trunk.delivery.failover));
+        while let Some((owner, name)) = self.pending_flows.pop() {
+            if let Some(owner) = resources.trunks.get(&owner)
+                && let Some(flow) = resources.flows.get(&name)
+                && flow.serves(owner)
+                && !self.budget.is_spent()
+            {
+                self.flow(flow, owner);
+            }
+        }
+    }
+
+    fn flow(&mut self, flow: &Flow, trunk: &Trunk) {
+        let situation = self.situation;
+        self.budget.spend(flow.steps.len());
+        self.found
+            .extend(missing_prompts(situation, flow, Some(trunk)));
+        for mistake in flow.mistakes(|kind, name| situation.resources.contains(kind, name)) {
+            let calls = in_flow(flow, mistake.field.to_string(), None);
+            self.found
+                .insert(always(situation, calls, Lack::ValidStep(mistake.message)));
+        }
+        for list in flow_lists::of(flow, trunk) {
+            self.list(
+                &in_flow(flow, list.field, Some(trunk)),
+                trunk,
+                list.targets.iter(),
+            );
+        }
+    }
+
+    fn list<'t>(
+        &mut self,
+        calls: &Calls,
+        trunk: &Trunk,
+        entries: impl Iterator<Item = &'t TargetSpec>,
+    ) {
+        let planner = self.planner;
+        let mut timed = Vec::new();
+        let mut schedules = BTreeSet::new();
+        let mut at_any_time = Reach::Nobody;
+        for entry in entries {
+            if self.budget.is_spent() {
+                return;
+            }
+            let trail = planner.trail(trunk, entry);
+            for flow in &trail.flows {
+                if self.seen_flows.insert(flow.clone()) {
+                    self.pending_flows.push(flow.clone());
+                }
+            }
+            if !trail.schedules.is_empty() {
+                schedules.extend(trail.schedules.iter().cloned());
+                timed.push((entry, trail));
+            } else if at_any_time != Reach::Somebody {
+                at_any_time =
+                    at_any_time.max(planner.reach(trunk, entry, &trail, self.situation.now));
+            }
+        }
+        if at_any_time == Reach::Somebody {
+            return;
+        }
+        self.judge(calls, schedules, |at| {
+            let reaches = timed
+                .iter()
+                .map(|(entry, trail)| planner.reach(trunk, entry, trail, at));
+            reaches.fold(at_any_time, Reach::max)
+        });
+    }
+
+    /// Records the states of some schedules in which calls reach nobody.
+    fn judge(
+        &mut self,
+        calls: &Calls,
+        schedules: BTreeSet<Name>,
+        reach_at: impl Fn(WallTime) -> Reach,
+    ) {
+        let situation = self.situation;
+        let budget = self.budget;
+        let moments = self.moments.entry(schedules).or_insert_with_key(|names| {
+            calendar::moments(situation.resources, names, situation.now, budget)
+        });
+        let mut found = Vec::new();
+        for (states, at) in moments.iter().take_while(|_| !budget.is_spent()) {
+            let lack = match reach_at(*at) {
+                Reach::Nobody => Lack::Target,
+                Reach::AbsentMembers => Lack::ReadyMember,
+                Reach::Somebody => continue,
+            };
+            found.push(DeadEnd {
+                calls: calls.clone(),
+                lack,
+                states: states.clone(),
+                next_at: *at,
+            });
+        }
+        // With one moment, the schedules may be the cause: they never change.
+        if let [first, _, ..] = found.as_slice()
+            && found.len() == moments.len()
+            && found.iter().all(|other| other.lack == first.lack)
+        {
+            self.found
+                .insert(always(situation, calls.clone(), first.lack.clone()));
+        } else {
+            self.found.extend(found);
+        }
+    }
+}
+
+/// The prompts of a flow that no call can play, or none of a trunk.
+pub(super) fn missing_prompts(
+    situation: Situation<'_>,
+    flow: &Flow,
+    trunk: Option<&Trunk>,
+) -> Vec<DeadEnd> {
+    let availability = situation.availability;
+    let mut found = Vec::new();
+    for (field, name) in flow.outline().prompts {
+        let tenant = trunk.map_or(&flow.tenant, |trunk| &trunk.tenant);
+        if availability.has_prompt(tenant.as_ref(), &name) {
+            continue;
+        }
+        // The provider's flow plays the prompts of whichever tenant is called.
+        let others_have_it = flow.tenant.is_none() && availability.has_any_prompt(&name);
+        if others_have_it && trunk.is_none() {
+            continue;
+        }
+        let only_for = if others_have_it { trunk } else { None };
+        let calls = in_flow(flow, field.to_string(), only_for);
+        found.push(always(situation, calls, Lack::Prompt(name)));
+    }
+    found
+}
+
+fn in_flow(flow: &Flow, field: String, trunk: Option<&Trunk>) -> Calls {
+    Calls::InFlow {
+        flow: flow.name.clone(),
+        field,
+        trunk: trunk.map(|trunk| trunk.name.clone()),
+    }
+}
+
+fn always(situation: Situation<'_>, calls: Calls, lack: Lack) -> DeadEnd {
+    DeadEnd {
+        calls,
+        lack,
+        states: Vec::new(),
+        next_at: situation.now,
+    }
+}
