@@ -48,6 +48,23 @@ impl Takeovers {
         self.entries.values().map(|entry| &**entry)
     }
 
+    /// The calls of an entry that were not lost. If its successor was cut off before it got the home, as with a whole
+    /// site, they count in the next entry instead.
+    pub fn calls_continued(&self, entry: &TakeoverEntry) -> u32 {
+        if let Some(successor) = entry.successor
+            && successor.opening_ms.is_none()
+            && let Some((_, next)) = self
+                .entries
+                .range(entry.seq + 1..)
+                .find(|(_, next)| next.home == entry.home)
+            && next.cause == TakeoverCause::Unreachable
+            && next.at.0.saturating_sub(next.silent_ms) <= successor.at.0
+        {
+            return 0;
+        }
+        entry.calls.saturating_sub(entry.calls_lost)
+    }
+
     /// The report of a holder that begins to receive at a home now, if an entry lacks it.
     pub fn opening(&self, now: ClusterTime, home: HomeId, epoch: Epoch) -> Option<HomeOpened> {
         let entry = self.last_of(home)?;

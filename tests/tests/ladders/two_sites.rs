@@ -100,6 +100,16 @@ fn either_site_adopts_the_calls_of_an_address_that_can_not_move() {
             leg.receives("INVITE").responds(200).receives("ACK");
         }
         caller.talks_with(callee).hangs_up_on(callee);
+
+        // The address has first moved within the lost site, whose other node never had the call.
+        ladder.heal();
+        ladder.wait(Duration::from_secs(3));
+        let history = ladder.api().get("/v1/takeovers");
+        let entries = history["items"].as_array().unwrap().iter();
+        let continued = entries
+            .filter(|entry| entry["home"] == format!("site-{lost}"))
+            .map(|entry| entry["calls_continued"].as_u64().unwrap());
+        assert_eq!(continued.sum::<u64>(), 1, "{history:#}");
     }
 }
 

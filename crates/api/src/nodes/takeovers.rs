@@ -40,8 +40,8 @@ pub(crate) struct TakeoverRow {
     accuracy: Option<&'static str>,
 }
 
-impl From<&TakeoverEntry> for TakeoverRow {
-    fn from(entry: &TakeoverEntry) -> TakeoverRow {
+impl TakeoverRow {
+    fn new(entry: &TakeoverEntry, calls_continued: u32) -> TakeoverRow {
         let (cause, planned) = match entry.cause {
             TakeoverCause::Crashed => ("crashed", false),
             TakeoverCause::Unreachable => ("unreachable", false),
@@ -77,7 +77,7 @@ impl From<&TakeoverEntry> for TakeoverRow {
             to: entry.successor.map(|successor| successor.node.0),
             cause,
             planned,
-            calls_continued: entry.calls.saturating_sub(entry.calls_lost),
+            calls_continued,
             calls_lost: entry.calls_lost,
             away_since: WallTime(entry.date.0.saturating_sub_unsigned(entry.silent_ms))
                 .to_rfc3339(),
@@ -103,7 +103,10 @@ pub(crate) async fn list(
 ) -> Result<Json<TakeoverList>, Problem> {
     let history = node.cluster().read(|state| state.takeovers().clone());
     let (entries, next) = paging.select(history.iter().map(|entry| (entry.seq, entry)))?;
-    let items = entries.into_iter().map(TakeoverRow::from).collect();
+    let items = entries
+        .into_iter()
+        .map(|entry| TakeoverRow::new(entry, history.calls_continued(entry)))
+        .collect();
     Ok(Json(TakeoverList { items, next }))
 }
 
@@ -115,9 +118,12 @@ pub(crate) async fn by_seq(
     let history = node.cluster().read(|state| state.takeovers().clone());
     let seq = name.parse::<u64>().ok();
     let found = history.iter().find(|entry| Some(entry.seq) == seq);
-    found.map(TakeoverRow::from).map(Json).ok_or_else(|| {
-        Problem::not_found(format!(
-            "no takeover has the seq {name}; `banyan get takeovers` lists them"
-        ))
-    })
+    found
+        .map(|entry| TakeoverRow::new(entry, history.calls_continued(entry)))
+        .map(Json)
+        .ok_or_else(|| {
+            Problem::not_found(format!(
+                "no takeover has the seq {name}; `banyan get takeovers` lists them"
+            ))
+        })
 }
