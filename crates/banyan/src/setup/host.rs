@@ -122,10 +122,18 @@ impl Host {
 
 /// The refusal to replace this machine's node.
 pub(super) fn in_use(cause: &str) -> Failure {
+    let state = package::state_dir();
+    let move_data = match has_data(&state) {
+        Ok(true) => format!(
+            " && mv -t \"$(mktemp -d {0}.old-XXX)\" {0}/*",
+            state.display()
+        ),
+        Ok(false) | Err(_) => String::new(),
+    };
     Failure::General(format!(
         "{cause}, so nothing was changed. To replace that node, save what you need with `banyan backup`, and take it out of \
          its cluster if it has one. Then run this, and repeat the command:\n  systemctl stop banyan && mv --backup=numbered \
-         {0} {0}.old",
+         {0} {0}.old{move_data}",
         package::node_file().display()
     ))
 }

@@ -246,6 +246,7 @@ fn model(args: &InitArgs, own: IpNet, is_one_link: bool) -> Result<String> {
 
     let mut home = Table::new();
     set(&mut home, "name", Some("sip"));
+    set(&mut home, "region", args.machine.region.clone());
     set(
         &mut home,
         "address",

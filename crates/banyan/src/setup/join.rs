@@ -83,6 +83,12 @@ pub(super) fn join(args: &JoinArgs) -> Result {
             }
         }
     }
+    // A removed node serves its API for a while. The cluster refuses this step at the address of a member.
+    if members.ask::<Offer>(Step::Check).is_ok() {
+        return Err(in_use(&format!(
+            "node {id} of this machine was removed from the cluster"
+        )));
+    }
     let row = client.get(&format!("/v1/nodes/{id}"))?;
     args.report.print(
         &format!("Node {id} is a member already."),

@@ -170,10 +170,8 @@ impl NewNode<'_> {
                     "the virtual IP {address} is an address of this machine: remove it here"
                 )));
             }
-            let is_for_others = !home.nodes.is_empty()
-                || (home.region.is_some() && home.region.as_deref() != self.args.region.as_deref());
             let interface = match (self.addresses.on_link_with(address), &self.args.interface) {
-                (None, _) if is_for_others => continue,
+                (None, _) if !home.nodes.is_empty() => continue,
                 (None, _) if keeps_floating => {
                     return Err(Failure::General(format!(
                         "no interface of this machine is in the network of the virtual IP {address}, and the cluster's \
@@ -190,7 +188,9 @@ impl NewNode<'_> {
                 (Some(own), None) => &own.interface,
                 (None, None) => {
                     return Err(Failure::Usage(format!(
-                        "no interface of this machine is in the network of the virtual IP {address}: name one with --interface"
+                        "no interface of this machine is in the network of the virtual IP {address}. If your network \
+                         can route it here, name the --interface that receives it. Otherwise list the ids that can hold \
+                         it, such as `nodes = [1, 2]`, in the [[home]] of each node file, and restart one node at a time"
                     )));
                 }
             };
