@@ -108,6 +108,22 @@ fn a_paused_pbx_keeps_its_call_and_gets_no_other() {
 }
 
 #[test]
+fn media_is_direct_only_while_all_members_are_on_the_direct_trunk() {
+    let ladder = with_pbxs();
+    ladder.set("trunk desk", "media.mode = 'direct'");
+    let [carrier, anna, bert] = peers(&ladder);
+    let callers_address = "c=IN IP4 198.51.100.1";
+    anna.answers(carrier.calls(DIRECT))
+        .first()
+        .has(callers_address);
+    ladder.add("trunk = [{ name = 'branch' }]");
+    ladder.set("member bert", "trunk = 'branch'");
+    bert.answers(carrier.calls(DIRECT))
+        .first()
+        .lacks(callers_address);
+}
+
+#[test]
 fn a_pbx_that_ignores_its_probes_gets_no_call() {
     let ladder = with_pbxs();
     ladder.set("trunk desk", "probe.interval = '2s'");

@@ -173,8 +173,14 @@ pub(crate) fn streams(
 /// Whether media goes through the relay: true if any trunk of the call anchors it. A gateway's setting applies only to
 /// calls without a trunk.
 fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
-    if plan.targets.iter().any(trunk::Target::is_application) {
-        return true; // The audio of a flow or a bot comes from the relay.
+    let needs_relay = |target: &trunk::Target| match target.group() {
+        // It is not known yet whose settings will apply.
+        Some(group) => resources.has_members_beyond(group, target.party.name()),
+        // The audio of a flow or a bot comes from the relay.
+        None => target.is_application(),
+    };
+    if plan.targets.iter().any(needs_relay) {
+        return true;
     }
     let parties = || std::iter::once(party).chain(plan.targets.iter().map(|target| &target.party));
     if parties()

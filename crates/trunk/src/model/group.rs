@@ -129,6 +129,20 @@ impl Resources {
         names.filter_map(|name| self.members.get(name).map(|member| &**member))
     }
 
+    /// Whether a group has members on another trunk than this one.
+    pub fn has_members_beyond(&self, group: &str, trunk: &Name) -> bool {
+        let Some(group) = self.groups.get(group) else {
+            return false;
+        };
+        let from = self
+            .index
+            .targets
+            .group_trunks
+            .range((group.name.clone(), Name::least())..);
+        from.take_while(|((of, _), _)| *of == group.name)
+            .any(|((_, on), _)| on != trunk)
+    }
+
     /// The tenant of a member's trunk.
     pub fn tenant_of_member(&self, member: &Member) -> Option<&Name> {
         self.trunks.get(&member.trunk)?.tenant.as_ref()

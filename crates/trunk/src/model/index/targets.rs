@@ -1,4 +1,4 @@
-//! The SIP targets of each trunk and its numbers, by who has set them.
+//! The SIP targets of each trunk, its numbers and its members, by who has set them.
 
 use imbl::OrdMap;
 
@@ -18,10 +18,21 @@ pub(crate) struct Targets {
     pub(crate) names: TrunkTargets,
     /// The targets that tenants have set.
     pub(crate) restricted: TrunkTargets,
+    /// The number of members that each group has on each trunk.
+    pub(crate) group_trunks: OrdMap<(Name, Name), usize>,
 }
 
 impl Targets {
     pub(super) fn change(&mut self, resource: &Resource, adds: bool) {
+        if let Resource::Member(member) = resource {
+            for group in &member.groups {
+                count(
+                    &mut self.group_trunks,
+                    (group.clone(), member.trunk.clone()),
+                    adds,
+                );
+            }
+        }
         let (trunk, proxy) = match resource {
             Resource::Trunk(trunk) => (&trunk.name, trunk.outbound.proxy.as_ref()),
             Resource::Number(Number {
