@@ -152,6 +152,19 @@ async fn a_closed_step_is_a_dead_end_only_if_the_flow_then_ends() {
 }
 
 #[tokio::test]
+async fn a_flow_that_hands_back_needs_a_target_of_its_trunk() {
+    let api = start().await;
+    let flow = "flow = [{ name = 'menu', tenant = 'house', fallout = 'desk', steps = [{ connect = 'account:1' }] }]";
+    api.applied(flow).await;
+    let only_flow = json!({"delivery": {"targets": ["flow:menu"]}});
+    let changed = edit(&api, "secret", "/v1/trunks/t", only_flow).await.body;
+    assert!(
+        changed.contains("flow menu: fallout: callers of trunk `t` reach nobody"),
+        "{changed}"
+    );
+}
+
+#[tokio::test]
 async fn deleting_the_last_route_names_its_prefix_and_the_forwards_that_need_it() {
     let api = start().await;
     api.applied(&number("'number:+4930123456'")).await;

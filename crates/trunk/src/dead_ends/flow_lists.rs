@@ -45,7 +45,14 @@ pub(super) fn of(flow: &Flow, trunk: &Trunk) -> Vec<List> {
         }
         let targets = trunk.delivery.targets.iter();
         let others = targets.filter(|target| !matches!(target.plain(), TargetSpec::Flow(_)));
-        common.extend(others.cloned());
+        let fallout = List {
+            field: "fallout".to_owned(),
+            targets: others.cloned().collect(),
+        };
+        if !matches!(steps.last(), Some(Step::Hangup(_))) {
+            lists.push(fallout.without_schedules());
+        }
+        common.extend(fallout.targets);
     }
     match last_step {
         Some(field) => lists.push(List {
