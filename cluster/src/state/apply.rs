@@ -52,6 +52,7 @@ impl State {
         if self.bindings.forget(self.time) {
             self.prune_health();
         }
+        MemberWriter::follow_reachability(self);
         Staging {
             state: self,
             deltas,
@@ -66,6 +67,7 @@ impl State {
             .iter()
             .map(|command| self.command(batch, command, deltas))
             .collect();
+        MemberWriter::follow_reachability(self);
         self.calls
             .queues_mut()
             .check_limits(|scope| self.slots.free(scope, &self.resources));

@@ -46,6 +46,8 @@ pub(super) struct Bindings {
     sources: Claims,
     /// Those that only their own connection reaches, by its remote address; derived from `bound`.
     connections: OrdSet<(SocketAddr, Key)>,
+    /// The accounts that have changed since the index of members was last updated.
+    changed: Vec<AccountKey>,
 }
 
 /// [`Bindings`] in a snapshot's head. That has any only before version 14, when each account has one.
@@ -102,7 +104,7 @@ impl Bindings {
     }
 
     /// The bindings of an account: by descending `q`, then the latest REGISTER first.
-    fn of(&self, trunk: &Name, account: u8) -> Vec<Arc<Binding>> {
+    pub(super) fn of(&self, trunk: &Name, account: u8) -> Vec<Arc<Binding>> {
         let key = |id| ((trunk.clone(), account), id);
         let mut all: Vec<_> = self
             .bound
@@ -130,6 +132,10 @@ impl Bindings {
     pub(super) fn at(&self, target: &SipTarget) -> impl Iterator<Item = (&Name, &Arc<Binding>)> {
         let keys = self.asked.get(target).into_iter().flatten();
         keys.filter_map(|key| Some((&key.0.0, self.bound.get(key)?)))
+    }
+
+    pub(super) fn take_changed(&mut self) -> Vec<AccountKey> {
+        std::mem::take(&mut self.changed)
     }
 
     /// Removes the expired bindings. Returns whether there were any.
@@ -191,11 +197,13 @@ impl Bindings {
                 .insert((binding.place.flow.remote, key.clone()));
         }
         self.ends.insert((binding.expires, key.clone()));
+        self.changed.push(key.0.clone());
         self.bound.insert(key, binding);
     }
 
     fn remove(&mut self, key: &Key) {
         if let Some(old) = self.bound.remove(key) {
+            self.changed.push(key.0.clone());
             self.digest = self.digest.wrapping_sub(digest(key, &old));
             self.ends.remove(&(old.expires, key.clone()));
             self.connections

@@ -26,6 +26,9 @@ pub(super) struct Healths {
     down: BTreeMap<SipTarget, Down>,
     /// The sum of one digest for each.
     digest: u64,
+    /// The targets that have changed since the index of members was last updated.
+    #[serde(skip)]
+    changed: Vec<SipTarget>,
 }
 
 impl Healths {
@@ -43,7 +46,16 @@ impl Healths {
         self.digest == rows.fold(0, u64::wrapping_add)
     }
 
+    pub(super) fn is_down(&self, target: &SipTarget) -> bool {
+        self.down.contains_key(&target.peer())
+    }
+
+    pub(super) fn take_changed(&mut self) -> Vec<SipTarget> {
+        std::mem::take(&mut self.changed)
+    }
+
     fn set(&mut self, target: &SipTarget, to: Option<Down>) {
+        self.changed.push(target.clone());
         let after = to.as_ref().map_or(0, |down| digest(target, down));
         let before = match to {
             Some(down) => self.down.insert(target.clone(), down),

@@ -267,7 +267,7 @@ impl SectionReader {
         resources.former_tenants = self.former_tenants;
         state.slots.follow(&trunk::Resources::default(), &resources);
         state.resources = Arc::new(resources);
-        state.members.index_all(&state.resources, &state.slots);
+        super::members::MemberWriter::of(&mut state).index_all();
         let window_time = state.window_time();
         state.balances.spending_mut().set_time(window_time);
         state.balances.set_matching(state.version().matching());
@@ -553,7 +553,7 @@ impl State {
             && slots.tenants() == self.slots.tenants()
             && self.slots().count() == held
             && self.calls.is_consistent()
-            && self.members.is_consistent(&self.resources, &self.slots)
+            && self.members.is_consistent(self)
             && self.closing.is_consistent()
             && self
                 .closing

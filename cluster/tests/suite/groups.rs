@@ -247,6 +247,8 @@ fn free_agents_are_kept_for_waiting_callers_as_far_as_their_trunk_has_room() {
         desk.settings.limits.concurrent = Some(2)
     })]);
     centre.assert_turns([1]);
+    let outgoing = centre.bench.admit(admit(9, "desk", &["g"]));
+    assert!(matches!(outgoing, CallOutcome::Limited(_)), "{outgoing:?}");
 }
 
 #[test]

@@ -219,6 +219,10 @@ pub enum LimitedBy {
     PaidLegs,
     /// The channels of all trunks of a tenant. Since version 17.
     TenantConcurrent,
+    /// A member, or each available member of a group, has no free channel. Since version 17, as is the next.
+    MemberBusy,
+    /// A member, or each member of a group, is paused, logged out or unreachable, or has just missed a call.
+    NoMember,
 }
 
 impl LimitedBy {
@@ -228,6 +232,8 @@ impl LimitedBy {
             LimitedBy::Concurrent => "concurrent",
             LimitedBy::PaidLegs => "paid_legs",
             LimitedBy::TenantConcurrent => "tenant_concurrent",
+            LimitedBy::MemberBusy => "member_busy",
+            LimitedBy::NoMember => "no_member",
             LimitedBy::Second => "per_second",
             LimitedBy::Minute => "per_minute",
             LimitedBy::Hour => "per_hour",

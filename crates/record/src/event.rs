@@ -58,7 +58,7 @@ events! {
     LookupFailed "lookup-failed" "A look-up service gave no valid answer."
     LookupTargetRefused "lookup-target-refused" "A look-up service named a target that the trunk may not call."
     FlowWithoutTarget "flow-without-target" "A step of a flow had no target that could be called."
-    FlowLimited "flow-limited:LIMIT" "A limit kept a step of a flow from calling its targets: `concurrent`, `tenant_concurrent`, `paid_legs`, `per_second`, `per_minute`, `per_hour`, `per_day`, `per_week`, `credit`, `unpriced`, `cap_per_hour` or `cap_per_day`."
+    FlowLimited "flow-limited:LIMIT" "A limit kept a step of a flow from calling its targets: `concurrent`, `tenant_concurrent`, `member_busy`, `no_member`, `paid_legs`, `per_second`, `per_minute`, `per_hour`, `per_day`, `per_week`, `credit`, `unpriced`, `cap_per_hour` or `cap_per_day`."
     PromptMissing "prompt-missing" "A prompt could not be played."
     QueueOverflow "queue-overflow" "The caller waited for `max_wait`, or the queue was full."
     QueueFull "queue-full" "The queue had `max_length` callers."

@@ -54,9 +54,6 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
     } = limited;
     match kind {
         LimitedBy::Concurrent => {
-            if let Some(refusal) = without_member(limited, resources, plan) {
-                return refusal;
-            }
             let side = if *egress { Side::Egress } else { Side::Ingress };
             let text = format!("limits.concurrent: {scope} carries {limit} calls already");
             let owner = owner(limited, side, plan).map(|owner| resources.full(owner, side));
@@ -66,6 +63,9 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
             }
         }
         LimitedBy::TenantConcurrent => full_tenant(limited, resources, plan),
+        // These name nobody, because the caller may be another tenant.
+        LimitedBy::MemberBusy => busy_members(resources, plan),
+        LimitedBy::NoMember => Refusal::new(480, "member: none is available").cause(20),
         LimitedBy::PaidLegs => Refusal::new(
             503,
             format!("limits.paid_legs: {scope} has {limit} legs to carriers already"),
@@ -106,32 +106,16 @@ pub fn refusal(limited: &Limited, resources: &Resources, plan: &Plan) -> Refusal
     }
 }
 
-/// The refusal by a group, or by a member that takes no calls. Its `limit` is 0 unless a member is busy.
-fn without_member(limited: &Limited, resources: &Resources, plan: &Plan) -> Option<Refusal> {
-    let name = &limited.scope;
-    if !limited.egress {
-        return None;
-    }
-    if limited.limit == 0
-        && plan
-            .targets
-            .iter()
-            .any(|target| target.member() == Some(name))
-    {
-        return Some(Refusal::new(480, format!("member: {name} is not available")).cause(20));
-    }
-    let group = plan
-        .targets
-        .iter()
-        .find(|target| target.group() == Some(name.as_str()))?;
-    if limited.limit == 0 {
-        return Some(
-            Refusal::new(480, format!("group: no member of {name} is available")).cause(20),
-        );
-    }
-    let trunk = resources.trunks.get(group.party.name())?;
-    let text = format!("limits.concurrent: no member of {name} has a free channel");
-    Some(full(text, Side::Egress, &trunk.answers))
+/// The refusal by busy members, with the response of the trunk whose target they are.
+fn busy_members(resources: &Resources, plan: &Plan) -> Refusal {
+    let target = plan.targets.iter().rfind(|target| target.needs_member());
+    let trunk = target.and_then(|target| resources.trunks.get(target.party.trunk()?));
+    let answers = trunk.map(|trunk| trunk.answers.clone()).unwrap_or_default();
+    full(
+        "member.concurrent: no member has a free channel".to_owned(),
+        Side::Egress,
+        &answers,
+    )
 }
 
 /// The owner of a limit. The plan shows whether the name is a trunk's or a gateway's.

@@ -347,14 +347,18 @@ impl CallRecord {
     }
 
     /// The slots that become free with this state of the IVR: a caller that waits in a queue holds none for a target.
+    /// No step keeps a member that it does not call.
     pub fn slots_released_in(&self, ivr: &IvrState) -> Vec<Slot> {
         if planted("agent-stays-busy") && self.member().is_some() {
             return Vec::new();
         }
-        let waits = ivr.queue.is_some() && !ivr.connecting;
+        let is_unneeded = |slot: &Slot| {
+            slot.member().is_some()
+                || (ivr.queue.is_some() && !self.admit.plan.slots.contains(slot))
+        };
         self.slots
             .iter()
-            .filter(|slot| waits && !self.admit.plan.slots.contains(slot))
+            .filter(|slot| !ivr.connecting && is_unneeded(slot))
             .cloned()
             .collect()
     }

@@ -77,8 +77,8 @@ fn a_call_fails_over_to_each_pbx_once_and_then_to_the_next_entry() {
     let [carrier, anna, bert] = peers(&ladder);
     let caller = carrier.calls(DIRECT);
     assert_eq!(anna.is_called().responds(503).first().user(), DIRECT);
-    bert.is_called().responds(500);
-    caller.receives(480);
+    bert.is_called().responds(502);
+    caller.receives(502);
 
     ladder.set("trunk desk", "delivery.failover = ['sip:192.0.2.3']");
     let spare = ladder.udp("192.0.2.3");
@@ -102,7 +102,7 @@ fn a_paused_pbx_keeps_its_call_and_gets_no_other() {
     ladder.set_presence("anna", Presence::Paused);
     caller.talks_with(callee).hangs_up_on(callee);
     carrier.calls(DIRECT).receives(486);
-    carrier.calls(SALES).receives(480);
+    carrier.calls(SALES).receives(480).last().lacks("anna");
     ladder.set_presence("anna", Presence::Ready);
     anna.answers(carrier.calls(DIRECT));
 }
@@ -178,6 +178,57 @@ fn an_agent_that_misses_a_call_rests_and_delays_nobody() {
     ladder.set_presence("bert", Presence::Ready);
     serves(bert, first);
     anna.is_not_called();
+}
+
+#[test]
+fn a_menu_that_goes_on_frees_the_agent_that_has_missed_its_call() {
+    let ladder = with_agents(&["anna"]);
+    ladder.set("flow sales", "steps = [{ answer = {} }, { connect = ['group:sales'] }, { gather = { timeout = '30s' } }]");
+    let [carrier, anna, _] = peers(&ladder);
+    join(&ladder, carrier, SALES);
+    anna.is_called().responds(486);
+    join(&ladder, carrier, SUPPORT);
+    anna.within(11).is_called();
+}
+
+#[test]
+fn a_caller_that_pauses_after_another_target_keeps_no_agent() {
+    let ladder = with_agents(&[]);
+    ladder.set(
+        "flow sales",
+        "steps = [{ queue = { targets = ['group:sales', 'sip:192.0.2.2'], retry = '30s' } }]",
+    );
+    let [carrier, anna, other] = peers(&ladder);
+    join(&ladder, carrier, SALES);
+    other.is_called().responds(486);
+    let later = join(&ladder, carrier, SUPPORT);
+    ladder.set_presence("anna", Presence::Ready);
+    serves(anna, later);
+}
+
+#[test]
+fn a_waiting_caller_follows_the_schedules_of_its_groups() {
+    let ladder = with_agents(&["bert"]);
+    ladder.add("schedule = [{ name = 'day', time_zone = 'UTC' }]");
+    ladder.set("flow sales", "steps = [{ queue = { targets = ['group:sales during day', 'group:support outside day'] } }]");
+    let [carrier, _, bert] = peers(&ladder);
+    join(&ladder, carrier, SALES);
+    bert.is_not_called();
+    let now = machine::WallTime(ladder.seconds() * 1_000).to_rfc3339();
+    ladder.set("schedule day", &format!("holidays = ['{}']", &now[..10]));
+    bert.within(2).is_called();
+}
+
+#[test]
+fn an_agent_is_chosen_again_after_its_carrier_was_full() {
+    let ladder = with_agents(&["anna"]);
+    ladder.set("member anna", "target = 'number:+31612345678'");
+    ladder.set("gateway carrier", "concurrent = 0");
+    let [carrier, ..] = peers(&ladder);
+    join(&ladder, carrier, SUPPORT);
+    carrier.is_not_called();
+    ladder.set("gateway carrier", "concurrent = 5");
+    carrier.within(10).is_called();
 }
 
 #[test]
@@ -291,13 +342,17 @@ fn a_group_serves_only_its_own_tenant() {
             response.body
         );
     }
-    assert_eq!(
-        apply("trunk = [{ name = 'branch', tenant = 'other' }]").status,
-        200
-    );
-    let [carrier, anna, bert] = peers(&ladder);
-    bert.answers(carrier.calls(DIRECT));
-    anna.is_not_called();
+    for moved in [
+        "trunk = [{ name = 'branch', tenant = 'other' }]",
+        "group = [{ name = 'sales', tenant = 'other' }]",
+    ] {
+        let response = apply(moved);
+        assert!(
+            response.status >= 400 && response.body.contains("member `anna`"),
+            "{}",
+            response.body
+        );
+    }
 }
 
 #[test]

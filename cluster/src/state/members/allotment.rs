@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use machine::museum::planted;
 use record::{CallId, Limited, LimitedBy};
-use trunk::{Member, Name, Scope, Side, Slot};
+use trunk::{Kind, Member, Name, Scope, Side, Slot};
 
-use super::free::Lane;
-use super::status::is_reachable;
+use super::free::Availability;
 use crate::state::State;
 use crate::state::queues::Rank;
 use crate::state::tenant_limit::TenantLimit;
@@ -51,6 +50,22 @@ impl<'a> Allotment<'a> {
         kept.get(tenant).copied().unwrap_or(0)
     }
 
+    /// The channels of a limit that are kept for the callers before a rank, or for all: for those that wait for that
+    /// limit, and for those for which a member on that trunk is free.
+    pub(in crate::state) fn reserved(state: &'a State, scope: &Scope, before: Option<Rank>) -> u32 {
+        let resources = &state.resources;
+        let ahead = state.calls.queues().ahead(scope, before, resources);
+        let has_members = !resources.members.is_empty()
+            && matches!(scope, Scope::Trunk(trunk) if resources.members_of(Kind::Trunk, trunk).next().is_some());
+        if !has_members {
+            return ahead;
+        }
+        let tenant = resources.tenant_of_scope(scope);
+        let competes = |other: &Scope| resources.tenant_of_scope(other) == tenant;
+        let kept = Allotment::new(state, before, competes).kept;
+        ahead + kept.get(scope).copied().unwrap_or(0) as u32
+    }
+
     /// The slots that a call gets for a group or a member: first the member's own, then its trunk's.
     pub(in crate::state) fn claim(
         state: &'a State,
@@ -62,7 +77,7 @@ impl<'a> Allotment<'a> {
         let allotment = Allotment::new(state, claimant.rank, competes);
         match allotment.choose(wanted, claimant) {
             Some(member) => Ok(allotment.slots(member, claimant)),
-            None => Err(allotment.refusal(wanted, claimant)),
+            None => Err(allotment.refusal(wanted)),
         }
     }
 
@@ -76,7 +91,7 @@ impl<'a> Allotment<'a> {
         let free = &state.members.free;
         let has_free = |scope: &Scope| match scope {
             Scope::Group(name) => free.has_free(name),
-            _ => free.get(scope.name()).is_some_and(|entry| !entry.is_busy),
+            _ => free.availability(scope.name()) == Some(Availability::Free),
         };
         // Each caller with what it waits for, and its position among those that wait for the same.
         let mut callers: BTreeMap<Rank, Vec<(&Scope, usize)>> = BTreeMap::new();
@@ -156,7 +171,7 @@ impl<'a> Allotment<'a> {
         }
         let state = self.state;
         let is_open =
-            |lane: &Lane| self.is_usable(lane, wanted) && self.has_channel(lane, claimant);
+            |trunk: &Name| self.is_usable(trunk, wanted) && self.has_channel(trunk, claimant);
         let is_wanted = |name: &Name| {
             !claimant.tried.contains(&name) && self.has_room(&Scope::Member(name.clone()), 0)
         };
@@ -164,10 +179,14 @@ impl<'a> Allotment<'a> {
             state.members.free.first(group, is_open, is_wanted)?
         } else {
             let name = wanted.name();
-            let entry = state.members.free.get(name)?;
-            (!entry.is_busy && is_open(&entry.lane) && is_wanted(name)).then(|| name.clone())?
+            let is_free = state.members.free.availability(name) == Some(Availability::Free);
+            if !is_free || !is_open(&state.resources.members.get(name)?.trunk) || !is_wanted(name) {
+                return None;
+            }
+            name
         };
-        let member: &Member = state.resources.members.get(&name)?;
+        let member: &Member = state.resources.members.get(name)?;
+        // A search for another member could read all agents. The crowd is served within a few turns.
         let is_kept = member.agent
             && member
                 .groups
@@ -176,20 +195,19 @@ impl<'a> Allotment<'a> {
         (!is_kept).then_some(member)
     }
 
-    /// Whether the members of a lane can be called for a group, if they have room.
-    fn is_usable(&self, lane: &Lane, wanted: &Scope) -> bool {
+    /// Whether the members on a trunk can be called for a group, if they have room.
+    fn is_usable(&self, trunk: &Name, wanted: &Scope) -> bool {
         let resources = &self.state.resources;
-        let Some(trunk) = resources.trunks.get(&lane.trunk) else {
+        let Some(trunk) = resources.trunks.get(trunk) else {
             return false;
         };
         // The trunk may have changed its tenant since the member joined the group.
         trunk.tenant.as_ref() == resources.tenant_of_scope(wanted)
             && resources.suspensions().check(trunk).is_ok()
-            && is_reachable(self.state, lane)
     }
 
-    fn has_channel(&self, lane: &Lane, claimant: &Claimant<'_>) -> bool {
-        let Some(channel) = self.channel(&lane.trunk, claimant) else {
+    fn has_channel(&self, trunk: &Name, claimant: &Claimant<'_>) -> bool {
+        let Some(channel) = self.channel(trunk, claimant) else {
             return true;
         };
         let queues = self.state.calls.queues();
@@ -220,22 +238,25 @@ impl<'a> Allotment<'a> {
             .collect()
     }
 
-    /// Its `limit` is 0 unless a member only lacks room.
-    fn refusal(&self, wanted: &Scope, claimant: &Claimant<'_>) -> Limited {
+    fn refusal(&self, wanted: &Scope) -> Limited {
         let free = &self.state.members.free;
         let name = wanted.name();
-        let is_usable = |lane: &Lane| self.is_usable(lane, wanted);
-        let is_untried = |member: &Name| !claimant.tried.contains(&member);
-        let is_busy = if matches!(wanted, Scope::Group(_)) {
-            free.busy(name).any(is_untried) || free.first(name, is_usable, is_untried).is_some()
-        } else {
-            free.get(name).is_some_and(|entry| is_usable(&entry.lane))
+        // A member that is free lacks a channel of its trunk, or is kept for another caller.
+        let is_busy = match wanted {
+            Scope::Group(_) => free.has_busy(name) || free.has_free(name),
+            _ => matches!(
+                free.availability(name),
+                Some(Availability::Free | Availability::Busy)
+            ),
         };
-        let calls = self.state.slots.used(wanted) as u32;
         Limited {
-            kind: LimitedBy::Concurrent,
+            kind: if is_busy {
+                LimitedBy::MemberBusy
+            } else {
+                LimitedBy::NoMember
+            },
             scope: name.clone(),
-            limit: if is_busy { calls.max(1) } else { 0 },
+            limit: self.state.resources.concurrent(wanted).unwrap_or(0),
             egress: true,
             retry_after_s: 0,
         }

@@ -8,14 +8,15 @@ mod free;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use serde::{Deserialize, Serialize};
 use trunk::{Kind, Member, Name, Resources, Strategy, changed_keys};
 
-use self::free::{Entry, FreeMembers, Lane, Position};
+use self::free::{Address, Availability, Entry, FreeMembers, Position};
+use super::bindings::Bindings;
+use super::health::Healths;
 use super::slots::Slots;
 use super::{APPLY_VERSION, State, digest};
 use crate::command::Refused;
@@ -75,7 +76,7 @@ pub(super) enum MemberPart {
 pub(super) enum Release {
     Answered,
     Missed,
-    /// The caller has hung up while it rang.
+    /// The caller or the cluster has ended it while it rang.
     Withdrawn,
 }
 
@@ -102,7 +103,7 @@ impl Members {
         rows.chain(clocks).chain(changes)
     }
 
-    /// Takes a part of a snapshot. [`Members::index_all`] must follow the last.
+    /// Takes a part of a snapshot. [`MemberWriter::index_all`] must follow the last.
     pub(super) fn put(&mut self, part: MemberPart) {
         match part {
             MemberPart::Row(member, row) => self.put_row(&member, row),
@@ -111,19 +112,19 @@ impl Members {
         }
     }
 
-    pub(super) fn index_all(&mut self, resources: &Resources, slots: &Slots) {
-        for name in resources.members.keys() {
-            self.index(name, resources, slots);
+    fn index_all(&mut self, inputs: Inputs<'_>) {
+        for name in inputs.resources.members.keys() {
+            self.index(name, inputs);
         }
     }
 
     /// Whether its digest and its indexes are those that a snapshot would lead to.
-    pub(super) fn is_consistent(&self, resources: &Resources, slots: &Slots) -> bool {
+    pub(super) fn is_consistent(&self, state: &State) -> bool {
         let mut rebuilt = Members::default();
         for part in self.clone().into_parts() {
             rebuilt.put(part);
         }
-        rebuilt.index_all(resources, slots);
+        rebuilt.index_all(Inputs::of(state));
         rebuilt == *self
     }
 
@@ -135,13 +136,16 @@ impl Members {
         }
     }
 
-    fn index(&mut self, name: &Name, resources: &Resources, slots: &Slots) {
-        let entry = self.entry(name, resources, slots);
+    fn index(&mut self, name: &Name, inputs: Inputs<'_>) {
+        let entry = self.entry(name, inputs);
         self.free.set(name, entry);
     }
 
     /// `None` unless the member is ready, and has not just missed a call.
-    fn entry(&self, name: &Name, resources: &Resources, slots: &Slots) -> Option<Entry> {
+    fn entry(&self, name: &Name, inputs: Inputs<'_>) -> Option<Entry> {
+        let Inputs {
+            resources, slots, ..
+        } = inputs;
         let member = resources.members.get(name)?;
         let unused = Row::default();
         let row = self.rows.get(name).unwrap_or(&unused);
@@ -151,15 +155,16 @@ impl Members {
         }
         let calls = slots.used(&member.slot().scope) as u64;
         let position = |group: &Name| {
-            let key = match resources.groups.get(group)?.strategy {
-                Strategy::InOrder => [0, 0],
-                Strategy::ByWeight => [row.due.get(group).copied().unwrap_or(0), row.change],
-                Strategy::FewestCalls => [calls * stride(member), row.change],
-                Strategy::LongestIdle => [0, row.change],
+            let (load, change) = match resources.groups.get(group)?.strategy {
+                Strategy::InOrder => (0, 0),
+                Strategy::ByWeight => (row.due.get(group).copied().unwrap_or(0), row.change),
+                Strategy::FewestCalls => (calls * stride(member), row.change),
+                Strategy::LongestIdle => (0, row.change),
             };
             let position = Position {
                 priority: member.priority,
-                key,
+                load,
+                change,
                 member: name.clone(),
             };
             Some((group.clone(), position))
@@ -167,9 +172,18 @@ impl Members {
         let is_full = member
             .limit()
             .is_some_and(|limit| calls >= u64::from(limit));
+        let address = Address::of(member);
+        let availability = if !inputs.is_reachable(&address) {
+            Availability::Unreachable
+        } else if is_full || row.rest.is_some() {
+            Availability::Busy
+        } else {
+            Availability::Free
+        };
         Some(Entry {
-            lane: Arc::new(Lane::of(member)),
-            is_busy: is_full || row.rest.is_some(),
+            trunk: member.trunk.clone(),
+            address,
+            availability,
             positions: member.groups.iter().filter_map(position).collect(),
         })
     }
@@ -204,11 +218,44 @@ impl Members {
     }
 }
 
-/// Changes the table, and keeps its index in step with the resources and the slots.
-pub(super) struct MemberWriter<'a> {
-    members: &'a mut Members,
+/// The other tables on which the index depends.
+#[derive(Clone, Copy)]
+struct Inputs<'a> {
     resources: &'a Resources,
     slots: &'a Slots,
+    bindings: &'a Bindings,
+    health: &'a Healths,
+}
+
+impl<'a> Inputs<'a> {
+    fn of(state: &'a State) -> Inputs<'a> {
+        Inputs {
+            resources: &state.resources,
+            slots: &state.slots,
+            bindings: &state.bindings,
+            health: &state.health,
+        }
+    }
+
+    /// Whether a host, or a registered device of an account, is not known to be down.
+    fn is_reachable(self, address: &Address) -> bool {
+        match address {
+            Address::Account(trunk, account) => {
+                self.bindings.of(trunk, *account).iter().any(|binding| {
+                    let target = binding.place.probe_target();
+                    target.is_none_or(|target| !self.health.is_down(&target))
+                })
+            }
+            Address::Peer(peer) => !self.health.is_down(peer),
+            Address::Outside => true,
+        }
+    }
+}
+
+/// Changes the table, and keeps its index in step with the other tables.
+pub(super) struct MemberWriter<'a> {
+    members: &'a mut Members,
+    inputs: Inputs<'a>,
     now: ClusterTime,
 }
 
@@ -216,15 +263,51 @@ impl<'a> MemberWriter<'a> {
     pub(super) fn of(state: &'a mut State) -> MemberWriter<'a> {
         MemberWriter {
             members: &mut state.members,
-            resources: &state.resources,
-            slots: &state.slots,
+            inputs: Inputs {
+                resources: &state.resources,
+                slots: &state.slots,
+                bindings: &state.bindings,
+                health: &state.health,
+            },
             now: state.time,
+        }
+    }
+
+    pub(super) fn index_all(&mut self) {
+        self.members.index_all(self.inputs);
+    }
+
+    /// Follows the changes of registrations and of the health of targets.
+    pub(super) fn follow_reachability(state: &mut State) {
+        let mut accounts = state.bindings.take_changed();
+        let peers = state.health.take_changed();
+        if state.resources.members.is_empty() {
+            return;
+        }
+        for (trunk, _) in peers.iter().flat_map(|peer| state.bindings.at(peer)) {
+            accounts.extend([(trunk.clone(), 1), (trunk.clone(), 2)]);
+        }
+        let accounts = accounts
+            .into_iter()
+            .map(|(trunk, account)| Address::Account(trunk, account));
+        let MemberWriter {
+            members, inputs, ..
+        } = MemberWriter::of(state);
+        for address in accounts.chain(peers.into_iter().map(Address::Peer)) {
+            for name in members.free.at(&address) {
+                members.index(&name, inputs);
+            }
         }
     }
 
     pub(super) fn set_presence(&mut self, change: &SetPresence) -> Result<(), Refused> {
         let name = &change.member;
-        let member = self.resources.members.get(name).ok_or(Refused::Stale)?;
+        let member = self
+            .inputs
+            .resources
+            .members
+            .get(name)
+            .ok_or(Refused::Stale)?;
         // A repeated log-in must not cost an agent its place.
         if self.members.presence(member) != change.presence {
             let mut row = self.changed_row(name);
@@ -239,7 +322,7 @@ impl<'a> MemberWriter<'a> {
 
     /// A call has taken a member's slot, by the choice of `group` if there is one.
     pub(super) fn note_call(&mut self, name: &Name, group: Option<&str>) {
-        let resources = self.resources;
+        let resources = self.inputs.resources;
         let Some(member) = resources.members.get(name) else {
             return;
         };
@@ -258,7 +341,7 @@ impl<'a> MemberWriter<'a> {
 
     /// A call has released a member's slot.
     pub(super) fn note_release(&mut self, name: &Name, release: Release) {
-        let resources = self.resources;
+        let resources = self.inputs.resources;
         let Some(member) = resources.members.get(name) else {
             return;
         };
@@ -289,7 +372,7 @@ impl<'a> MemberWriter<'a> {
 
     /// Follows a change of the resources.
     pub(super) fn follow(&mut self, before: &Resources) {
-        let after = self.resources;
+        let after = self.inputs.resources;
         let mut changed: BTreeSet<&Name> = changed_keys(&before.members, &after.members).collect();
         for group in changed_keys(&before.groups, &after.groups) {
             changed.extend(
@@ -308,7 +391,7 @@ impl<'a> MemberWriter<'a> {
                 row.due.retain(|group, _| member.groups.contains(group));
                 self.members.put_row(name, row);
             }
-            self.members.index(name, after, self.slots);
+            self.members.index(name, self.inputs);
         }
     }
 
@@ -331,7 +414,7 @@ impl<'a> MemberWriter<'a> {
 
     fn put(&mut self, name: &Name, row: Row) {
         self.members.put_row(name, row);
-        self.members.index(name, self.resources, self.slots);
+        self.members.index(name, self.inputs);
     }
 }
 

@@ -3,7 +3,8 @@
 use record::{CallRecord, Phase};
 use trunk::Name;
 
-use super::free::Lane;
+use super::Inputs;
+use super::free::Address;
 use crate::model::member::{Activity, MemberStatus, Presence};
 use crate::state::State;
 
@@ -25,7 +26,7 @@ pub(in crate::state) fn status(state: &State, name: &Name) -> Option<MemberStatu
         _ if calls > 0 => Activity::Ringing,
         (Presence::LoggedOut, _) => Activity::LoggedOut,
         (Presence::Paused, _) => Activity::Paused,
-        _ if !is_reachable(state, &Lane::of(member)) => Activity::Unreachable,
+        _ if !Inputs::of(state).is_reachable(&Address::of(member)) => Activity::Unreachable,
         (Presence::Ready, Some(rest)) if rest.is_wrap_up => Activity::WrapUp,
         (Presence::Ready, Some(_)) => Activity::Missed,
         (Presence::Ready, None) => Activity::Idle,
@@ -42,21 +43,4 @@ pub(in crate::state) fn status(state: &State, name: &Name) -> Option<MemberStatu
 /// Whether a target, and not only a flow, has answered a call.
 pub(in crate::state) fn has_callee(record: &CallRecord) -> bool {
     matches!(record.phase, Phase::Answered { .. }) && !record.is_in_flow()
-}
-
-/// Whether a lane's host, or a registered device of its account, is not known to be down.
-pub(super) fn is_reachable(state: &State, lane: &Lane) -> bool {
-    let Some(account) = lane.account else {
-        return lane
-            .peer
-            .as_ref()
-            .is_none_or(|peer| state.down(peer).is_none());
-    };
-    state
-        .bindings_of(&lane.trunk, account)
-        .iter()
-        .any(|binding| {
-            let target = binding.place.probe_target();
-            target.is_none_or(|target| state.down(&target).is_none())
-        })
 }

@@ -12,6 +12,7 @@ use trunk::{Money, Name, Rated, Scope};
 use super::Grant;
 use crate::model::shard::{Nonce, Order, ShardId, free_tokens, tokens_for};
 use crate::model::windows::Windows;
+use crate::state::members::Allotment;
 use crate::state::placed_channel::PlacedChannel;
 use crate::state::tenant_limit::{self, TenantLimit};
 use crate::state::{Delta, State};
@@ -415,8 +416,7 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
 /// For how many more calls all limits of a trunk or gateway have room, lent or not.
 fn room(state: &State, scope: &Scope) -> u32 {
     // A freed channel goes to a caller in a queue.
-    let used =
-        state.slots.used(scope) as u32 + state.calls.queues().ahead(scope, None, &state.resources);
+    let used = state.slots.used(scope) as u32 + Allotment::reserved(state, scope, None);
     let slots = state
         .resources
         .concurrent(scope)

@@ -11,6 +11,7 @@ use crate::model::shard::{
     CallStatus, CallSummary, Candidate, Decision, Need, QueuedCaller, Request, Ruling, tokens_for,
 };
 use crate::state::consistency::debug_assert_call;
+use crate::state::members::Allotment;
 use crate::state::step::slot_limited;
 use crate::state::{Delta, State, tenant_limit};
 
@@ -129,7 +130,6 @@ impl<'a> ShardCall<'a> {
             slots,
             resources,
             shards,
-            calls,
             ..
         } = &*self.state;
         let rank = self
@@ -141,7 +141,7 @@ impl<'a> ShardCall<'a> {
             let full =
                 slots.first_full(resources, &candidate.slots, &self.summary.slots, |scope| {
                     let lent = if counts_loans { shards.lent(scope) } else { 0 };
-                    lent + calls.queues().ahead(scope, rank, resources)
+                    lent + Allotment::reserved(self.state, scope, rank)
                 });
             if planted("shard-caller-takes-a-busy-channel") {
                 return Ok(candidate);

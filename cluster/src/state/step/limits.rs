@@ -6,6 +6,7 @@ use trunk::{Rating, Scope, Side, Slot, Target};
 
 use super::{CallStep, rated};
 use crate::model::windows::Windows;
+use crate::state::members::Allotment;
 use crate::state::placed_channel::PlacedChannel;
 use crate::state::queues::Rank;
 use crate::state::tenant_limit;
@@ -219,10 +220,7 @@ impl CallStep<'_> {
 
     /// The channels of a scope that are kept for the callers in queues before this call.
     fn reserved_for_queue(&self, scope: &Scope, record: Option<&CallRecord>) -> u32 {
-        self.state
-            .calls
-            .queues()
-            .ahead(scope, rank(record), &self.state.resources)
+        Allotment::reserved(self.state, scope, rank(record))
     }
 
     /// Reserves the money for the first minute of a call.

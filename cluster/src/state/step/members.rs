@@ -30,7 +30,7 @@ impl CallStep<'_> {
             (Some(member), _) if record.and_then(CallRecord::member) != Some(member) => {
                 (Scope::Member(member.clone()), Vec::new())
             }
-            (None, Some(Ok(group))) => (Scope::Group(group), chosen_in_round(earlier)),
+            (None, Some(Ok(group))) => (Scope::Group(group), chosen_in_round(target, earlier)),
             // A call keeps a member that was paused after it had been chosen.
             _ => return Ok(Vec::new()),
         };
@@ -115,7 +115,7 @@ impl CallStep<'_> {
         if let Some(before) = before {
             let release = match command {
                 _ if before.has_answered => Release::Answered,
-                CallCommand::Change(Change::End(end)) if end.by == HangupBy::Caller => {
+                CallCommand::Change(Change::End(end)) if end.by != HangupBy::Callee => {
                     Release::Withdrawn
                 }
                 _ => Release::Missed,
@@ -143,12 +143,14 @@ pub(super) fn granted(target: u16, member_slots: &[Slot]) -> Outcome {
     }
 }
 
-/// The members that a group has chosen in the round that ends with these targets. An earlier round ends with the entry
-/// of its group that has got no member.
-fn chosen_in_round(targets: &[Target]) -> Vec<&Name> {
-    let groups = targets
+/// The members that a group has chosen in its present round, given the targets before it.
+fn chosen_in_round<'a>(group: &Target, earlier: &'a [Target]) -> Vec<&'a Name> {
+    let choices = earlier
         .iter()
         .rev()
-        .filter(|target| target.group().is_some());
-    groups.map_while(Target::member).collect()
+        .filter(|target| target.group() == group.group());
+    choices
+        .filter_map(Target::member)
+        .take(group.earlier_choices())
+        .collect()
 }

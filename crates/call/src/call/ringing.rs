@@ -345,6 +345,15 @@ impl Call {
             return;
         };
         self.cx.timers().clear(CallTimer::Uncommitted);
+        if let Some(failed) = dialer.take_member_failure()
+            && matches!(outcome, Outcome::Limited(_))
+        {
+            let (ended, failure) = *failed;
+            if let Some(application) = &mut self.application {
+                application.attempt_ended(ended);
+            }
+            return self.end_unanswered(failure, HangupBy::Callee);
+        }
         match outcome {
             Outcome::Target(target) | Outcome::Member(target, _) => {
                 dialer.granted();

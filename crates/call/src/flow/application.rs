@@ -261,8 +261,13 @@ impl Application {
         self.was_limited = limit.is_some();
         // Waiting for a channel is what a queue is for.
         if let Some(limit) = limit
-            && (!matches!(limit, LimitedBy::Concurrent | LimitedBy::TenantConcurrent)
-                || self.ivr.state.queue.is_none())
+            && (!matches!(
+                limit,
+                LimitedBy::Concurrent
+                    | LimitedBy::TenantConcurrent
+                    | LimitedBy::MemberBusy
+                    | LimitedBy::NoMember
+            ) || self.ivr.state.queue.is_none())
         {
             cx.note_with(CdrEvent::FlowLimited, limit.word());
         }

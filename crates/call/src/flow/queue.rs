@@ -8,7 +8,7 @@ use env::Sound;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::{CdrEvent, QueuePlace};
-use trunk::{Name, Queue, Resources, Scope, Target};
+use trunk::{Name, Queue, Resources, Scope, Target, TargetSpec};
 
 use super::application::{Next, Runner};
 use crate::base::call_context::Waiting;
@@ -24,6 +24,8 @@ pub(super) struct Wait {
     retry_at: Instant,
     /// The index in the plan at which the targets of the last turn begin.
     round: usize,
+    /// When the members that the caller waits for are determined again. Schedules and registrations change them.
+    review_at: Option<Instant>,
     /// When the next announcement is due.
     announce_at: Option<Instant>,
     /// Whether the music must be started.
@@ -37,6 +39,7 @@ impl Wait {
             began: (now, waited),
             retry_at: now,
             round: 0,
+            review_at: None,
             announce_at: None,
             is_silent: true,
         }
@@ -56,7 +59,11 @@ impl Wait {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.ends_at().into_iter().chain(self.announce_at).min()
+        self.ends_at()
+            .into_iter()
+            .chain(self.announce_at)
+            .chain(self.review_at)
+            .min()
     }
 }
 
@@ -90,16 +97,21 @@ impl Runner<'_> {
                 .targets
                 .get(wait.round..)
                 .unwrap_or_default();
-            let shortest = retry_min(
-                self.cx.attempts(),
-                targets.len(),
-                wait.deadline(&queue).since(now),
-            );
             // A round through a group always ends with the refusal of a further member.
             let has_called_group = round.iter().any(|target| target.group().is_some());
+            let per_round = if has_called_group {
+                round.len()
+            } else {
+                targets.len()
+            };
+            let shortest = retry_min(
+                self.cx.attempts(),
+                per_round,
+                wait.deadline(&queue).since(now),
+            );
             let pause = if has_only_agents(round, self.cx.resources()) {
                 // An agent that has missed the call rests instead, so the next free one need not wait for this caller.
-                Duration::ZERO
+                shortest
             } else if self.app.was_limited && !has_called_group {
                 LIMITED
             } else {
@@ -119,6 +131,20 @@ impl Runner<'_> {
             );
         }
         wait.queue = Some(queue);
+        self.wait_for(&targets);
+        if self.app.wait.as_ref().is_some_and(|wait| wait.is_silent) {
+            self.play_music();
+        }
+    }
+
+    /// Records the limits that the caller waits for, if they have changed.
+    fn wait_for(&mut self, targets: &[Target]) {
+        let now = self.cx.now();
+        let wait = self.app.wait.as_mut().expect("the caller is in a queue");
+        let state = &mut self.app.ivr.state;
+        let has_members = targets.iter().any(Target::needs_member)
+            || wait.queue.as_deref().is_some_and(names_members);
+        wait.review_at = has_members.then(|| now + REVIEW);
         let resources = self.cx.resources();
         let mut scopes: Vec<Scope> = targets.iter().filter_map(scope_of).collect();
         // A waiting caller keeps a channel free, which a tenant's flow may do only with that tenant's.
@@ -128,6 +154,16 @@ impl Runner<'_> {
             .and_then(|flow| flow.tenant.as_ref())
         {
             scopes.retain(|scope| resources.tenant_of_scope(scope) == Some(tenant));
+        }
+        if has_members {
+            // No member is kept for a caller that will not call it before the next review.
+            if wait.retry_at > now + REVIEW {
+                scopes.retain(|scope| !scope.is_of_members());
+            }
+            if scopes.is_empty() && targets.iter().all(Target::needs_member) {
+                // No group has this name. The caller keeps its place, but no channel.
+                scopes.push(Scope::Group(Name::least()));
+            }
         }
         if scopes.is_empty() {
             scopes.push(Scope::Trunk(state.owner.clone()));
@@ -140,9 +176,6 @@ impl Runner<'_> {
         }));
         if self.app.recorded.as_ref() != Some(&self.app.ivr.state) {
             self.record(Waiting::Queue);
-        }
-        if self.app.wait.as_ref().is_some_and(|wait| wait.is_silent) {
-            self.play_music();
         }
     }
 
@@ -185,12 +218,6 @@ impl Runner<'_> {
             self.cx.note(CdrEvent::ForwardRefused);
         }
         if targets.is_empty() {
-            // No member may stay reserved for a caller whose targets no longer lead there.
-            let place = self.app.ivr.state.queue.as_ref();
-            if place.is_some_and(|place| place.scopes.iter().any(Scope::is_of_members)) {
-                let queue = self.waiting()?.queue.clone()?;
-                self.wait_in(queue);
-            }
             self.waiting()?.retry_at = now + LIMITED;
             return None;
         }
@@ -225,6 +252,14 @@ impl Runner<'_> {
         let queue = wait.queue.as_ref()?;
         if is_exhausted || wait.ends_at().is_some_and(|at| now >= at) {
             return self.overflow();
+        }
+        if wait.review_at.is_some_and(|at| now >= at) {
+            let connect = queue.connect.clone();
+            let targets = self
+                .in_flow(false)
+                .connected_by(self.cx.resources(), &connect);
+            self.wait_for(&targets);
+            return self.drive_queue();
         }
         if wait.announce_at.is_some_and(|at| now >= at) {
             wait.announce_at = Some(now + queue.every);
@@ -264,6 +299,11 @@ fn scope_of(target: &Target) -> Option<Scope> {
         .map(|slot| slot.scope.clone())
 }
 
+fn names_members(queue: &Queue) -> bool {
+    let mut entries = queue.connect.targets.iter().map(TargetSpec::plain);
+    entries.any(|entry| matches!(entry, TargetSpec::Group(_) | TargetSpec::Member(_)))
+}
+
 /// Whether a round has called agents, and nobody else.
 fn has_only_agents(round: &[Target], resources: &Resources) -> bool {
     let is_for_agent = |target: &Target| match target.member() {
@@ -278,5 +318,7 @@ fn has_only_agents(round: &[Target], resources: &Resources) -> bool {
 
 /// The pause after a turn in which no target could be called.
 const LIMITED: Duration = Duration::from_secs(1);
+/// The interval at which a caller determines the members that it waits for.
+const REVIEW: Duration = Duration::from_secs(1);
 /// Each attempt stays in the call's record.
 const ATTEMPTS_MAX: u16 = 200;

@@ -174,7 +174,7 @@ pub(crate) fn streams(
 /// calls without a trunk.
 fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
     let needs_relay = |target: &trunk::Target| match target.group() {
-        // It is not known yet whose settings will apply.
+        // It is not known yet whose settings and address family will apply.
         Some(group) => resources.has_members_beyond(group, target.party.name()),
         // The audio of a flow or a bot comes from the relay.
         None => target.is_application(),

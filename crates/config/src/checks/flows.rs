@@ -76,7 +76,7 @@ pub(crate) fn check_owners(loaded: &Loaded, problems: &mut Problems<'_>) {
     if !loaded
         .items
         .iter()
-        .any(|item| matches!(&item.resource, Resource::Flow(flow) if flow.tenant.is_some()))
+        .any(|item| is_for_one_tenant(&item.resource))
     {
         return;
     }
@@ -94,6 +94,14 @@ pub(crate) fn check_owners(loaded: &Loaded, problems: &mut Problems<'_>) {
             foreign.message,
             Some(foreign.hint.to_owned()),
         );
+    }
+}
+
+const fn is_for_one_tenant(resource: &Resource) -> bool {
+    match resource {
+        Resource::Flow(flow) => flow.tenant.is_some(),
+        Resource::Group(_) | Resource::Member(_) => true,
+        _ => false,
     }
 }
 

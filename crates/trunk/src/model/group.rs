@@ -129,7 +129,7 @@ impl Resources {
         names.filter_map(|name| self.members.get(name).map(|member| &**member))
     }
 
-    /// Whether a group has members on another trunk than this one.
+    /// Whether a group has other members than this trunk's SIP targets with a host name or an IPv4 address.
     pub fn has_members_beyond(&self, group: &str, trunk: &Name) -> bool {
         let Some(group) = self.groups.get(group) else {
             return false;
@@ -138,9 +138,9 @@ impl Resources {
             .index
             .targets
             .group_trunks
-            .range((group.name.clone(), Name::least())..);
+            .range((group.name.clone(), None::<Name>)..);
         from.take_while(|((of, _), _)| *of == group.name)
-            .any(|((_, on), _)| on != trunk)
+            .any(|((_, on), _)| on.as_ref() != Some(trunk))
     }
 
     /// The tenant of a member's trunk.

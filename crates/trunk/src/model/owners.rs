@@ -89,6 +89,13 @@ impl<'a> Owners<'a> {
                     hint,
                 })
             };
+            if let Some(member) = self.abandoned_member(resource) {
+                add(
+                    FieldPath::of(&["tenant"]),
+                    format!("its member `{member}` belongs to its present tenant"),
+                    "delete its members first, or apply them together with it",
+                );
+            }
             for (field, kind, name) in resource.named_members() {
                 if self.has_known_owner(resource)
                     && self.is_known(kind, &name)
@@ -156,6 +163,22 @@ impl<'a> Owners<'a> {
             }
         }
         found
+    }
+
+    /// A stored member that is not in the set, although its trunk or group changes its tenant.
+    fn abandoned_member(&self, resource: &Resource) -> Option<&Name> {
+        let former = match resource {
+            Resource::Trunk(trunk) => &self.stored.trunks.get(&trunk.name)?.tenant,
+            Resource::Group(group) => &self.stored.groups.get(&group.name)?.tenant,
+            _ => return None,
+        };
+        if former.as_ref() == self.of(resource) {
+            return None;
+        }
+        let members = self.stored.members_of(resource.kind(), &resource.key());
+        members
+            .map(|member| &member.name)
+            .find(|name| !self.member_trunks.contains_key(*name))
     }
 
     fn trunk_of_member(&self, name: &Name) -> Option<&Name> {

@@ -171,7 +171,29 @@ impl Target {
     }
 
     pub(crate) fn group_and_user(&self) -> Option<(&str, &str)> {
-        self.uri.strip_prefix(GROUP)?.split_once(':')
+        let mut parts = self.uri.strip_prefix(GROUP)?.split(':');
+        Some((parts.next()?, parts.next()?))
+    }
+
+    /// The number of members that a group has chosen before in the same round.
+    pub fn earlier_choices(&self) -> usize {
+        let count = self
+            .uri
+            .strip_prefix(GROUP)
+            .and_then(|rest| rest.split(':').nth(2));
+        count.and_then(|count| count.parse().ok()).unwrap_or(0)
+    }
+
+    /// The entry by which a granted group chooses another member.
+    pub fn next_choice(&self) -> Option<Target> {
+        let (group, user) = self.group_and_user()?;
+        // The slots that came with the member begin at its own.
+        let slots = self.slots.iter().take_while(|slot| slot.member().is_none());
+        Some(Target {
+            uri: format!("{GROUP}{group}:{user}:{}", self.earlier_choices() + 1),
+            slots: slots.cloned().collect(),
+            ..self.clone()
+        })
     }
 
     /// The member that it leads to. A group has one once its attempt is granted.
@@ -196,7 +218,7 @@ impl Target {
 
 /// The URI scheme of a flow target.
 pub(crate) const FLOW: &str = "flow:";
-/// That of a group, whose URI is `group:NAME:USER` with the called user.
+/// That of a group, whose URI is `group:NAME:USER` with the called user. `:N` follows after N earlier choices.
 pub(crate) const GROUP: &str = "group:";
 
 /// The registration behind a target: that of a trunk's account with us, or ours with a carrier.

@@ -108,6 +108,10 @@ impl Dialer {
             next.from_target = after.unwrap_or(u16::MAX);
         }
         if next.from_target != u16::MAX {
+            if next.onward.is_empty() && self.is_further_choice(next.from_target) {
+                self.member_failure =
+                    Some(Box::new((ended, response_for(cx, failure, unfollowed))));
+            }
             self.propose(
                 cx,
                 Attempt {
@@ -118,17 +122,7 @@ impl Dialer {
             );
             return None;
         }
-        let Failure { status, response } = failure;
-        let failure = match response {
-            Some(response) if matches!(status, 401 | 407) => FailureResponse::Local(
-                cx.challenge_refusal(cx.party_of(Side::Egress), &response.view()),
-            ),
-            Some(response) if status / 100 != 3 => FailureResponse::Relayed(response),
-            _ => FailureResponse::Local(LocalResponse {
-                recorded: unfollowed,
-                ..reject::unreached(status)
-            }),
-        };
+        let failure = response_for(cx, failure, unfollowed);
         if failure.status() != ended.status || keeps_status {
             cx.lazy(Change::Attempt(next));
         }
@@ -161,7 +155,7 @@ impl Dialer {
         let is_last = || {
             self.target_index()
                 .and_then(|index| self.next_target(cx, index, status, true))
-                .is_none()
+                .is_none_or(|next| self.is_further_choice(next))
         };
         if demanded > self.session_expires
             || media.retry_in_clear(cx, status)
@@ -381,6 +375,25 @@ impl Dialer {
             _ => unfollowed.reason().to_owned(),
         };
         Some(Err(reason + &contact))
+    }
+}
+
+/// The caller's response if no attempt follows a failure. `unfollowed`: why a redirect was not followed.
+fn response_for(
+    cx: &mut CallContext,
+    failure: Failure,
+    unfollowed: Option<String>,
+) -> FailureResponse {
+    let Failure { status, response } = failure;
+    match response {
+        Some(response) if matches!(status, 401 | 407) => FailureResponse::Local(
+            cx.challenge_refusal(cx.party_of(Side::Egress), &response.view()),
+        ),
+        Some(response) if status / 100 != 3 => FailureResponse::Relayed(response),
+        _ => FailureResponse::Local(LocalResponse {
+            recorded: unfollowed,
+            ..reject::unreached(status)
+        }),
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use record::{Attempt, AttemptEnd};
-use trunk::{InFlow, Name, Slot, Target};
+use record::{Attempt, AttemptEnd, CdrEvent};
+use trunk::{InFlow, Name, Slot, Target, TargetSpec};
 
 use super::Dialer;
 use crate::base::call_context::CallContext;
+use crate::dialogs::failure_response::FailureResponse;
 
 impl Dialer {
     /// Notes the member that the group at this index of the plan has chosen.
@@ -32,15 +33,15 @@ impl Dialer {
         };
         let mut onward = call.chosen_by(cx.resources(), group);
         let status = if onward.is_empty() { 480 } else { 302 };
-        let mut again = group.clone();
-        // The slots that came with the member begin at its own.
-        let own = again
-            .slots
-            .iter()
-            .take_while(|slot| slot.member().is_none())
-            .count();
-        again.slots.truncate(own);
-        onward.push(again);
+        let member = group
+            .member()
+            .and_then(|name| cx.resources().members.get(name));
+        if onward.is_empty()
+            && member.is_some_and(|member| matches!(member.target, TargetSpec::Number(_)))
+        {
+            cx.note(CdrEvent::ForwardRefused);
+        }
+        onward.extend(group.next_choice());
         self.continue_with(cx, status, onward);
     }
 
@@ -62,5 +63,16 @@ impl Dialer {
                 ..next
             },
         );
+    }
+
+    /// Whether the target with this index is a group's further choice, which may find nobody.
+    pub(super) fn is_further_choice(&self, target: u16) -> bool {
+        let target = self.admit.plan.targets.get(usize::from(target));
+        target.is_some_and(|target| target.earlier_choices() > 0)
+    }
+
+    /// The failure of the member for which the proposed attempt seeks a replacement.
+    pub fn take_member_failure(&mut self) -> Option<Box<(AttemptEnd, FailureResponse)>> {
+        self.member_failure.take()
     }
 }

@@ -21,7 +21,8 @@ use dialog::DialogState;
 use machine::museum::planted;
 use machine::{Instant, WallTime};
 use record::{
-    Admit, Attempt, CallRecord, CdrEvent, Challenged, Change, Dismissal, Flow, Limited, Side,
+    Admit, Attempt, AttemptEnd, CallRecord, CdrEvent, Challenged, Change, Dismissal, Flow, Limited,
+    Side,
 };
 use sip::OwnedMessage;
 use smallvec::SmallVec;
@@ -32,6 +33,7 @@ use crate::base::call_context::{CallContext, Waiting};
 use crate::base::profile::CallProfile;
 use crate::dialogs::Dialogs;
 use crate::dialogs::abandoned::AbandonedInvite;
+use crate::dialogs::failure_response::FailureResponse;
 use crate::dialogs::invite::{ClientInvite, write_cancel};
 use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
@@ -76,6 +78,8 @@ pub(crate) struct Dialer {
     redial: Redial,
     /// While a target is tried from its former source: how it has failed before.
     first_failure: Option<Failure>,
+    /// While a group chooses another member: how the last one has failed.
+    member_failure: Option<Box<(AttemptEnd, FailureResponse)>>,
     /// The hosts that the name of the current target has led to. They stay the same for all of its attempts.
     located: Option<Box<[Hop]>>,
     /// Hosts of the current target that were overloaded or silent when it was first tried. They are tried last.
@@ -161,6 +165,7 @@ impl Dialer {
             hosts: HostFailover::default(),
             redial: Redial::Unused,
             first_failure: None,
+            member_failure: None,
             located: None,
             deprioritized: SmallVec::new(),
             resolving: 0,

@@ -18,17 +18,21 @@ pub(crate) struct Targets {
     pub(crate) names: TrunkTargets,
     /// The targets that tenants have set.
     pub(crate) restricted: TrunkTargets,
-    /// The number of members that each group has on each trunk.
-    pub(crate) group_trunks: OrdMap<(Name, Name), usize>,
+    /// The number of members that each group has on each trunk. `None` counts those whose address may be IPv6.
+    pub(crate) group_trunks: OrdMap<(Name, Option<Name>), usize>,
 }
 
 impl Targets {
     pub(super) fn change(&mut self, resource: &Resource, adds: bool) {
         if let Resource::Member(member) = resource {
+            let is_plain = member
+                .target
+                .sip_target()
+                .is_some_and(|target| target.host.ip().is_none_or(|ip| ip.is_ipv4()));
             for group in &member.groups {
                 count(
                     &mut self.group_trunks,
-                    (group.clone(), member.trunk.clone()),
+                    (group.clone(), is_plain.then(|| member.trunk.clone())),
                     adds,
                 );
             }
