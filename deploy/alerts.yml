@@ -263,11 +263,11 @@ groups:
         annotations:
           summary: "{{ $labels.sink }} takes no call detail records: `banyan describe sink {{ $labels.sink }}` says why"
       - alert: BanyanCallersWaitForNobody
-        expr: max by (group) (banyan_group_unattended) == 1
+        expr: max by (target) (banyan_unattended_target) == 1
         for: 1m
-        labels: { severity: page }
+        labels: { severity: ticket }
         annotations:
-          summary: "callers wait for group {{ $labels.group }}, whose members are logged out, paused or unreachable: see `banyan member list`"
+          summary: "callers wait for {{ $labels.target }}, and nobody can answer: see `banyan member list`"
       - alert: BanyanFlowIsBroken
         expr: max by (flow) (banyan_flow_broken) == 1
         labels: { severity: ticket }

@@ -77,8 +77,8 @@ pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
 pub use seams::Seams;
 pub use services::lease_service::LeaseStatus;
 pub use state::{
-    Calendar, ClaimError, Delta, GroupDemand, LiveCall, LiveCallCounts, LiveCalls, Owners,
-    QueueFigures, QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
+    Calendar, ClaimError, Delta, Demand, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures,
+    QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
 };
 
 pub use state::{Placement, Prompt, Prompts};

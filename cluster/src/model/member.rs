@@ -42,7 +42,7 @@ pub enum Activity {
     LoggedOut,
     /// It is paused.
     Paused,
-    /// It does not respond to probes, or its account is not registered.
+    /// It does not respond to probes, its account is not registered, or its trunk is suspended.
     Unreachable,
     /// It has calls, and has answered none of them.
     Ringing,

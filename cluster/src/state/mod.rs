@@ -91,7 +91,7 @@ pub use closing::ClosingCalls;
 pub use invites::Placement;
 pub use join_tokens::{ClaimError, JoinTokens};
 pub use live::{LiveCall, LiveCalls};
-pub use members::GroupDemand;
+pub use members::Demand;
 pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
 pub use numbering::SavedDeed;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
-use cluster::{GroupDemand, SinkProgress, State, Usage};
+use cluster::{Demand, SinkProgress, State, Usage};
 use trunk::Scope;
 
 use crate::lock;
@@ -89,7 +89,11 @@ impl Parts {
         groups::write_members(out, &resources, |name| {
             cluster.read(|state| state.member_status(name))
         });
-        groups::write_demand(out, &resources, &cluster.read(GroupDemand::all));
+        groups::write_demand(
+            out,
+            &resources,
+            &cluster.read(|state| Demand::all(state, None)),
+        );
     }
 
     fn write_retention(&self, out: &mut String) {

@@ -10,6 +10,7 @@ use record::{CallId, Limited, LimitedBy};
 use trunk::{Kind, Member, Name, Scope, Side, Slot};
 
 use super::free::Availability;
+use super::status::is_usable;
 use crate::state::State;
 use crate::state::queues::Rank;
 use crate::state::tenant_limit::TenantLimit;
@@ -170,8 +171,9 @@ impl<'a> Allotment<'a> {
             return None;
         }
         let state = self.state;
-        let is_open =
-            |trunk: &Name| self.is_usable(trunk, wanted) && self.has_channel(trunk, claimant);
+        let is_open = |trunk: &Name| {
+            is_usable(self.state, trunk, wanted) && self.has_channel(trunk, claimant)
+        };
         let is_wanted = |name: &Name| {
             !claimant.tried.contains(&name) && self.has_room(&Scope::Member(name.clone()), 0)
         };
@@ -193,17 +195,6 @@ impl<'a> Allotment<'a> {
                 .iter()
                 .any(|group| self.crowded.contains(group));
         (!is_kept).then_some(member)
-    }
-
-    /// Whether the members on a trunk can be called for a group, if they have room.
-    fn is_usable(&self, trunk: &Name, wanted: &Scope) -> bool {
-        let resources = &self.state.resources;
-        let Some(trunk) = resources.trunks.get(trunk) else {
-            return false;
-        };
-        // The trunk may have changed its tenant since the member joined the group.
-        trunk.tenant.as_ref() == resources.tenant_of_scope(wanted)
-            && resources.suspensions().check(trunk).is_ok()
     }
 
     fn has_channel(&self, trunk: &Name, claimant: &Claimant<'_>) -> bool {

@@ -23,7 +23,7 @@ use crate::command::Refused;
 use crate::model::member::{Presence, SetPresence};
 
 pub(super) use allotment::{Allotment, Claimant};
-pub use demand::GroupDemand;
+pub use demand::Demand;
 pub(super) use status::{has_callee, status};
 
 /// The table of members.

@@ -1,7 +1,7 @@
 //! What a member does, derived from its calls, its row and the health of its target.
 
 use record::{CallRecord, Phase};
-use trunk::Name;
+use trunk::{Member, Name, Scope};
 
 use super::Inputs;
 use super::free::Address;
@@ -26,7 +26,7 @@ pub(in crate::state) fn status(state: &State, name: &Name) -> Option<MemberStatu
         _ if calls > 0 => Activity::Ringing,
         (Presence::LoggedOut, _) => Activity::LoggedOut,
         (Presence::Paused, _) => Activity::Paused,
-        _ if !Inputs::of(state).is_reachable(&Address::of(member)) => Activity::Unreachable,
+        _ if !can_be_called(state, member, &scope) => Activity::Unreachable,
         (Presence::Ready, Some(rest)) if rest.is_wrap_up => Activity::WrapUp,
         (Presence::Ready, Some(_)) => Activity::Missed,
         (Presence::Ready, None) => Activity::Idle,
@@ -38,6 +38,22 @@ pub(in crate::state) fn status(state: &State, name: &Name) -> Option<MemberStatu
         since: row.map(|row| row.since),
         rests_until: rest.map(|rest| rest.until),
     })
+}
+
+/// Whether a call for `wanted`, which is the member or one of its groups, could reach it.
+pub(super) fn can_be_called(state: &State, member: &Member, wanted: &Scope) -> bool {
+    is_usable(state, &member.trunk, wanted) && Inputs::of(state).is_reachable(&Address::of(member))
+}
+
+/// Whether the members on a trunk can be called for a group, if they have room.
+pub(super) fn is_usable(state: &State, trunk: &Name, wanted: &Scope) -> bool {
+    let resources = &state.resources;
+    let Some(trunk) = resources.trunks.get(trunk) else {
+        return false;
+    };
+    // The trunk may have changed its tenant since the member joined the group.
+    trunk.tenant.as_ref() == resources.tenant_of_scope(wanted)
+        && resources.suspensions().check(trunk).is_ok()
 }
 
 /// Whether a target, and not only a flow, has answered a call.

@@ -8,7 +8,7 @@ use axum::response::Json;
 use cluster::Activity;
 use node::NodeHandle;
 use serde::Deserialize;
-use trunk::{Member, Name};
+use trunk::{Kind, Member, Name, Resources};
 use utoipa::ToSchema;
 
 use super::state::{MemberState, MemberStates};
@@ -52,7 +52,9 @@ pub(super) async fn list(
         .map(|activity| (activity.word(), 0))
         .collect();
     let mut found = Vec::new();
-    for member in resources.members.values() {
+    for member in query.candidates(resources, &client)? {
+        // Other requests are served meanwhile.
+        tokio::task::coop::consume_budget().await;
         let tenant = resources.tenant_of_member(member);
         if !client.can_see(tenant) || !query.includes(member, tenant) {
             continue;
@@ -90,10 +92,34 @@ pub(super) async fn list(
 }
 
 impl PresenceQuery {
+    /// The members of its group or trunk, or else all. A misspelled name must not look like a group without calls.
+    fn candidates<'a>(
+        &self,
+        resources: &'a Resources,
+        client: &Client,
+    ) -> Result<Vec<&'a Member>, Problem> {
+        let mut members = None;
+        for (kind, text) in [(Kind::Trunk, &self.trunk), (Kind::Group, &self.group)] {
+            let Some(text) = text else { continue };
+            let is_visible = resources
+                .get(kind, text)
+                .is_some_and(|found| client.can_see_resource(&found, resources));
+            match Name::new(text) {
+                Ok(name) if is_visible => members = Some(resources.members_of(kind, &name)),
+                _ => {
+                    let text = trunk::clipped(text);
+                    return Err(Problem::not_found(format!("no {kind} is called {text}")));
+                }
+            }
+        }
+        Ok(match members {
+            Some(members) => members.collect(),
+            None => resources.members.values().map(|member| &**member).collect(),
+        })
+    }
+
     fn includes(&self, member: &Member, tenant: Option<&Name>) -> bool {
-        let is_in = |group: &str| member.groups.iter().any(|own| own.as_str() == group);
         self.agent.is_none_or(|agent| agent == member.agent)
-            && self.group.as_deref().is_none_or(is_in)
             && self
                 .trunk
                 .as_deref()

@@ -21,8 +21,16 @@ use crate::view::VisibleCalls;
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PresenceChange {
-    /// ready, paused or logged-out. ready also ends a wrap-up
-    presence: String,
+    presence: NewPresence,
+}
+
+/// Whether a member gets calls. ready also ends a wrap-up.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum NewPresence {
+    Ready,
+    Paused,
+    LoggedOut,
 }
 
 /// GET /v1/presence/{name}.
@@ -41,16 +49,21 @@ pub(super) async fn set(
     Path(name): Path<String>,
     JsonBody(change): JsonBody<PresenceChange>,
 ) -> Result<Json<MemberState>, Problem> {
-    let presence = [Presence::Ready, Presence::Paused, Presence::LoggedOut]
-        .into_iter()
-        .find(|presence| presence.word() == change.presence)
-        .ok_or_else(|| {
-            Problem::field("presence", "presence: choose ready, paused or logged-out")
-        })?;
+    let presence = match change.presence {
+        NewPresence::Ready => Presence::Ready,
+        NewPresence::Paused => Presence::Paused,
+        NewPresence::LoggedOut => Presence::LoggedOut,
+    };
     let resources = node.cluster().read(|state| state.resources().clone());
     let member = find(&resources, &client, &name)?;
     let tenant = resources.tenant_of_member(member);
     let cluster = client.cluster_for(&node, tenant);
+    // The time also shows a change whose former presence this node had not applied yet.
+    let last_change = || {
+        let status = cluster.read(|state| state.member_status(&member.name))?;
+        Some((status.presence, status.since))
+    };
+    let before = last_change();
     let order = SetPresence {
         member: member.name.clone(),
         presence,
@@ -63,8 +76,11 @@ pub(super) async fn set(
         Err(Refused::Stale | Refused::OwnerChanged) => return Err(unknown(&name)),
         Err(other) => return Err(Problem::conflict(other.to_string())),
     }
-    let what = format!("set {}", presence.word());
-    client.audit(&node, &what, "member", &name, tenant).await;
+    // The end of each wrap-up, or a repeated request, would flood the audit log.
+    if last_change() != before {
+        let what = format!("set {}", presence.word());
+        client.audit(&node, &what, "member", &name, tenant).await;
+    }
     let mut state = read(&node, &client, &name)?;
     if presence != Presence::Ready {
         let warnings = dead_ends::of_absence(&node, &client, &member.name).await;

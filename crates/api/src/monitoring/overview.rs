@@ -56,19 +56,22 @@ pub(crate) struct Busy {
 pub(crate) struct Alert {
     /// bad or note
     level: &'static str,
-    /// cluster, node, gateway, sink, flow, group, trunk or tenant
+    /// cluster, node, gateway, sink, flow, group, member, trunk or tenant
     kind: &'static str,
     name: Option<String>,
     what: String,
 }
 
 impl Alert {
-    /// The tenant that it is about, or that owns its gateway, flow or group.
+    /// The tenant that it is about, or that owns its gateway, flow, group or member.
     pub(crate) fn tenant(&self, resources: &trunk::Resources) -> Option<Name> {
         let name = self.name.as_deref()?;
         match self.kind {
             "tenant" => Name::new(name).ok(),
             "gateway" => resources.gateways.get(name)?.tenant.clone(),
+            "member" => resources
+                .tenant_of_member(resources.members.get(name)?)
+                .cloned(),
             "group" => resources.groups.get(name)?.tenant.clone(),
             "flow" => resources.flows.get(name)?.tenant.clone(),
             _ => None,
@@ -316,16 +319,18 @@ fn resource_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
     alerts
 }
 
-/// Alerts about groups whose callers nobody can answer.
+/// Alerts about groups and members whose callers nobody can answer.
 fn group_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
-    let what = "callers wait, and each member is logged out, paused or unreachable";
+    let what = "callers wait, and nobody is ready and reachable";
     let mut alerts = Vec::new();
-    for (name, demand) in cluster::GroupDemand::all(state) {
-        if demand.is_unattended
-            && let Some(group) = state.resources().groups.get(&name)
-            && client.can_see(group.tenant.as_ref())
-        {
-            alerts.push(alert("bad", "group", Some(name.as_str()), what));
+    for (scope, demand) in cluster::Demand::all(state, client.tenant.as_ref()) {
+        if demand.is_unattended {
+            alerts.push(alert(
+                "bad",
+                scope.kind(),
+                Some(scope.name().as_str()),
+                what,
+            ));
         }
     }
     alerts.truncate(ROWS_MAX);

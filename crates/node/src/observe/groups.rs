@@ -1,11 +1,11 @@
-//! Metrics of groups for Prometheus. They are those of the whole cluster. No series names an agent, since there can be
+//! Metrics of groups for Prometheus. They are those of the whole cluster. Agents are only counted, since there can be
 //! thousands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use cluster::{Activity, GroupDemand, MemberStatus};
-use trunk::{Name, Resources};
+use cluster::{Activity, Demand, MemberStatus};
+use trunk::{Name, Resources, Scope};
 
 use crate::observe::metrics::header;
 
@@ -29,7 +29,8 @@ pub(crate) fn write_members(
         else {
             continue;
         };
-        for group in &member.groups {
+        // A member may name a group twice.
+        for group in BTreeSet::from_iter(&member.groups) {
             *counts.entry((group, activity)).or_default() += 1;
         }
         if !member.agent {
@@ -71,11 +72,7 @@ pub(crate) fn write_members(
 }
 
 /// Appends the metrics of the callers who wait for groups.
-pub(crate) fn write_demand(
-    out: &mut String,
-    resources: &Resources,
-    all: &BTreeMap<Name, GroupDemand>,
-) {
+pub(crate) fn write_demand(out: &mut String, resources: &Resources, all: &BTreeMap<Scope, Demand>) {
     header(
         out,
         "group_waiting_callers",
@@ -83,7 +80,9 @@ pub(crate) fn write_demand(
         "gauge",
     );
     for group in resources.groups.keys() {
-        let waiting = all.get(group).map_or(0, |demand| demand.waiting);
+        let waiting = all
+            .get(&Scope::Group(group.clone()))
+            .map_or(0, |demand| demand.waiting);
         let _ = writeln!(
             out,
             "banyan_group_waiting_callers{{group=\"{group}\"}} {waiting}"
@@ -91,13 +90,18 @@ pub(crate) fn write_demand(
     }
     header(
         out,
-        "group_unattended",
+        "unattended_target",
         "1 while callers wait only for members that are logged out, paused or unreachable",
         "gauge",
     );
-    for (group, demand) in all {
+    for (scope, demand) in all {
         if demand.is_unattended {
-            let _ = writeln!(out, "banyan_group_unattended{{group=\"{group}\"}} 1");
+            let _ = writeln!(
+                out,
+                "banyan_unattended_target{{target=\"{}:{}\"}} 1",
+                scope.kind(),
+                scope.name()
+            );
         }
     }
 }

@@ -51,7 +51,10 @@ fn callers_who_wait_for_nobody_are_listed_and_raise_an_alert_for_their_tenant() 
     );
     assert_eq!(alerts(), ["sales", "support"]);
     assert_eq!(
-        metric(&ladder, r#"banyan_group_unattended{group="support"}"#),
+        metric(
+            &ladder,
+            r#"banyan_unattended_target{target="group:support"}"#
+        ),
         Some(1.0)
     );
     assert_eq!(
@@ -107,6 +110,8 @@ fn a_tenant_lists_and_pauses_only_its_own_members() {
     let pause = r#"{"presence": "paused"}"#;
     let redirected = "member = [{ name = 'anna', trunk = 'desk', target = 'number:+12025550199' }]";
     for (client, method, path, body, status) in [
+        (&shop, "GET", "/v1/presence?group=sales", "", 404),
+        (&centre, "GET", "/v1/presence?trunk=other", "", 404),
         (&shop, "GET", "/v1/presence/anna", "", 404),
         (&shop, "POST", "/v1/presence/anna", pause, 404),
         (&centre, "POST", "/v1/apply", redirected, 403),
@@ -126,10 +131,12 @@ fn a_tenant_lists_and_pauses_only_its_own_members() {
             "{method} {path} {body}"
         );
     }
-    let audit = centre.get("/v1/audit");
-    assert!(
-        column(&audit["items"], "what").contains(&json!("set paused")),
-        "{audit}"
+    // A repeated request is not noted.
+    centre.post("/v1/presence/pbx", &json!({"presence": "paused"}));
+    let changes = column(&centre.get("/v1/audit")["items"], "what");
+    assert_eq!(
+        changes.iter().filter(|what| **what == "set paused").count(),
+        1
     );
 
     for (query, names) in [
@@ -140,7 +147,7 @@ fn a_tenant_lists_and_pauses_only_its_own_members() {
         ("agent=false", vec!["pbx"]),
         ("activity=idle,paused", vec!["pbx"]),
         ("tenant=shop", vec![]),
-        ("trunk=other", vec![]),
+        ("trunk=desk&limit=1", vec!["anna"]),
     ] {
         let page = ladder.api().get(&format!("/v1/presence?{query}"));
         assert_eq!(column(&page["items"], "name"), names, "{query}");
@@ -148,4 +155,25 @@ fn a_tenant_lists_and_pauses_only_its_own_members() {
     let page = centre.get("/v1/presence?limit=1");
     assert_eq!(page["next"], "anna");
     assert_eq!(page["counts"]["logged-out"], 2);
+}
+
+#[test]
+fn a_caller_who_waits_for_one_member_of_a_suspended_trunk_raises_an_alert() {
+    let ladder = with_agents();
+    ladder.add(
+        "trunk = [{ name = 'home', tenant = 'centre' }]
+        member = [{ name = 'cleo', trunk = 'home', target = 'sip:192.0.2.21:5060', agent = true }]
+        flow = [{ name = 'direct', tenant = 'centre', steps = [{ queue = { targets = ['member:cleo'] } }] }]",
+    );
+    deliver_to(&ladder, &["flow:direct"]);
+    peers(&ladder)[0].calls(NUMBER).receives(200).sends("ACK");
+    let api = ladder.api();
+    api.post("/v1/trunks/home/suspend", &json!({}));
+    let cleo = api.post("/v1/presence/cleo", &json!({"presence": "ready"}));
+    assert_eq!(cleo["activity"], "unreachable");
+    let overview = api.for_tenant("centre").get("/v1/overview");
+    assert!(
+        column(&overview["alerts"], "name").contains(&json!("cleo")),
+        "{overview}"
+    );
 }

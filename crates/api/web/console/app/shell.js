@@ -52,7 +52,7 @@ function problems({ overview, error }) {
 /** @param {Api.Alert} alert */
 export function alertText({ kind, name, what }) {
   if (kind === "node") return `Node ${name} is ${what}`;
-  const subject = { gateway: "Carrier", tenant: "Customer", sink: "Sink", flow: "Flow", group: "Group" }[kind] ?? "Cluster";
+  const subject = { gateway: "Carrier", tenant: "Customer", sink: "Sink", flow: "Flow", group: "Group", member: "Member" }[kind] ?? "Cluster";
   return `${subject}${name ? " " + name : ""}: ${what}`;
 }
 

@@ -93,6 +93,7 @@ function presenceButtons(member) {
   if (presence === "logged-out") return presenceButton(member, "Log in", "ready");
   return [
     activity === "wrap-up" && presenceButton(member, "End wrap-up", "ready"),
+    activity === "missed" && presenceButton(member, "Resume", "ready"),
     presence === "paused" ? presenceButton(member, "Resume", "ready") : presenceButton(member, "Pause", "paused"),
     agent && presenceButton(member, "Log out", "logged-out"),
   ];

@@ -25,7 +25,7 @@ export default function view(page) {
       name: "Members",
       load: (after) => get("presence", { search, tenant, trunk, group, agent, activity, after, limit: PAGE_ROWS }),
       everyMs: 2000,
-      none: "There is no agent yet.",
+      none: "There is no agent or PBX yet.",
       columns: memberColumns(),
     }),
   ];

@@ -21,14 +21,15 @@ const LOGGED_IN = Object.keys(ACTIVITIES).filter((activity) => activity !== "log
 /** @param {Page} page */
 export default async function view(page) {
   const { trunk } = page.query;
+  const chosen = trunk ? await find(path`trunks/${trunk}`, { brief: true }) : null;
   // The agents of a trunk's queues may belong to any trunk of its customer.
-  const tenant = trunk && (await find(path`trunks/${trunk}`, { brief: true }))?.tenant;
-  const { items: agents } = await get("presence", { tenant, agent: true, limit: 1 });
+  const own = chosen?.tenant ? { tenant: chosen.tenant } : { trunk: chosen?.name };
+  const { items: agents } = await get("presence", { ...own, agent: true, limit: 1 });
   return [
     heading("Queues", null, link("Agents", "members", "button")),
     periodFilters(page),
     waitingCard(page, { trunk }),
-    agents.length > 0 && card("Agents now", memberBoard(page, { tenant, agent: true, activity: LOGGED_IN }, "No agent is logged in.")),
+    agents.length > 0 && card("Agents now", memberBoard(page, { ...own, agent: true, activity: LOGGED_IN }, "No agent is logged in.")),
     section(page, () => load(page), (loaded) => figures(page, loaded), 10_000),
   ];
 }
