@@ -45,6 +45,8 @@ pub struct CdrFilter {
     pub before: Option<u64>,
     /// The maximum count: the first ones after [`CdrFilter::after`] or [`CdrFilter::since`], else the newest.
     pub limit: Option<usize>,
+    /// Whether the limit takes the newest also with [`CdrFilter::since`].
+    pub takes_newest: bool,
 }
 
 /// The fields of a line that a filter examines.

@@ -76,7 +76,8 @@ impl CdrSearch {
     ) -> CdrSearch {
         let is_strict = filter.after.is_some();
         let left = filter.limit.unwrap_or(usize::MAX);
-        let phase = match (is_strict || filter.since.is_some(), filter.limit) {
+        let takes_first = is_strict || (filter.since.is_some() && !filter.takes_newest);
+        let phase = match (takes_first, filter.limit) {
             (false, Some(_)) => Phase::Backward {
                 up_to: u64::MAX,
                 found: Vec::new(),

@@ -61,7 +61,7 @@ pub(crate) struct Call {
     slots: Vec<SlotHeld>,
     /// caller or callee, while the API has that party on hold
     on_hold: Option<&'static str>,
-    /// What the caller meets now: ringing, flow, waiting or answered
+    /// Where the caller is now: ringing, flow, waiting or answered
     stage: &'static str,
 }
 

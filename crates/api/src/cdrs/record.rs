@@ -148,7 +148,7 @@ pub(crate) struct CallDetailRecord {
     answered_by: Option<String>,
     /// The whole time in queues
     wait_ms: Option<u64>,
-    /// What the caller met, oldest first
+    /// Its menus, keys, waits and targets, oldest first
     steps: Vec<CallStep>,
 }
 

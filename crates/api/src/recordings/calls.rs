@@ -10,7 +10,9 @@ use serde_json::Value;
 use super::locate::{Locator, midnight, names};
 use super::storage::Storage;
 use crate::cdrs;
+use crate::http::blocking;
 use crate::problem::Problem;
+use crate::view::{self, TenantView};
 
 /// The fields of a recording that come from its CDR.
 #[derive(Debug, Default, Deserialize)]
@@ -23,24 +25,33 @@ pub(super) struct RecordedCall {
     pub(super) answered_by: Option<String>,
 }
 
-/// The call of a file, as the client sees it; empty if its CDR is gone.
-pub(super) async fn call_of(
+/// The call of each file, as the client sees it; empty if its CDR is gone or can't be read.
+pub(super) async fn calls_of(
     locator: &Locator,
-    listed: &ListedFile,
-) -> Result<RecordedCall, Problem> {
+    files: &[ListedFile],
+) -> Result<Vec<RecordedCall>, Problem> {
+    let filters: Vec<CdrFilter> = files.iter().map(filter_for).collect();
+    let node = locator.node.clone();
+    let client = TenantView::of(&node, &locator.client);
+    let read = move |filter: CdrFilter| -> RecordedCall {
+        let found = view::latest_records(&node, filter, client.as_ref()).pop();
+        found
+            .and_then(|record| serde_json::from_value(record).ok())
+            .unwrap_or_default()
+    };
+    blocking::off_thread(move || filters.into_iter().map(read).collect()).await
+}
+
+/// The period spares the look-up in the indexes of all other days.
+fn filter_for(listed: &ListedFile) -> CdrFilter {
     let day = midnight(listed.file.day());
-    // The period spares the look-up in the indexes of all other days.
-    let filter = CdrFilter {
+    CdrFilter {
         id: Some(listed.file.call().to_owned()),
         since: day,
         until: day.map(latest_end),
         limit: Some(1),
         ..CdrFilter::default()
-    };
-    let found = records(locator, filter, None).await?.pop();
-    Ok(found
-        .and_then(|record| serde_json::from_value(record).ok())
-        .unwrap_or_default())
+    }
 }
 
 /// A search of the recordings of a number's calls.
@@ -65,17 +76,23 @@ impl NumberSearch<'_> {
             number: Some(self.number.to_owned()),
             until: self.filter.until.map(latest_end),
             before: self.before,
+            since: self.first_day(),
+            takes_newest: true,
             limit: Some(RECORDS_MAX),
             ..CdrFilter::default()
         };
         let tenant = self.tenant.filter(|tenant| *tenant != PROVIDER);
-        let found = records(locator, filter, tenant).await?;
+        let found = cdrs::find(
+            &locator.node,
+            &locator.read_permits,
+            &locator.client,
+            filter,
+            tenant,
+        )
+        .await?;
         let mut files = Vec::new();
         let mut next = None;
         for record in found.iter().rev() {
-            if day_of(record, "ended_at").is_some_and(|day| self.is_too_early(day)) {
-                return Ok((files, None));
-            }
             if files.len() >= self.limit {
                 return Ok((files, next));
             }
@@ -112,30 +129,14 @@ impl NumberSearch<'_> {
         };
         let mut events = record["events"].as_array().into_iter().flatten();
         events.any(|event| event.as_str() == Some(CdrEvent::Recorded.name()))
-            && !self.is_too_early(day)
+            && Some(day) >= self.first_day()
             && self.filter.until.is_none_or(|until| day < until)
     }
 
-    fn is_too_early(&self, day: WallTime) -> bool {
-        self.filter
-            .since
-            .is_some_and(|since| day.0 + DAY_MS <= since.0)
+    fn first_day(&self) -> Option<WallTime> {
+        let WallTime(since) = self.filter.since?;
+        Some(WallTime(since - since.rem_euclid(DAY_MS)))
     }
-}
-
-async fn records(
-    locator: &Locator,
-    filter: CdrFilter,
-    tenant: Option<&str>,
-) -> Result<Vec<Value>, Problem> {
-    cdrs::find(
-        &locator.node,
-        &locator.read_permits,
-        &locator.client,
-        filter,
-        tenant,
-    )
-    .await
 }
 
 /// The start of the day of one of a record's times.

@@ -8,7 +8,7 @@ use cluster::Right;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::calls::{NumberSearch, RecordedCall, call_of};
+use super::calls::{NumberSearch, RecordedCall, calls_of};
 use super::locate::{Locator, RecordingQuery};
 use super::storage::{Storage, unavailable};
 use crate::access::rights::{self, Rights};
@@ -130,10 +130,12 @@ pub(crate) async fn list(
     if files.is_empty() && storage.is_failing() {
         return Err(unavailable(io::Error::other("its last probe has failed")));
     }
-    let mut items = Vec::new();
-    for file in &files {
-        items.push(RecordingRow::new(file, call_of(&locator, file).await?));
-    }
+    let calls = calls_of(&locator, &files).await?;
+    let items = files
+        .iter()
+        .zip(calls)
+        .map(|(file, call)| RecordingRow::new(file, call))
+        .collect();
     Ok(Json(RecordingList { items, next }))
 }
 

@@ -17,14 +17,14 @@ pub(crate) use outcome::CallOutcome;
 pub(crate) use source::Source;
 use source::Time;
 
-/// One thing that a caller has met.
+/// One step of a call.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct CallStep {
     kind: StepKind,
-    /// When it began. A transfer has no time
+    /// When it began
     #[schema(value_type = Option<String>)]
     at: Option<Time>,
-    /// Null while it lasts, and for a flow, a key and a transfer
+    /// Null while it lasts, and for a flow and a key
     duration_ms: Option<u64>,
     /// The flow, the key, the queue, or the member or gateway that was called
     name: Option<String>,
@@ -60,7 +60,6 @@ pub(crate) enum StepKind {
     Queue,
     Ring,
     Talk,
-    Transfer,
     Omitted,
 }
 
@@ -107,7 +106,11 @@ pub(crate) struct Derived {
 impl Derived {
     pub(crate) fn of(source: &Source) -> Derived {
         let steps = timeline::steps(source);
-        let talk = steps.iter().find(|step| step.kind == StepKind::Talk);
+        // The person of a join is in the record of the other call.
+        let is_joined = source.attempts.last().is_some_and(source::Attempt::is_join);
+        let talk = steps
+            .iter()
+            .find(|step| step.kind == StepKind::Talk && !is_joined);
         let waits = source.queues.iter().map(|visit| visit.wait_ms);
         Derived {
             outcome: CallOutcome::of(source, &steps),

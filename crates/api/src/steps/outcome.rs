@@ -1,4 +1,4 @@
-//! The one word for what has become of a call.
+//! A call's outcome.
 
 use call::CdrEvent;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use super::{CallStep, Source, StepKind, StepResult};
 
-/// What has become of a call, for its caller.
+/// The outcome of a call for its caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CallOutcome {
@@ -37,10 +37,16 @@ impl CallOutcome {
         if last_visit == Some(StepResult::Abandoned) {
             return CallOutcome::Abandoned;
         }
+        // Targets that were full or not registered have no attempts.
+        let lacked_target = source.has_event(CdrEvent::FlowLimited)
+            || source.has_event(CdrEvent::FlowWithoutTarget);
         // The last try to reach somebody decides, also if an announcement has followed it.
         for (later_steps, step) in steps.iter().rev().enumerate() {
             return match (step.kind, step.result) {
-                (StepKind::Talk | StepKind::Transfer, _) => CallOutcome::Answered,
+                (StepKind::Talk, _) => CallOutcome::Answered,
+                (StepKind::Bot, None) if lacked_target && !source.is_ended_by_caller() => {
+                    CallOutcome::Unanswered
+                }
                 (StepKind::Bot, None) => CallOutcome::Bot,
                 (StepKind::Bot, Some(_)) => CallOutcome::Failed,
                 // Its target is another tenant's, and so is no step.
@@ -57,12 +63,11 @@ impl CallOutcome {
                 }
             };
         }
-        // Targets that were full or not registered have no attempts.
-        if source.has_event(CdrEvent::FlowLimited) || source.has_event(CdrEvent::FlowWithoutTarget)
-        {
-            return CallOutcome::Unanswered;
+        if lacked_target {
+            CallOutcome::Unanswered
+        } else {
+            CallOutcome::Flow
         }
-        CallOutcome::Flow
     }
 
     fn without_answer(source: &Source) -> CallOutcome {

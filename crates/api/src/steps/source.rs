@@ -62,15 +62,20 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// `None` if it only stands for the choice of a group's member.
+    /// `None` if it only stands for the choice of a group's member, or for a join.
     pub(super) fn kind(&self) -> Option<StepKind> {
         match self.target.split(':').next() {
             Some("flow") => Some(StepKind::Flow),
             Some("stream") => Some(StepKind::Bot),
             Some("lookup") => Some(StepKind::Lookup),
-            Some("group") => None,
+            Some("group" | "call") => None,
             _ => Some(StepKind::Ring),
         }
+    }
+
+    /// Whether another call has replaced the flow or the bot.
+    pub(super) fn is_join(&self) -> bool {
+        self.target.starts_with("call:")
     }
 
     pub(super) fn flow(&self) -> Option<&str> {

@@ -82,9 +82,31 @@ fn a_long_list_keeps_its_beginning_and_its_end() {
 
 #[test]
 fn a_flow_that_could_call_nobody_leaves_its_call_unanswered() {
-    for event in ["flow-limited:concurrent", "flow-without-target"] {
-        let mut record = call(200, "system", "flow:f 200 0 1");
+    for (event, attempts) in [
+        ("flow-limited:concurrent", "flow:f 200 0 1"),
+        (
+            "flow-without-target",
+            "flow:f 302 0 0, stream:wss://bot 200 0 1",
+        ),
+    ] {
+        let mut record = call(200, "system", attempts);
         record["events"] = json!([event]);
         assert_eq!(with_steps(record)["outcome"], "unanswered");
     }
+}
+
+#[test]
+fn a_join_ends_the_step_of_a_bot_and_rings_nobody() {
+    let record = with_steps(call(
+        200,
+        "caller",
+        "stream:wss://bot 200 0 1, call:7 200 20 20",
+    ));
+    let steps = record["steps"].as_array().unwrap().iter();
+    let steps: Value = steps
+        .map(|step| json!([step["kind"], step["duration_ms"]]))
+        .collect();
+    assert_eq!(steps, json!([["bot", 20_000], ["talk", 30_000]]));
+    assert_eq!(record["outcome"], "answered");
+    assert!(record["answered_by"].is_null());
 }

@@ -1,6 +1,6 @@
 //! Merges a CDR's attempts, keys and visits to queues into one list.
 
-use call::{CdrEvent, HangupBy};
+use call::HangupBy;
 use machine::museum::planted;
 
 use super::source::{Attempt, Source, Time, Visit};
@@ -14,7 +14,7 @@ pub(super) fn steps(source: &Source) -> Vec<CallStep> {
         insert_visit(&mut steps, visit);
     }
     // A bot has the call until something else happens.
-    let mut next_at = source.ended_at;
+    let mut next_at = answered_at.or(source.ended_at);
     for step in steps.iter_mut().rev() {
         if step.kind == StepKind::Bot {
             step.duration_ms = Time::between(step.at, next_at);
@@ -30,15 +30,6 @@ pub(super) fn steps(source: &Source) -> Vec<CallStep> {
             ..CallStep::new(StepKind::Talk, answered_at)
         });
     }
-    if source.has_event(CdrEvent::Transferred) {
-        // The record does not tell when the last party has left.
-        if let Some(last) = steps.last_mut()
-            && last.kind == StepKind::Bot
-        {
-            last.duration_ms = None;
-        }
-        steps.push(CallStep::new(StepKind::Transfer, None));
-    }
     steps
 }
 
@@ -51,6 +42,9 @@ fn answer_of_target(source: &Source) -> Option<Time> {
     let Some(last) = source.attempts.last() else {
         return Some(answered_at);
     };
+    if last.is_join() {
+        return last.ended_at;
+    }
     let has_application = source
         .attempts
         .iter()

@@ -71,11 +71,14 @@ impl RecordView {
 
     /// A record as it is shown, and what its steps follow from.
     fn with_source(&self, record: Record) -> (Value, Source) {
-        // A called trunk's record has no attempts, but its owner may see them if the calling trunk is its own too.
-        let is_within_owner = self.trunk.as_deref() == Some(text(&record, "callee_trunk"))
-            && text(&record, "callee_tenant") == text(&record, "tenant")
+        // A called trunk's record has no attempts, but the provider may see them, and so may the owner of both trunks.
+        let callee_tenant = text(&record, "callee_tenant");
+        let has_one_owner = callee_tenant == text(&record, "tenant")
             && record.get("owners").is_none_or(Value::is_null);
-        let whole = is_within_owner.then(|| {
+        let is_for_provider = self.tenant.is_none() && callee_tenant.is_empty();
+        let sees_attempts = self.trunk.as_deref() == Some(text(&record, "callee_trunk"))
+            && (has_one_owner || is_for_provider);
+        let whole = sees_attempts.then(|| {
             let of_owner = RecordView {
                 trunk: None,
                 ..self.clone()
@@ -87,7 +90,8 @@ impl RecordView {
         (visible, source)
     }
 
-    fn record(&self, record: Record) -> Record {
+    /// One record as it is shown, without its steps.
+    pub(crate) fn record(&self, record: Record) -> Record {
         let is_billed = self
             .trunk
             .as_ref()

@@ -52,13 +52,13 @@ pub(super) fn list(
     let mut search = cluster.search_cdrs(&filter);
     let mut calls = Vec::new();
     while let Some(lines) = search.step()? {
-        let visible = view.render(&lines);
-        // The record of an unanswered call has no `answered_at`, and is not read.
-        calls.extend(
-            visible
-                .split(|byte| *byte == b'\n')
-                .filter_map(|line| serde_json::from_slice(line).ok()),
-        );
+        for line in lines.split(|byte| *byte == b'\n') {
+            let Ok(record) = serde_json::from_slice(line) else {
+                continue;
+            };
+            // The record of an unanswered call has no `answered_at`, and is not read.
+            calls.extend(serde_json::from_value::<StatementCall>(view.record(record).into()).ok());
+        }
     }
     if is_complete(&calls, statement) {
         Ok(calls)

@@ -1,7 +1,7 @@
 // A call's steps as a timeline: a line for each, with a bar over the time that it took.
 
 import { now } from "../lib/api.js";
-import { badge, el } from "../lib/dom.js";
+import { badge, el, link, path } from "../lib/dom.js";
 import { duration, label } from "../lib/format.js";
 
 /** @type {Record<string, string>} */
@@ -16,6 +16,7 @@ const ENDS = { caller: "The caller hung up", callee: "Ended by the callee", syst
 /** @param {Api.CallStep} step */
 function title({ kind, name, target, result }) {
   const who = el("b", {}, name ?? target);
+  if (target?.startsWith("call:")) return ["Joined to ", link("another call", path`calls/${target.replace("call:", "")}`)];
   switch (kind) {
     case "flow": return ["Flow ", who];
     case "key": return name ? ["Pressed ", who] : INPUTS[result ?? "other"];
@@ -24,7 +25,6 @@ function title({ kind, name, target, result }) {
     case "talk": return target ? ["Connected to ", who] : "Connected";
     case "bot": return ["Voice bot ", el("b", {}, target?.replace("stream:", ""))];
     case "lookup": return ["Look-up at ", el("b", {}, target?.replace("lookup:", ""))];
-    case "transfer": return "Transferred";
     default: return "Further steps are left out";
   }
 }
