@@ -757,6 +757,28 @@ async fn the_oldest_idle_connection_is_closed_for_a_new_request() {
     );
 }
 
+#[tokio::test]
+async fn the_doctor_expects_no_rtp_from_a_bot() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let bot = "stream:wss://bot.test/";
+    let only_bot = answered(1, "one", "", 0).replace("sip:pbx", bot);
+    let then_flow = answered(2, "two", "", 0)
+        .replace("flow:menu", bot)
+        .replace("sip:pbx", "flow:goodbye");
+    std::fs::write(
+        directory.path().join("cdrs-000000000001.jsonl"),
+        only_bot + &then_flow,
+    )
+    .expect("written");
+    let api = TestApi::with(None, 0, directory).await;
+    api.applied("trunk = [{ name = 'one' }, { name = 'two' }]")
+        .await;
+    for path in ["/v1/doctor/one", "/v1/doctor/two"] {
+        let sound = findings(&api.get(path).await.json(), "sound");
+        assert_eq!(sound[0].0, "ok", "{sound:?}");
+    }
+}
+
 /// The record of an answered call, as a line of a CDR file.
 fn answered(seq: u64, trunk: &str, events: &str, packets_b: u64) -> String {
     format!(

@@ -119,7 +119,7 @@ fn targets_tried(record: &Value) -> impl Iterator<Item = &str> {
         .filter_map(|attempt| attempt["target"].as_str())
 }
 
-/// Whether an answered call had no callee at its end. It reads the whole CDR, since a tenant's view lacks the flows of
+/// Whether an answered call had no SIP callee at its end. It reads the whole CDR, since a tenant's view lacks the flows of
 /// other tenants.
 fn ended_in_flow(node: &NodeHandle, shown: &Value) -> bool {
     let filter = CdrFilter {
@@ -129,15 +129,7 @@ fn ended_in_flow(node: &NodeHandle, shown: &Value) -> bool {
     };
     let whole = view::latest_records(node, filter, None);
     let outcome = whole.first().unwrap_or(shown)["outcome"].as_str();
-    matches!(
-        outcome.and_then(CallOutcome::parse),
-        Some(
-            CallOutcome::Flow
-                | CallOutcome::Abandoned
-                | CallOutcome::Cancelled
-                | CallOutcome::Unanswered
-        )
-    )
+    outcome.and_then(CallOutcome::parse) != Some(CallOutcome::Answered)
 }
 
 /// Whether the relay received RTP from both sides of an answered call.
