@@ -164,7 +164,15 @@ pub(crate) async fn entry(
     Query(query): Query<EntryQuery>,
 ) -> Result<Json<BlocklistChange>, Problem> {
     let id = list_id(&node, &client, &list, query.tenant.as_deref())?;
-    let entry = Pattern::parse(&entry, calling_code(&node, &id)).map_err(|error| match error {
+    // A prefix is never read as national: `882*` must not block +31882.
+    let national = match Pattern::parse(&entry, None) {
+        Err(PatternError::NoPlus(_)) if !entry.contains('*') => {
+            national_plan(&node, &id).and_then(|plan| plan.read_written(&trunk::compact(&entry)))
+        }
+        _ => None,
+    };
+    let entry = national.map_or(entry, |digits| format!("+{digits}"));
+    let entry = Pattern::parse(&entry, None).map_err(|error| match error {
         PatternError::NoPlus(text) => Problem::bad_request(format!(
             "`{text}` has no + and country code: write +31612345678, or +882* for a prefix"
         )),
@@ -239,20 +247,21 @@ pub(crate) async fn load(
     change(&node, &client, id, (mode, entries), query.dry_run).await
 }
 
-/// The country code for national numbers in a tenant's list, unless its trunks are in several countries.
-fn calling_code(node: &NodeHandle, list: &ListId) -> Option<&'static str> {
+/// The plan for national numbers in a tenant's list, unless its trunks are in several countries.
+fn national_plan(node: &NodeHandle, list: &ListId) -> Option<&'static NationalPlan> {
     let tenant = list.tenant.as_ref()?;
     let all = node.cluster().read(|state| state.resources().clone());
     if let Some(country) = &all.tenants.get(tenant)?.country {
-        return Some(NationalPlan::of(country)?.code);
+        return NationalPlan::of(country);
     }
-    let mut codes = all
+    let mut plans = all
         .mentions(Kind::Tenant, tenant)
         .filter(|by| by.kind == Kind::Trunk)
-        .filter_map(|by| DialPlan::new(&all, all.trunks.get(by.name.as_str())?).national_plan())
-        .map(|plan| plan.code);
-    let first = codes.next()?;
-    codes.all(|code| code == first).then_some(first)
+        .filter_map(|by| DialPlan::new(&all, all.trunks.get(by.name.as_str())?).national_plan());
+    let first = plans.next()?;
+    plans
+        .all(|plan| plan.country == first.country)
+        .then_some(first)
 }
 
 /// The list that a request is about.

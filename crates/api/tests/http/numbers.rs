@@ -40,6 +40,11 @@ async fn a_national_number_is_blocked_in_the_country_of_the_lists_tenant() {
     );
     api.request("PUT", &format!("{entry}?tenant=house"), "text/plain", "")
         .await;
+    let prefix = "/v1/blocklists/callers/882*?tenant=house";
+    assert_eq!(
+        api.request("PUT", prefix, "text/plain", "").await.status,
+        400
+    );
     let list = api.get("/v1/blocklists/callers?tenant=house").await;
     assert_eq!(column(&list, "entry"), "+31611116666");
 }

@@ -13,7 +13,7 @@ pub struct NationalPlan {
     /// The ISO 3166 code.
     pub country: &'static str,
     /// The calling code, without a plus.
-    pub code: &'static str,
+    pub(crate) code: &'static str,
     /// Whether it is the largest of the countries that share its calling code.
     is_main: bool,
     /// Longest first.
