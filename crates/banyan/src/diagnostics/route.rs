@@ -40,6 +40,12 @@ pub fn route(
             "no {kind} is called {trunk}; `banyan get {kind}s` lists them"
         )));
     };
+    // An older node ignores the parameter, and takes the name for that of a trunk.
+    if is_gateway && response.get("gateway").is_none() {
+        return Err(Failure::General(
+            "this node does not know --gateway: ask one that is upgraded".to_owned(),
+        ));
+    }
     let targets = response
         .get("targets")
         .and_then(Value::as_array)
