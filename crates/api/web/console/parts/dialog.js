@@ -62,12 +62,19 @@ export function ask({ title, text, inputs = [], verb, isDangerous, mayCancel = t
 }
 
 /**
- * The warnings of a dry run, once they arrive. If it fails, the request itself will say why.
+ * The warnings of a dry run, once they arrive. Until then, their dialog can't be confirmed.
  * @param {Promise<{warnings?: string[]}>} dryRun
  */
 export function expectedWarnings(dryRun) {
   const node = el("div", { class: "stack", "aria-live": "polite" }, el("p", { class: "quiet" }, "Checking which calls need it…"));
-  dryRun.then(({ warnings }) => (warnings?.length ? fill(node, warnings.map((text) => notice("note", prose(text)))) : node.remove()), () => node.remove());
+  const disable = (/** @type {boolean} */ isDisabled) => node.closest("form")?.querySelector("button.danger")?.toggleAttribute("disabled", isDisabled);
+  queueMicrotask(() => disable(true));
+  const unchecked = (/** @type {ApiError} */ error) => ({ warnings: [error.status === 409 ? error.message : `It is not known which calls need it: ${error.message}`] });
+  dryRun.catch(unchecked).then(({ warnings = [] }) => {
+    disable(false);
+    if (warnings.length) fill(node, warnings.map((text) => notice("note", prose(text))));
+    else node.remove();
+  });
   return node;
 }
 

@@ -31,7 +31,7 @@ export default async function view(page) {
       "div",
       { class: "columns" },
       card("Trunks", section(page, () => loadPage("trunks", { tenant: name }), (it) => trunks(it, own)), addButton("Add a trunk", "trunks", { tenant: name })),
-      card("Latest payments", payments(balance), providerMay("operate") && payButton({ ...balance, currency: balance.currency ?? (await tariffCurrency(name)) })),
+      card("Latest payments", payments(balance), providerMay("operate") && payButton({ ...balance, currency: balance.currency ?? (await tariffCurrency(name).catch(() => null)) })),
     ),
     (tenant.reference || tenant.note) && card("Notes", facts([["Reference", tenant.reference], ["Note", tenant.note]])),
   ];
