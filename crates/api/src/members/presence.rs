@@ -83,7 +83,7 @@ pub(super) async fn set(
     }
     let mut state = read(&node, &client, &name)?;
     if presence != Presence::Ready {
-        let warnings = dead_ends::of_absence(&node, &client, &member.name).await;
+        let warnings = dead_ends::of_absence(&node, &client, member).await;
         state.warnings = (!warnings.is_empty()).then_some(warnings);
     }
     Ok(Json(state))

@@ -194,6 +194,20 @@ async fn deleting_the_last_route_names_its_prefix_and_the_forwards_that_need_it(
 }
 
 #[tokio::test]
+async fn a_route_whose_gateway_blocks_its_numbers_is_a_dead_end() {
+    let api = start().await;
+    api.applied("tariff = [{ name = 'cost', currency = 'EUR', rates = [{ prefix = '+49', blocked = true }] }]").await;
+    let priced = edit(
+        &api,
+        "secret",
+        "/v1/gateways/carrier",
+        json!({"tariff": "cost"}),
+    )
+    .await;
+    assert_warns(&priced, &["calls to +49* reach no gateway"]);
+}
+
+#[tokio::test]
 async fn deleting_a_number_names_those_that_forward_to_it() {
     let api = start().await;
     api.applied("number = [{ e164 = '+33123456789', trunk = 'b' }]")

@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 
+use super::Situation;
+use super::budget::Budget;
+use super::reach::{Planner, Reach};
 use crate::model::index::has_indirect_target;
-use crate::{Kind, Name, Number, Resources, Route, Table};
+use crate::{Kind, Member, Name, Number, Resources, Route, Table};
 
 /// The calls that a search examines.
 #[derive(Debug, Default)]
@@ -33,16 +36,14 @@ impl Extent {
         }
     }
 
-    /// The calls to all trunks, and those of the routes that have a schedule.
+    /// The calls to all trunks, and those of all routes.
     pub fn of_cluster(resources: &Resources) -> Extent {
         let mut extent = Extent {
             trunks: resources.trunks.keys().cloned().collect(),
             ..Extent::default()
         };
         for route in resources.routes.values() {
-            if route.is_scheduled() {
-                extent.add_route(route);
-            }
+            extent.add_route(route);
         }
         extent
     }
@@ -51,6 +52,30 @@ impl Extent {
     pub fn of_users(resources: &Resources, kind: Kind, names: &[Name]) -> Extent {
         let mut extent = Extent::default();
         let pending = names.iter().map(|name| (kind, name.clone())).collect();
+        extent.add_users(resources, pending);
+        extent
+    }
+
+    /// The calls that need a member who is absent in this situation: those that name it, or a group that has no other.
+    pub fn of_absence(situation: Situation<'_>, member: &Member) -> Extent {
+        let resources = situation.resources;
+        let budget = Budget::default();
+        let planner = Planner::new(situation, &budget);
+        let mut pending = Pending::new();
+        for group in &member.groups {
+            if planner.of_group(group) != Reach::Somebody {
+                pending.insert((Kind::Group, group.clone()));
+            }
+        }
+        let flows = resources.flows_naming(Kind::Member, &member.name);
+        pending.extend(flows.map(|flow| (Kind::Flow, flow.clone())));
+        let users = resources.index.links.users(Kind::Member, &member.name);
+        pending.extend(
+            users
+                .take(NUMBERS_MAX + 1)
+                .map(|(kind, name)| (kind, name.clone())),
+        );
+        let mut extent = Extent::default();
         extent.add_users(resources, pending);
         extent
     }
@@ -78,6 +103,15 @@ impl Extent {
             for prefix in old.prefixes.iter().cloned().chain(all) {
                 extent.prefixes.insert((old.tenant.clone(), prefix));
             }
+        }
+        // The first route that applies is final, so a new one can take calls away too.
+        for new in replaced(&after.routes, &before.routes) {
+            extent.add_route(new);
+        }
+        pending.extend(changed(Kind::Gateway, &before.gateways, &after.gateways));
+        for tariff in changed(Kind::Tariff, &before.tariffs, &after.tariffs) {
+            let gateways = after.index.links.naming(tariff, Kind::Gateway);
+            pending.extend(gateways.map(|name| (Kind::Gateway, name.clone())));
         }
         let changes_carriers = !extent.prefixes.is_empty();
         extent.has_emergency_calls = changes_carriers || before.emergency != after.emergency;

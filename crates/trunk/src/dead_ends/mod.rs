@@ -20,7 +20,7 @@ use crate::{Member, Name, Resources};
 pub use extent::Extent;
 use survey::Survey;
 
-/// One state of a cluster, and who asks about it.
+/// One state of a cluster, as one client may see it.
 #[derive(Clone, Copy)]
 pub struct Situation<'a> {
     /// The resources.
@@ -131,8 +131,9 @@ impl<'a> Situation<'a> {
         if let Some(before) = before
             && !result.found.is_empty()
         {
-            let old = Survey::run(before, extent).found;
-            let known: BTreeSet<_> = old.iter().map(DeadEnd::identity).collect();
+            let old = Survey::run(before, extent);
+            result.is_partial |= old.is_partial;
+            let known: BTreeSet<_> = old.found.iter().map(DeadEnd::identity).collect();
             result.found.retain(|new| !known.contains(&new.identity()));
         }
         result.found.retain(|dead_end| self.has_callers(dead_end));
@@ -146,13 +147,17 @@ impl<'a> Situation<'a> {
 
     /// The numbers of a trunk that have no targets of their own.
     pub fn numbers_without_targets(self, trunk: &'a Name) -> impl Iterator<Item = &'a Name> {
+        let index = &self.resources.index;
+        let all = index.links.numbers_of(trunk).map_or(0, |all| all.len());
         self.resources
             .numbers_of(trunk)
             .filter(|number| number.delivery.is_empty() && number.forward.is_empty())
             .map(|number| &number.e164)
+            // This ends the scan at once if there is none.
+            .take(all - index.indirect.count_with_targets(trunk))
     }
 
-    /// Whether the one who asks may see what this tenant owns.
+    /// Whether the client may see what this tenant owns.
     pub fn shows(self, tenant: Option<&Name>) -> bool {
         self.tenant.is_none() || self.tenant == tenant
     }

@@ -195,7 +195,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn of_group(&self, group: &Name) -> Reach {
+    pub(super) fn of_group(&self, group: &Name) -> Reach {
         if let Some(known) = self.groups.borrow().get(group) {
             return *known;
         }

@@ -49,22 +49,25 @@ impl Survey<'_> {
                 survey.outgoing_calls(tenant.as_ref(), prefix);
             }
         }
-        for trunk in extent
+        let named = extent
             .trunks
             .iter()
-            .filter_map(|name| resources.trunks.get(name))
-        {
+            .filter_map(|name| resources.trunks.get(name));
+        let trunks: Vec<_> = named
+            .filter(|trunk| is_examined(situation, trunk))
+            .collect();
+        for trunk in &trunks {
             survey.incoming_calls(trunk, None, trunk.delivery.targets.iter());
         }
-        let of_trunks = extent
-            .trunks
+        let of_trunks = trunks
             .iter()
-            .flat_map(|trunk| resources.index.indirect.numbers_of(trunk))
+            .flat_map(|trunk| resources.index.indirect.numbers_of(&trunk.name))
             .filter(|number| !extent.numbers.contains(*number));
         let numbers = extent.numbers.iter().chain(of_trunks);
         for name in numbers.take_while(|_| !budget.is_spent()) {
             if let Some(number) = resources.numbers.get(name)
                 && let Some(trunk) = resources.trunk_of(number)
+                && is_examined(situation, trunk)
             {
                 survey.incoming_calls(trunk, Some(name), number.targets(trunk));
             }
@@ -120,12 +123,6 @@ impl Survey<'_> {
         targets: impl Iterator<Item = &'t TargetSpec>,
     ) {
         let resources = self.situation.resources;
-        // A suspension is meant to refuse calls.
-        if !self.situation.shows(trunk.tenant.as_ref())
-            || resources.suspensions().check(trunk).is_err()
-        {
-            return;
-        }
         let calls = Calls::Incoming {
             trunk: trunk.name.clone(),
             number: number.cloned(),
@@ -262,6 +259,11 @@ pub(super) fn missing_prompts(
         found.push(always(situation, calls, Lack::Prompt(name)));
     }
     found
+}
+
+/// A suspension is meant to refuse calls, so it is no dead end.
+fn is_examined(situation: Situation<'_>, trunk: &Trunk) -> bool {
+    situation.shows(trunk.tenant.as_ref()) && situation.resources.suspensions().check(trunk).is_ok()
 }
 
 fn in_flow(flow: &Flow, field: String, trunk: Option<&Trunk>) -> Calls {

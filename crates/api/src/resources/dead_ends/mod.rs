@@ -83,10 +83,13 @@ pub(crate) async fn of_deleted_prompt(
             tenant: key.tenant.as_ref(),
             ..situation
         };
-        let mut result = of_owner.dead_ends(
-            &Extent::of_users(&after.resources, Kind::Flow, &players),
-            None,
-        );
+        let extent = match &key.tenant {
+            Some(tenant) if !players.is_empty() => {
+                Extent::of_users(&after.resources, Kind::Tenant, std::slice::from_ref(tenant))
+            }
+            _ => Extent::of_users(&after.resources, Kind::Flow, &players),
+        };
+        let mut result = of_owner.dead_ends(&extent, None);
         result.found.append(&mut found);
         let lost = Lack::Prompt(key.name.clone());
         result.found.retain(|dead_end| dead_end.lack == lost);
@@ -96,18 +99,14 @@ pub(crate) async fn of_deleted_prompt(
 }
 
 /// The calls that reach nobody because a member is paused or logged out.
-pub(crate) async fn of_absence(node: &NodeHandle, client: &Client, member: &Name) -> Vec<String> {
+pub(crate) async fn of_absence(node: &NodeHandle, client: &Client, member: &Member) -> Vec<String> {
     let member = member.clone();
     let search = move |current: &Assumed| {
         let with = |is_ready: bool| Assumed {
-            member: Some((member.clone(), is_ready)),
+            member: Some((member.name.clone(), is_ready)),
             ..current.clone()
         };
-        let extent = Extent::of_users(
-            &current.resources,
-            Kind::Member,
-            std::slice::from_ref(&member),
-        );
+        let extent = Extent::of_absence(with(false).situation(), &member);
         with(false).added_since(&with(true), &extent)
     };
     lines(&Assumed::current(node, client).warnings(search).await)

@@ -20,8 +20,10 @@ struct Sentence {
 pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warning> {
     let mut sentences: BTreeMap<Sentence, BTreeSet<String>> = BTreeMap::new();
     let mut described = BTreeSet::new();
+    let mut has_more = false;
     for dead_end in &result.found {
         if sentences.len() == LISTED_MAX {
+            has_more = true;
             break;
         }
         // One state of the schedules is enough to show a gap.
@@ -36,6 +38,13 @@ pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warni
             check: CHECK,
             found: format!("{}{}{}", sentence.start, listed(&subjects), sentence.end),
             advice: sentence.advice.to_owned(),
+        });
+    }
+    if has_more {
+        warnings.push(Warning {
+            check: CHECK,
+            found: format!("only the first {LISTED_MAX} dead ends are listed"),
+            advice: "correct them and run the doctor, or check single trunks".to_owned(),
         });
     }
     if result.is_partial {

@@ -3,22 +3,26 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use imbl::OrdSet;
+use imbl::{OrdMap, OrdSet};
 
 use crate::model::resource::{Kind, Number, Resource};
 use crate::model::target::{Host, TargetSpec};
+use crate::policy::address_claims::count;
 use crate::value::name::Name;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Indirect {
     /// Each trunk with those of its numbers for which [`has_indirect_target`] holds.
     numbers: OrdSet<(Name, Name)>,
+    /// The count of each trunk's numbers that have any target of their own.
+    with_targets: OrdMap<Name, usize>,
     /// The resources that have a `number:` target, by the [`ending`] of that.
     forwarders: OrdSet<(u16, Kind, Name)>,
 }
 
 impl Indirect {
     pub(super) fn add(&mut self, resource: &Resource) {
+        self.count_number(resource, true);
         self.numbers.extend(number_key(resource));
         for ending in forwarded_endings(resource) {
             self.forwarders
@@ -27,6 +31,7 @@ impl Indirect {
     }
 
     pub(super) fn remove(&mut self, resource: &Resource) {
+        self.count_number(resource, false);
         if let Some(key) = number_key(resource) {
             self.numbers.remove(&key);
         }
@@ -34,6 +39,20 @@ impl Indirect {
             self.forwarders
                 .remove(&(ending, resource.kind(), resource.key()));
         }
+    }
+
+    fn count_number(&mut self, resource: &Resource, adds: bool) {
+        if let Resource::Number(number) = resource
+            && let Some(trunk) = &number.trunk
+            && !(number.delivery.is_empty() && number.forward.is_empty())
+        {
+            count(&mut self.with_targets, trunk.clone(), adds);
+        }
+    }
+
+    /// The count of a trunk's numbers that have any target of their own.
+    pub(crate) fn count_with_targets(&self, trunk: &Name) -> usize {
+        self.with_targets.get(trunk).copied().unwrap_or(0)
     }
 
     /// The numbers of a trunk that have an indirect target.
