@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 
-use super::Situation;
+use super::Snapshot;
 use super::budget::Budget;
 use super::reach::{Planner, Reach};
 use crate::model::index::has_indirect_target;
@@ -56,14 +56,14 @@ impl Extent {
         extent
     }
 
-    /// The calls that need a member who is absent in this situation: those that name it, or a group that has no other.
-    pub fn of_absence(situation: Situation<'_>, member: &Member) -> Extent {
-        let resources = situation.resources;
+    /// The calls that need a member who is absent in this snapshot: those that name it, or a group that has no other.
+    pub fn of_absence(snapshot: Snapshot<'_>, member: &Member) -> Extent {
+        let resources = snapshot.resources;
         let budget = Budget::default();
-        let planner = Planner::new(situation, &budget);
+        let planner = Planner::new(snapshot, &budget);
         let mut pending = Pending::new();
         for group in &member.groups {
-            if planner.of_group(group) != Reach::Somebody {
+            if planner.of_group(group) != Reach::Reachable {
                 pending.insert((Kind::Group, group.clone()));
             }
         }

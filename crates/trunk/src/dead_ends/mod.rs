@@ -8,7 +8,7 @@ mod calendar;
 mod extent;
 mod flow_lists;
 mod reach;
-mod survey;
+mod search;
 #[cfg(test)]
 mod tests;
 
@@ -18,11 +18,11 @@ use machine::WallTime;
 
 use crate::{Member, Name, Resources};
 pub use extent::Extent;
-use survey::Survey;
+use search::Search;
 
 /// One state of a cluster, as one client may see it.
 #[derive(Clone, Copy)]
-pub struct Situation<'a> {
+pub struct Snapshot<'a> {
     /// The resources.
     pub resources: &'a Resources,
     /// What calls need besides.
@@ -60,7 +60,7 @@ pub struct DeadEnd {
     /// The calls.
     pub calls: Calls,
     /// What they lack.
-    pub lack: Lack,
+    pub missing: Missing,
     /// The states of schedules in which they lack it. None: always.
     pub states: Vec<ScheduleState>,
     /// The next time with these states.
@@ -104,7 +104,7 @@ pub enum Calls {
 
 /// What calls lack.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lack {
+pub enum Missing {
     /// Any target.
     Target,
     /// A member that is neither paused nor logged out.
@@ -124,14 +124,14 @@ pub struct ScheduleState {
     pub is_open: bool,
 }
 
-impl<'a> Situation<'a> {
+impl<'a> Snapshot<'a> {
     /// The dead ends within an extent, other than those that were there `before`.
-    pub fn dead_ends(self, extent: &Extent, before: Option<Situation<'_>>) -> DeadEnds {
-        let mut result = Survey::run(self, extent);
+    pub fn dead_ends(self, extent: &Extent, before: Option<Snapshot<'_>>) -> DeadEnds {
+        let mut result = Search::run(self, extent);
         if let Some(before) = before
             && !result.found.is_empty()
         {
-            let old = Survey::run(before, extent);
+            let old = Search::run(before, extent);
             result.is_partial |= old.is_partial;
             let known: BTreeSet<_> = old.found.iter().map(DeadEnd::identity).collect();
             result.found.retain(|new| !known.contains(&new.identity()));
@@ -142,7 +142,7 @@ impl<'a> Situation<'a> {
 
     /// The prompts of a flow that none of its calls could play, whether or not it is in use.
     pub fn missing_prompts(self, flow: &crate::Flow) -> Vec<DeadEnd> {
-        survey::missing_prompts(self, flow, None)
+        search::missing_prompts(self, flow, None)
     }
 
     /// The numbers of a trunk that have no targets of their own.
@@ -176,7 +176,7 @@ impl<'a> Situation<'a> {
 
 impl DeadEnd {
     /// It stays the same dead end when the hours of its schedules change.
-    fn identity(&self) -> (&Calls, &Lack, &[ScheduleState]) {
-        (&self.calls, &self.lack, &self.states)
+    fn identity(&self) -> (&Calls, &Missing, &[ScheduleState]) {
+        (&self.calls, &self.missing, &self.states)
     }
 }

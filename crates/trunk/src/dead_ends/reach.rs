@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use machine::WallTime;
 
-use super::Situation;
+use super::Snapshot;
 use super::budget::Budget;
 use crate::{
     DialPlan, Features, Hop, Host, InFlow, Kind, Name, Party, Registered, Registration,
@@ -14,9 +14,9 @@ use crate::{
     Trunk,
 };
 
-/// Plans calls in one situation.
+/// Plans calls in one snapshot.
 pub(super) struct Planner<'a> {
-    situation: Situation<'a>,
+    snapshot: Snapshot<'a>,
     budget: &'a Budget,
     scheduled_routes: OnceCell<Vec<&'a Route>>,
     groups: RefCell<BTreeMap<Name, Reach>>,
@@ -25,15 +25,15 @@ pub(super) struct Planner<'a> {
 /// Whom a call reaches, from the worst to the best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    Nobody,
+    NoTarget,
     /// Members that are paused or logged out.
     AbsentMembers,
-    Somebody,
+    Reachable,
 }
 
 /// What lies behind an entry.
 #[derive(Default)]
-pub(super) struct Trail {
+pub(super) struct Dependencies {
     pub(super) schedules: BTreeSet<Name>,
     /// Each trunk with a flow that runs for it.
     pub(super) flows: Vec<(Name, Name)>,
@@ -43,46 +43,46 @@ pub(super) struct Trail {
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(situation: Situation<'a>, budget: &'a Budget) -> Planner<'a> {
+    pub(super) fn new(snapshot: Snapshot<'a>, budget: &'a Budget) -> Planner<'a> {
         Planner {
-            situation,
+            snapshot,
             budget,
             scheduled_routes: OnceCell::new(),
             groups: RefCell::default(),
         }
     }
 
-    pub(super) fn trail(&self, owner: &Trunk, entry: &TargetSpec) -> Trail {
-        let mut trail = Trail::default();
-        self.follow(owner, entry, &mut Vec::new(), &mut trail);
-        self.budget.spend(trail.entries);
-        trail
+    pub(super) fn dependencies(&self, owner: &Trunk, entry: &TargetSpec) -> Dependencies {
+        let mut dependencies = Dependencies::default();
+        self.follow(owner, entry, &mut Vec::new(), &mut dependencies);
+        self.budget.spend(dependencies.entries);
+        dependencies
     }
 
-    /// Whom an entry with this trail reaches at a time.
+    /// Whom an entry with these dependencies reaches at a time.
     pub(super) fn reach(
         &self,
         owner: &Trunk,
         entry: &TargetSpec,
-        trail: &Trail,
+        dependencies: &Dependencies,
         at: WallTime,
     ) -> Reach {
-        let resources = self.situation.resources;
-        self.budget.spend(trail.entries);
+        let resources = self.snapshot.resources;
+        self.budget.spend(dependencies.entries);
         if let TargetSpec::Scheduled(scheduled) = entry
             && !Schedule::holds(resources, &scheduled.schedule, scheduled.is_during, at)
         {
-            return Reach::Nobody;
+            return Reach::NoTarget;
         }
-        if trail.is_opaque || self.budget.is_spent() {
-            return Reach::Somebody;
+        if dependencies.is_opaque || self.budget.is_spent() {
+            return Reach::Reachable;
         }
         self.plan(&owner.name, entry.plain(), at)
     }
 
     /// The schedules of the routes that may carry a tenant's call to a number.
     pub(super) fn route_schedules(&self, tenant: Option<&Name>, number: &str) -> BTreeSet<Name> {
-        let resources = self.situation.resources;
+        let resources = self.snapshot.resources;
         let routes = self.scheduled_routes.get_or_init(|| {
             let all = resources.routes.values().map(|route| &**route);
             all.filter(|route| route.is_scheduled()).collect()
@@ -103,20 +103,20 @@ impl<'a> Planner<'a> {
         schedules
     }
 
-    /// Takes every way that routing can take, so that `trail.entries` bounds the work of a plan.
+    /// Takes every way that routing can take, so that `dependencies.entries` bounds the work of a plan.
     fn follow(
         &self,
         owner: &Trunk,
         entry: &TargetSpec,
         path: &mut Vec<(Name, TargetSpec)>,
-        trail: &mut Trail,
+        dependencies: &mut Dependencies,
     ) {
-        let resources = self.situation.resources;
-        trail.entries += 1;
-        trail.schedules.extend(entry.schedule().cloned());
+        let resources = self.snapshot.resources;
+        dependencies.entries += 1;
+        dependencies.schedules.extend(entry.schedule().cloned());
         let (next, entries): (&Trunk, Vec<&TargetSpec>) = match entry.plain() {
             TargetSpec::Flow(name) => {
-                trail.flows.push((owner.name.clone(), name.clone()));
+                dependencies.flows.push((owner.name.clone(), name.clone()));
                 return;
             }
             TargetSpec::Trunk { name, .. } if let Some(trunk) = resources.trunks.get(name) => {
@@ -129,7 +129,7 @@ impl<'a> Planner<'a> {
                     .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)));
                 let Some((number, trunk)) = hosted else {
                     for form in called.forms() {
-                        trail
+                        dependencies
                             .schedules
                             .extend(self.route_schedules(owner.tenant.as_ref(), form));
                     }
@@ -149,23 +149,23 @@ impl<'a> Planner<'a> {
         if path.contains(&step) {
             return;
         }
-        if !self.situation.shows(next.tenant.as_ref()) {
-            trail.is_opaque = true;
+        if !self.snapshot.shows(next.tenant.as_ref()) {
+            dependencies.is_opaque = true;
             return;
         }
         path.push(step);
         for entry in entries {
-            if trail.entries >= ENTRIES_MAX {
-                trail.is_opaque = true;
+            if dependencies.entries >= ENTRIES_MAX {
+                dependencies.is_opaque = true;
                 break;
             }
-            self.follow(next, entry, path, trail);
+            self.follow(next, entry, path, dependencies);
         }
         path.pop();
     }
 
     fn plan(&self, owner: &Name, entry: &TargetSpec, at: WallTime) -> Reach {
-        let resources = self.situation.resources;
+        let resources = self.snapshot.resources;
         let registrations = AllRegistered(resources);
         let call = InFlow {
             ingress: None,
@@ -181,17 +181,17 @@ impl<'a> Planner<'a> {
         };
         let targets = call.connected(resources, std::slice::from_ref(entry));
         let reaches = targets.iter().map(|target| self.of_target(target));
-        reaches.max().unwrap_or(Reach::Nobody)
+        reaches.max().unwrap_or(Reach::NoTarget)
     }
 
     fn of_target(&self, target: &Target) -> Reach {
-        let resources = self.situation.resources;
+        let resources = self.snapshot.resources;
         if let Some(group) = target.group().and_then(|name| resources.groups.get(name)) {
             return self.of_group(&group.name);
         }
         match target.member().and_then(|name| resources.members.get(name)) {
-            Some(member) if !self.situation.availability.is_ready(member) => Reach::AbsentMembers,
-            _ => Reach::Somebody,
+            Some(member) if !self.snapshot.availability.is_ready(member) => Reach::AbsentMembers,
+            _ => Reach::Reachable,
         }
     }
 
@@ -199,15 +199,15 @@ impl<'a> Planner<'a> {
         if let Some(known) = self.groups.borrow().get(group) {
             return *known;
         }
-        let mut best = Reach::Nobody;
-        for member in self.situation.resources.members_of(Kind::Group, group) {
+        let mut best = Reach::NoTarget;
+        for member in self.snapshot.resources.members_of(Kind::Group, group) {
             self.budget.spend(1);
-            if best == Reach::AbsentMembers && !self.situation.availability.is_ready(member) {
+            if best == Reach::AbsentMembers && !self.snapshot.availability.is_ready(member) {
                 continue;
             }
             let entry = TargetSpec::Member(member.name.clone());
-            best = best.max(self.plan(&member.trunk, &entry, self.situation.now));
-            if best == Reach::Somebody {
+            best = best.max(self.plan(&member.trunk, &entry, self.snapshot.now));
+            if best == Reach::Reachable {
                 break;
             }
         }

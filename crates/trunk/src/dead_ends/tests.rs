@@ -47,13 +47,13 @@ fn schedule(text: &str, hours: &str, holiday: Option<&str>) -> Resource {
 }
 
 fn search(resources: &Resources) -> DeadEnds {
-    let situation = Situation {
+    let snapshot = Snapshot {
         resources,
         availability: &Everything,
         tenant: None,
         now: MONDAY,
     };
-    situation.dead_ends(&Extent::of_cluster(resources), None)
+    snapshot.dead_ends(&Extent::of_cluster(resources), None)
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::{Presence, PromptKey, Prompts};
 use machine::WallTime;
 use node::NodeHandle;
-use trunk::dead_ends::{Availability, DeadEnds, Extent, Lack, Situation};
+use trunk::dead_ends::{Availability, DeadEnds, Extent, Missing, Snapshot};
 use trunk::{Kind, Member, Name, Resource, Resources};
 
 use super::flows;
@@ -30,10 +30,10 @@ pub(crate) async fn of_change(
             applied_flows.push(flow.name.clone());
         }
     }
-    let mut state = Assumed::current(node, client);
+    let mut state = ClusterView::current(node, client);
     state.resources = after;
-    let search = move |after: &Assumed| {
-        let before = Assumed {
+    let search = move |after: &ClusterView| {
+        let before = ClusterView {
             resources: before,
             ..after.clone()
         };
@@ -43,7 +43,7 @@ pub(crate) async fn of_change(
             .iter()
             .filter_map(|name| after.resources.flows.get(name))
         {
-            result.found.extend(after.situation().missing_prompts(flow));
+            result.found.extend(after.snapshot().missing_prompts(flow));
         }
         result
     };
@@ -57,10 +57,10 @@ pub(crate) async fn of_deleted_prompt(
     key: &PromptKey,
 ) -> Vec<String> {
     let key = key.clone();
-    let mut state = Assumed::current(node, client);
+    let mut state = ClusterView::current(node, client);
     state.deleted_prompt = Some(key.clone());
-    let search = move |after: &Assumed| {
-        let situation = after.situation();
+    let search = move |after: &ClusterView| {
+        let snapshot = after.snapshot();
         let mut players = Vec::new();
         let mut found = BTreeSet::new();
         for flow in after.resources.flows.values() {
@@ -74,14 +74,14 @@ pub(crate) async fn of_deleted_prompt(
             {
                 players.push(flow.name.clone());
                 if is_owners {
-                    found.extend(situation.missing_prompts(flow));
+                    found.extend(snapshot.missing_prompts(flow));
                 }
             }
         }
         // A tenant's prompt is played only for its own trunks.
-        let of_owner = Situation {
+        let of_owner = Snapshot {
             tenant: key.tenant.as_ref(),
-            ..situation
+            ..snapshot
         };
         let extent = match &key.tenant {
             Some(tenant) if !players.is_empty() => {
@@ -91,8 +91,8 @@ pub(crate) async fn of_deleted_prompt(
         };
         let mut result = of_owner.dead_ends(&extent, None);
         result.found.append(&mut found);
-        let lost = Lack::Prompt(key.name.clone());
-        result.found.retain(|dead_end| dead_end.lack == lost);
+        let lost = Missing::Prompt(key.name.clone());
+        result.found.retain(|dead_end| dead_end.missing == lost);
         result
     };
     lines(&state.warnings(search).await)
@@ -101,15 +101,15 @@ pub(crate) async fn of_deleted_prompt(
 /// The calls that reach nobody because a member is paused or logged out.
 pub(crate) async fn of_absence(node: &NodeHandle, client: &Client, member: &Member) -> Vec<String> {
     let member = member.clone();
-    let search = move |current: &Assumed| {
-        let with = |is_ready: bool| Assumed {
+    let search = move |current: &ClusterView| {
+        let with = |is_ready: bool| ClusterView {
             member: Some((member.name.clone(), is_ready)),
             ..current.clone()
         };
-        let extent = Extent::of_absence(with(false).situation(), &member);
+        let extent = Extent::of_absence(with(false).snapshot(), &member);
         with(false).added_since(&with(true), &extent)
     };
-    lines(&Assumed::current(node, client).warnings(search).await)
+    lines(&ClusterView::current(node, client).warnings(search).await)
 }
 
 /// The present dead ends of a trunk, or of the whole cluster.
@@ -118,19 +118,19 @@ pub(crate) async fn present(
     client: &Client,
     trunk: Option<Name>,
 ) -> Vec<Warning> {
-    let search = move |state: &Assumed| {
+    let search = move |state: &ClusterView| {
         let extent = match &trunk {
             Some(trunk) => Extent::of_trunk(trunk),
             None => Extent::of_cluster(&state.resources),
         };
-        state.situation().dead_ends(&extent, None)
+        state.snapshot().dead_ends(&extent, None)
     };
-    Assumed::current(node, client).warnings(search).await
+    ClusterView::current(node, client).warnings(search).await
 }
 
 /// The cluster's state, or what it would be after a change.
 #[derive(Clone)]
-struct Assumed {
+struct ClusterView {
     node: NodeHandle,
     /// The tenant that asks.
     tenant: Option<Name>,
@@ -142,12 +142,12 @@ struct Assumed {
     member: Option<(Name, bool)>,
 }
 
-impl Assumed {
-    fn current(node: &NodeHandle, client: &Client) -> Assumed {
+impl ClusterView {
+    fn current(node: &NodeHandle, client: &Client) -> ClusterView {
         let (resources, prompts) = node
             .cluster()
             .read(|state| (state.resources().clone(), state.prompts().clone()));
-        Assumed {
+        ClusterView {
             node: node.clone(),
             tenant: client.tenant.clone(),
             now: node.wall(),
@@ -158,8 +158,8 @@ impl Assumed {
         }
     }
 
-    fn situation(&self) -> Situation<'_> {
-        Situation {
+    fn snapshot(&self) -> Snapshot<'_> {
+        Snapshot {
             resources: &self.resources,
             availability: self,
             tenant: self.tenant.as_ref(),
@@ -167,14 +167,14 @@ impl Assumed {
         }
     }
 
-    fn added_since(&self, before: &Assumed, extent: &Extent) -> DeadEnds {
-        self.situation().dead_ends(extent, Some(before.situation()))
+    fn added_since(&self, before: &ClusterView, extent: &Extent) -> DeadEnds {
+        self.snapshot().dead_ends(extent, Some(before.snapshot()))
     }
 
     /// Runs a search on another thread. Its failure must not hide that a change is committed, so it yields no warning.
     async fn warnings(
         self,
-        search: impl FnOnce(&Assumed) -> DeadEnds + Send + 'static,
+        search: impl FnOnce(&ClusterView) -> DeadEnds + Send + 'static,
     ) -> Vec<Warning> {
         let state = self.clone();
         let mut result = blocking::run(move || search(&state))
@@ -182,7 +182,7 @@ impl Assumed {
             .unwrap_or_default();
         let mut not_uploaded = BTreeSet::new();
         for dead_end in &result.found {
-            if let Lack::Prompt(name) = &dead_end.lack {
+            if let Missing::Prompt(name) = &dead_end.missing {
                 not_uploaded.insert(name.clone());
             }
         }
@@ -191,11 +191,11 @@ impl Assumed {
             return Vec::new();
         }
         let describe = move || {
-            result.found.retain(|dead_end| match &dead_end.lack {
-                Lack::Prompt(name) => missing.contains(name),
+            result.found.retain(|dead_end| match &dead_end.missing {
+                Missing::Prompt(name) => missing.contains(name),
                 _ => true,
             });
-            wording::warnings(self.situation(), &result)
+            wording::warnings(self.snapshot(), &result)
         };
         blocking::run(describe).await.unwrap_or_default()
     }
@@ -205,7 +205,7 @@ impl Assumed {
     }
 }
 
-impl Availability for Assumed {
+impl Availability for ClusterView {
     fn has_prompt(&self, tenant: Option<&Name>, name: &str) -> bool {
         [tenant.cloned(), None].into_iter().any(|tenant| {
             let key = PromptKey {

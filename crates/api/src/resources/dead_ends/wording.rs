@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use trunk::Name;
-use trunk::dead_ends::{Calls, DeadEnd, DeadEnds, Lack, Situation};
+use trunk::dead_ends::{Calls, DeadEnd, DeadEnds, Missing, Snapshot};
 
 use crate::resources::LISTED_MAX;
 use crate::resources::precedence::Warning;
@@ -17,7 +17,7 @@ struct Sentence {
 }
 
 /// The warnings, without the names that the asking tenant may not see.
-pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warning> {
+pub(super) fn warnings(snapshot: Snapshot<'_>, result: &DeadEnds) -> Vec<Warning> {
     let mut sentences: BTreeMap<Sentence, BTreeSet<String>> = BTreeMap::new();
     let mut described = BTreeSet::new();
     let mut has_more = false;
@@ -27,8 +27,8 @@ pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warni
             break;
         }
         // One state of the schedules is enough to show a gap.
-        if described.insert((&dead_end.calls, &dead_end.lack)) {
-            let (sentence, subjects) = describe(situation, dead_end);
+        if described.insert((&dead_end.calls, &dead_end.missing)) {
+            let (sentence, subjects) = describe(snapshot, dead_end);
             sentences.entry(sentence).or_default().extend(subjects);
         }
     }
@@ -57,8 +57,8 @@ pub(super) fn warnings(situation: Situation<'_>, result: &DeadEnds) -> Vec<Warni
     warnings
 }
 
-fn describe(situation: Situation<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String>) {
-    let when = when(situation, dead_end);
+fn describe(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String>) {
+    let when = when(snapshot, dead_end);
     match &dead_end.calls {
         Calls::Emergency { trunk, numbers } => {
             let sentence = Sentence {
@@ -93,7 +93,7 @@ fn describe(situation: Situation<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<Stri
             let subjects = match number {
                 Some(number) => vec![number.to_string()],
                 None => {
-                    let numbers = situation
+                    let numbers = snapshot
                         .numbers_without_targets(trunk)
                         .take(SUBJECTS_MAX + 1);
                     numbers.map(ToString::to_string).collect()
@@ -102,12 +102,12 @@ fn describe(situation: Situation<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<Stri
             (sentence, subjects)
         }
         Calls::InFlow { flow, field, trunk } => {
-            let owner = situation
+            let owner = snapshot
                 .resources
                 .flows
                 .get(flow)
                 .and_then(|flow| flow.tenant.as_ref());
-            if !situation.shows(owner) {
+            if !snapshot.shows(owner) {
                 return (in_providers_flow(dead_end, &when), Vec::new());
             }
             let sentence = in_flow(
@@ -125,8 +125,8 @@ fn describe(situation: Situation<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<Stri
 }
 
 fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) -> Sentence {
-    match &dead_end.lack {
-        Lack::Prompt(name) => {
+    match &dead_end.missing {
+        Missing::Prompt(name) => {
             let whose = if trunk.is_some() { " for trunk " } else { "" };
             Sentence {
                 start: format!(
@@ -137,12 +137,12 @@ fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) ->
                 advice: "upload it, or callers will not hear it",
             }
         }
-        Lack::ValidStep(mistake) => Sentence {
+        Missing::ValidStep(mistake) => Sentence {
             start: format!("{place}: {mistake}"),
             end: String::new(),
             advice: "correct that step",
         },
-        Lack::Target | Lack::ReadyMember => {
+        Missing::Target | Missing::ReadyMember => {
             let (outcome, advice) = outcome(dead_end);
             Sentence {
                 start: format!("{place}: callers of trunk "),
@@ -155,8 +155,8 @@ fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) ->
 
 /// A tenant does not see the provider's flows, so it learns only what its callers meet.
 fn in_providers_flow(dead_end: &DeadEnd, when: &str) -> Sentence {
-    let outcome = match dead_end.lack {
-        Lack::Prompt(_) => "miss a prompt",
+    let outcome = match dead_end.missing {
+        Missing::Prompt(_) => "miss a prompt",
         _ => outcome(dead_end).0,
     };
     Sentence {
@@ -168,8 +168,8 @@ fn in_providers_flow(dead_end: &DeadEnd, when: &str) -> Sentence {
 
 /// What callers without a target meet, and the advice.
 fn outcome(dead_end: &DeadEnd) -> (&'static str, &'static str) {
-    match dead_end.lack {
-        Lack::ReadyMember => (
+    match dead_end.missing {
+        Missing::ReadyMember => (
             "find every member paused or logged out",
             "make one ready, or add another target",
         ),
@@ -182,15 +182,15 @@ fn outcome(dead_end: &DeadEnd) -> (&'static str, &'static str) {
 }
 
 /// The states of the schedules and their next time, with a leading space. Empty if the dead end is there at all times.
-fn when(situation: Situation<'_>, dead_end: &DeadEnd) -> String {
+fn when(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> String {
     let mut states = Vec::new();
     let mut next = None;
     for state in &dead_end.states {
-        let Some(schedule) = situation.resources.schedules.get(&state.schedule) else {
+        let Some(schedule) = snapshot.resources.schedules.get(&state.schedule) else {
             continue;
         };
         let opening = if state.is_open { "open" } else { "closed" };
-        states.push(if situation.shows(schedule.tenant.as_ref()) {
+        states.push(if snapshot.shows(schedule.tenant.as_ref()) {
             format!("schedule `{}` is {opening}", schedule.name)
         } else {
             format!("a schedule of the provider is {opening}")
@@ -200,7 +200,7 @@ fn when(situation: Situation<'_>, dead_end: &DeadEnd) -> String {
     let states = states.join(" and ");
     match next {
         None => String::new(),
-        Some(_) if dead_end.next_at == situation.now => format!(" while {states} (as now)"),
+        Some(_) if dead_end.next_at == snapshot.now => format!(" while {states} (as now)"),
         Some(time) => format!(" while {states} (next on {time})"),
     }
 }

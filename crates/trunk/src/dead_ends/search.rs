@@ -1,4 +1,4 @@
-//! Examines the calls of an extent in one situation.
+//! Examines the calls of an extent in one snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,13 @@ use machine::WallTime;
 use super::budget::Budget;
 use super::calendar::{self, Moments};
 use super::reach::{Planner, Reach};
-use super::{Calls, DeadEnd, DeadEnds, Extent, Lack, Situation, flow_lists};
+use super::{Calls, DeadEnd, DeadEnds, Extent, Missing, Snapshot, flow_lists};
 use crate::routing::carriers::{self, Prefixes, Routed};
 use crate::{DialPlan, Flow, Name, Rated, TargetSpec, Trunk};
 
 /// One search for dead ends.
-pub(super) struct Survey<'a> {
-    situation: Situation<'a>,
+pub(super) struct Search<'a> {
+    snapshot: Snapshot<'a>,
     budget: &'a Budget,
     planner: &'a Planner<'a>,
     moments: BTreeMap<BTreeSet<Name>, Moments>,
@@ -24,13 +24,13 @@ pub(super) struct Survey<'a> {
     found: BTreeSet<DeadEnd>,
 }
 
-impl Survey<'_> {
-    pub(super) fn run(situation: Situation<'_>, extent: &Extent) -> DeadEnds {
-        let resources = situation.resources;
+impl Search<'_> {
+    pub(super) fn run(snapshot: Snapshot<'_>, extent: &Extent) -> DeadEnds {
+        let resources = snapshot.resources;
         let budget = Budget::default();
-        let planner = Planner::new(situation, &budget);
-        let mut survey = Survey {
-            situation,
+        let planner = Planner::new(snapshot, &budget);
+        let mut search = Search {
+            snapshot,
             budget: &budget,
             planner: &planner,
             moments: BTreeMap::new(),
@@ -39,25 +39,23 @@ impl Survey<'_> {
             found: BTreeSet::new(),
         };
         // Only the provider can change carriers, or knows them.
-        if situation.tenant.is_none() {
+        if snapshot.tenant.is_none() {
             if extent.has_emergency_calls {
                 for trunk in resources.trunks.values() {
-                    survey.emergency_calls(trunk);
+                    search.emergency_calls(trunk);
                 }
             }
             for (tenant, prefix) in extent.prefixes.iter().take_while(|_| !budget.is_spent()) {
-                survey.outgoing_calls(tenant.as_ref(), prefix);
+                search.outgoing_calls(tenant.as_ref(), prefix);
             }
         }
         let named = extent
             .trunks
             .iter()
             .filter_map(|name| resources.trunks.get(name));
-        let trunks: Vec<_> = named
-            .filter(|trunk| is_examined(situation, trunk))
-            .collect();
+        let trunks: Vec<_> = named.filter(|trunk| is_examined(snapshot, trunk)).collect();
         for trunk in &trunks {
-            survey.incoming_calls(trunk, None, trunk.delivery.targets.iter());
+            search.incoming_calls(trunk, None, trunk.delivery.targets.iter());
         }
         let of_trunks = trunks
             .iter()
@@ -67,40 +65,39 @@ impl Survey<'_> {
         for name in numbers.take_while(|_| !budget.is_spent()) {
             if let Some(number) = resources.numbers.get(name)
                 && let Some(trunk) = resources.trunk_of(number)
-                && is_examined(situation, trunk)
+                && is_examined(snapshot, trunk)
             {
-                survey.incoming_calls(trunk, Some(name), number.targets(trunk));
+                search.incoming_calls(trunk, Some(name), number.targets(trunk));
             }
         }
         DeadEnds {
-            found: survey.found,
+            found: search.found,
             is_partial: extent.is_partial || budget.is_spent(),
         }
     }
 
     fn emergency_calls(&mut self, trunk: &Trunk) {
         self.budget.spend(1);
-        let numbers =
-            DialPlan::new(self.situation.resources, trunk).unreachable_emergency_numbers();
+        let numbers = DialPlan::new(self.snapshot.resources, trunk).unreachable_emergency_numbers();
         if !numbers.is_empty() {
             let calls = Calls::Emergency {
                 trunk: trunk.name.clone(),
                 numbers,
             };
             self.found
-                .insert(always(self.situation, calls, Lack::Target));
+                .insert(always(self.snapshot, calls, Missing::Target));
         }
     }
 
     fn outgoing_calls(&mut self, tenant: Option<&Name>, prefix: &str) {
-        let resources = self.situation.resources;
+        let resources = self.snapshot.resources;
         let calls = Calls::Outgoing {
             tenant: tenant.cloned(),
             prefix: prefix.to_owned(),
         };
         self.budget.spend(1);
         let schedules = self.planner.route_schedules(tenant, prefix);
-        self.judge(&calls, schedules, |at| {
+        self.record_gaps(&calls, schedules, |at| {
             // The prefix stands for its numbers that no longer prefix matches.
             let routed = Routed {
                 call: Rated::outgoing(prefix, "", at),
@@ -109,9 +106,9 @@ impl Survey<'_> {
                 prefixes: Prefixes::All,
             };
             if resources.carriers_of(tenant, routed, 0).is_empty() {
-                Reach::Nobody
+                Reach::NoTarget
             } else {
-                Reach::Somebody
+                Reach::Reachable
             }
         });
     }
@@ -122,7 +119,7 @@ impl Survey<'_> {
         number: Option<&Name>,
         targets: impl Iterator<Item = &'t TargetSpec>,
     ) {
-        let resources = self.situation.resources;
+        let resources = self.snapshot.resources;
         let calls = Calls::Incoming {
             trunk: trunk.name.clone(),
             number: number.cloned(),
@@ -140,14 +137,14 @@ impl Survey<'_> {
     }
 
     fn flow(&mut self, flow: &Flow, trunk: &Trunk) {
-        let situation = self.situation;
+        let snapshot = self.snapshot;
         self.budget.spend(flow.steps.len());
         self.found
-            .extend(missing_prompts(situation, flow, Some(trunk)));
-        for mistake in flow.mistakes(|kind, name| situation.resources.contains(kind, name)) {
+            .extend(missing_prompts(snapshot, flow, Some(trunk)));
+        for mistake in flow.mistakes(|kind, name| snapshot.resources.contains(kind, name)) {
             let calls = in_flow(flow, mistake.field.to_string(), None);
             self.found
-                .insert(always(situation, calls, Lack::ValidStep(mistake.message)));
+                .insert(always(snapshot, calls, Missing::ValidStep(mistake.message)));
         }
         for list in flow_lists::of(flow, trunk) {
             self.list(
@@ -167,58 +164,58 @@ impl Survey<'_> {
         let planner = self.planner;
         let mut timed = Vec::new();
         let mut schedules = BTreeSet::new();
-        let mut at_any_time = Reach::Nobody;
+        let mut at_any_time = Reach::NoTarget;
         for entry in entries {
             if self.budget.is_spent() {
                 return;
             }
-            let trail = planner.trail(trunk, entry);
-            for flow in &trail.flows {
+            let dependencies = planner.dependencies(trunk, entry);
+            for flow in &dependencies.flows {
                 if self.seen_flows.insert(flow.clone()) {
                     self.pending_flows.push(flow.clone());
                 }
             }
-            if !trail.schedules.is_empty() {
-                schedules.extend(trail.schedules.iter().cloned());
-                timed.push((entry, trail));
-            } else if at_any_time != Reach::Somebody {
+            if !dependencies.schedules.is_empty() {
+                schedules.extend(dependencies.schedules.iter().cloned());
+                timed.push((entry, dependencies));
+            } else if at_any_time != Reach::Reachable {
                 at_any_time =
-                    at_any_time.max(planner.reach(trunk, entry, &trail, self.situation.now));
+                    at_any_time.max(planner.reach(trunk, entry, &dependencies, self.snapshot.now));
             }
         }
-        if at_any_time == Reach::Somebody {
+        if at_any_time == Reach::Reachable {
             return;
         }
-        self.judge(calls, schedules, |at| {
+        self.record_gaps(calls, schedules, |at| {
             let reaches = timed
                 .iter()
-                .map(|(entry, trail)| planner.reach(trunk, entry, trail, at));
+                .map(|(entry, dependencies)| planner.reach(trunk, entry, dependencies, at));
             reaches.fold(at_any_time, Reach::max)
         });
     }
 
     /// Records the states of some schedules in which calls reach nobody.
-    fn judge(
+    fn record_gaps(
         &mut self,
         calls: &Calls,
         schedules: BTreeSet<Name>,
         reach_at: impl Fn(WallTime) -> Reach,
     ) {
-        let situation = self.situation;
+        let snapshot = self.snapshot;
         let budget = self.budget;
         let moments = self.moments.entry(schedules).or_insert_with_key(|names| {
-            calendar::moments(situation.resources, names, situation.now, budget)
+            calendar::moments(snapshot.resources, names, snapshot.now, budget)
         });
         let mut found = Vec::new();
         for (states, at) in moments.iter().take_while(|_| !budget.is_spent()) {
-            let lack = match reach_at(*at) {
-                Reach::Nobody => Lack::Target,
-                Reach::AbsentMembers => Lack::ReadyMember,
-                Reach::Somebody => continue,
+            let missing = match reach_at(*at) {
+                Reach::NoTarget => Missing::Target,
+                Reach::AbsentMembers => Missing::ReadyMember,
+                Reach::Reachable => continue,
             };
             found.push(DeadEnd {
                 calls: calls.clone(),
-                lack,
+                missing,
                 states: states.clone(),
                 next_at: *at,
             });
@@ -226,10 +223,10 @@ impl Survey<'_> {
         // With one moment, the schedules may be the cause: they never change.
         if let [first, _, ..] = found.as_slice()
             && found.len() == moments.len()
-            && found.iter().all(|other| other.lack == first.lack)
+            && found.iter().all(|other| other.missing == first.missing)
         {
             self.found
-                .insert(always(situation, calls.clone(), first.lack.clone()));
+                .insert(always(snapshot, calls.clone(), first.missing.clone()));
         } else {
             self.found.extend(found);
         }
@@ -238,11 +235,11 @@ impl Survey<'_> {
 
 /// The prompts of a flow that no call can play, or none of a trunk.
 pub(super) fn missing_prompts(
-    situation: Situation<'_>,
+    snapshot: Snapshot<'_>,
     flow: &Flow,
     trunk: Option<&Trunk>,
 ) -> Vec<DeadEnd> {
-    let availability = situation.availability;
+    let availability = snapshot.availability;
     let mut found = Vec::new();
     for (field, name) in flow.outline().prompts {
         let tenant = trunk.map_or(&flow.tenant, |trunk| &trunk.tenant);
@@ -256,14 +253,14 @@ pub(super) fn missing_prompts(
         }
         let only_for = if others_have_it { trunk } else { None };
         let calls = in_flow(flow, field.to_string(), only_for);
-        found.push(always(situation, calls, Lack::Prompt(name)));
+        found.push(always(snapshot, calls, Missing::Prompt(name)));
     }
     found
 }
 
 /// A suspension is meant to refuse calls, so it is no dead end.
-fn is_examined(situation: Situation<'_>, trunk: &Trunk) -> bool {
-    situation.shows(trunk.tenant.as_ref()) && situation.resources.suspensions().check(trunk).is_ok()
+fn is_examined(snapshot: Snapshot<'_>, trunk: &Trunk) -> bool {
+    snapshot.shows(trunk.tenant.as_ref()) && snapshot.resources.suspensions().check(trunk).is_ok()
 }
 
 fn in_flow(flow: &Flow, field: String, trunk: Option<&Trunk>) -> Calls {
@@ -274,11 +271,11 @@ fn in_flow(flow: &Flow, field: String, trunk: Option<&Trunk>) -> Calls {
     }
 }
 
-fn always(situation: Situation<'_>, calls: Calls, lack: Lack) -> DeadEnd {
+fn always(snapshot: Snapshot<'_>, calls: Calls, missing: Missing) -> DeadEnd {
     DeadEnd {
         calls,
-        lack,
+        missing,
         states: Vec::new(),
-        next_at: situation.now,
+        next_at: snapshot.now,
     }
 }
