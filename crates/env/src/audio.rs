@@ -145,6 +145,8 @@ pub struct Audio {
     pub egress: Option<AudioFormat>,
     /// Whether each side gets the other's audio in its own format. It is set from the offer on.
     pub is_transcoded: bool,
+    /// Whether the audio of the peers and of a bot goes nowhere. During a playback, the other side is sent silence.
+    pub is_held: bool,
     /// The seed for the SSRCs of generated streams.
     pub seed: u32,
 }

@@ -20,8 +20,6 @@ pub struct Playback {
     pub relaxed: bool,
     /// The SSRC of our packets. It differs after each takeover, because the new owner has its own counters.
     pub ssrc: u32,
-    /// Whether the endpoint is on hold. The other side, a bot and recordings then get silence in place of its audio.
-    pub is_hold: bool,
     /// The audio to play.
     pub sound: Sound,
 }

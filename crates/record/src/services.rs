@@ -207,18 +207,27 @@ pub struct Hold {
     /// The party's side.
     #[serde(index = 2)]
     pub side: Side,
-    /// The prompt that is repeated, and the tenant whose prompts are searched for it. `None`: the ringing tone.
+    /// What the party is played. `None`: the ringing tone.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
-    pub music: Option<(String, Option<Name>)>,
+    pub music: Option<Music>,
     /// The tenant that has ordered it.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
     /// Its start, counted from [`ServiceRecord::began`].
     #[serde(index = 5)]
     pub began_ms: u64,
-    /// The number of the call's newest leg at that time. A later leg ends the hold.
+    /// The number of the other side's leg. The hold ends when that leg is replaced.
     #[serde(index = 6)]
-    pub newest_leg: u16,
+    pub other_leg: u16,
+}
+
+/// A prompt that is repeated during a hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Music {
+    /// The prompt's name.
+    pub prompt: String,
+    /// The tenant whose prompts are searched for that name.
+    pub tenant: Option<Name>,
 }
 
 /// A prompt that the API plays.

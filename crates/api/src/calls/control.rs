@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use call::{Action, CallId, CallRecord, Control, DoneOrder, Fingerprint, Side};
+use call::{Action, CallId, CallRecord, Control, DoneOrder, Fingerprint, Music, Side};
 use cluster::LiveCall;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -132,7 +132,13 @@ pub(crate) async fn hold(
     let action = match (action.as_str(), music) {
         ("start", Some(music)) => {
             let tenant = check_prompt(&request, "music", &music).await?;
-            Action::Hold(side, Some((music, tenant)))
+            Action::Hold(
+                side,
+                Some(Music {
+                    prompt: music,
+                    tenant,
+                }),
+            )
         }
         ("start", None) => Action::Hold(side, None),
         ("stop", None) if leg.is_none() => Action::StopHold,

@@ -1,6 +1,6 @@
 //! The orders that the API gives to a call.
 
-use record::{CallId, Side};
+use record::{CallId, Music, Side};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trunk::settings::RecordingFormat;
@@ -42,8 +42,8 @@ pub enum Action {
     TransferFor(Party, Order),
     /// Join the caller of a flow or a bot to this call. Since version 17.
     Join(CallId),
-    /// Put a side on hold, with this prompt of this tenant as music. Since version 17, as is the next.
-    Hold(Side, Option<(String, Option<Name>)>),
+    /// Put a side on hold. Since version 17, as is the next.
+    Hold(Side, Option<Music>),
     /// End the hold.
     StopHold,
 }
@@ -98,7 +98,7 @@ pub(crate) enum OrderError {
     FlowIsPlaying,
     #[error("a party is on hold; end the hold first")]
     OnHold,
-    #[error("the other party's tenant has put the call on hold")]
+    #[error("another tenant or the provider has put the call on hold")]
     HoldOfOtherTenant,
     #[error("that leg has no audio in PCMA, PCMU, G.722 or Opus")]
     NoAudio,

@@ -169,12 +169,18 @@ impl Media {
         };
         let marks = record.marks.clone();
         let refusals = record.refusals();
+        // The relay's first entry must have the hold.
+        let is_held_by_order = record
+            .services
+            .as_ref()
+            .is_some_and(|services| services.hold.is_some());
         let mut media = Media {
             relay,
             marks,
             foreign: record.foreign.clone(),
             refusals,
-            describes_audio: record.ivr.is_some(),
+            is_held_by_order,
+            describes_audio: record.ivr.is_some() || is_held_by_order,
             samples: record
                 .services
                 .as_deref()

@@ -49,7 +49,6 @@ pub(crate) fn to(
             .context()
             .secret
             .digest(&[b"speech", &id, &epoch, source]) as u32,
-        is_hold: false,
         sound,
     };
     Some((u8::try_from(stream).ok()?, playback))

@@ -41,6 +41,7 @@ impl Media {
             && self.may_time_out
             && self.holds_ports()
             && !self.is_on_hold()
+            && !self.is_held_by_order
         {
             self.inactivity = Some(Box::new(Inactivity {
                 limit: limit.clamp(LIMIT_MIN, LIMIT_MAX),
@@ -67,7 +68,7 @@ impl Media {
 
     /// A check is due. `is_suspended`: the peers may not know where to send yet.
     pub fn check_timeout(&mut self, cx: &mut CallContext, is_suspended: bool) {
-        if is_suspended || self.is_held_by_order {
+        if is_suspended {
             self.interrupt_timeout(cx, cx.now())
         } else {
             cx.relay(RelayChange::LastPacket)

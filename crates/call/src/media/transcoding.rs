@@ -288,6 +288,7 @@ impl Media {
                 ingress,
                 egress,
                 is_transcoded,
+                is_held: self.is_held_by_order,
                 seed: seed as u32,
             })
         })

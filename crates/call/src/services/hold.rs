@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use env::{Playback, Sound};
-use record::{Hold, Side};
+use env::Sound;
+use record::{Hold, Music, Side};
 use trunk::Name;
 
 use super::{PLAYBACKS, Serving, millis};
@@ -17,7 +17,7 @@ impl Serving<'_> {
     pub(super) fn hold(
         &mut self,
         side: Side,
-        music: Option<(String, Option<Name>)>,
+        music: Option<Music>,
         tenant: Option<&Name>,
     ) -> Result<(), OrderError> {
         self.check_holder(tenant)?;
@@ -30,11 +30,12 @@ impl Serving<'_> {
             music,
             tenant: tenant.cloned(),
             began_ms: millis(self.state.passed(self.cx.now())),
-            newest_leg: self.newest_leg(),
+            other_leg: self.leg_number(side.other()),
         };
         self.state.record.playing = None;
         self.state.record.hold = Some(Box::new(hold));
         self.relay_hold();
+        self.play_hold_music();
         Ok(())
     }
 
@@ -44,21 +45,17 @@ impl Serving<'_> {
         Ok(())
     }
 
-    /// A tenant must not make the party of another one audible, which relies on its hold.
+    /// A tenant may change only a hold that it has begun.
     fn check_holder(&self, tenant: Option<&Name>) -> Result<(), OrderError> {
-        let holder = self
-            .state
-            .record
-            .hold
-            .as_ref()
-            .and_then(|hold| hold.tenant.as_ref());
-        match (holder, tenant) {
-            (Some(holder), Some(tenant)) if holder != tenant => Err(OrderError::HoldOfOtherTenant),
+        match &self.state.record.hold {
+            Some(hold) if tenant.is_some() && hold.tenant.as_ref() != tenant => {
+                Err(OrderError::HoldOfOtherTenant)
+            }
             _ => Ok(()),
         }
     }
 
-    /// Ends the hold once a new leg is committed, or the bot has left the caller to a flow (`is_in_menu`).
+    /// Ends the hold once the party has a new partner, or the bot has left the caller to a flow (`is_in_menu`).
     pub fn follow_hold(&mut self, is_in_menu: bool) {
         let Some(hold) = &self.state.record.hold else {
             return;
@@ -68,7 +65,7 @@ impl Serving<'_> {
             .cx
             .waiting()
             .any(|waiting| matches!(waiting, Waiting::Transfer(_)));
-        let is_transferred = hold.newest_leg != self.newest_leg() && !is_committing;
+        let is_transferred = hold.other_leg != self.leg_number(hold.side.other()) && !is_committing;
         if (is_in_menu || is_transferred) && self.cx.is_active() {
             self.end_hold(is_in_menu);
         }
@@ -80,45 +77,45 @@ impl Serving<'_> {
             return;
         }
         self.state.is_changed = true;
-        self.media.set_held_by_order(false);
-        if !is_in_menu {
-            self.cx
-                .relay(RelayChange::PlayAudio(self.state.stream, None));
+        self.relay_hold();
+        if let Some(stream) = self.state.music_stream.take()
+            && !is_in_menu
+        {
+            self.cx.relay(RelayChange::PlayAudio(stream, None));
         }
     }
 
-    /// Gives the relay the hold of the record. Its music plays from where it is by now.
-    pub(super) fn relay_hold(&mut self) {
+    /// The relay's entries stop the audio, so that a hold does not depend on its music.
+    fn relay_hold(&mut self) {
+        self.media
+            .set_held_by_order(self.state.record.hold.is_some());
+        self.dialogs.relay_answered(self.cx, self.media);
+    }
+
+    /// Plays the music of the record's hold, from where it is by now.
+    pub(super) fn play_hold_music(&mut self) {
         let Some(hold) = &self.state.record.hold else {
             return;
         };
         let passed = self.state.passed(self.cx.now());
         let sound = match &hold.music {
-            Some((name, tenant)) => Sound::Music {
-                name: name.clone(),
+            Some(Music { prompt, tenant }) => Sound::Music {
+                name: prompt.clone(),
                 tenant: tenant.as_ref().map(ToString::to_string),
                 from: passed.saturating_sub(Duration::from_millis(hold.began_ms)),
             },
             None => Sound::Ringing,
         };
         let number = PLAYBACKS + u32::from(hold.number);
-        let Some((stream, playback)) =
-            playback::to(self.cx, self.media, hold.side, (number, sound), b"order")
-        else {
-            // The party has changed to fax or to an unknown codec since, so the record must not claim a hold.
-            return self.end_hold(false);
-        };
-        self.media.set_held_by_order(true);
-        let playback = Playback {
-            is_hold: true,
-            ..playback
-        };
-        self.cx
-            .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
+        let playback = playback::to(self.cx, self.media, hold.side, (number, sound), b"order");
+        if let Some((stream, playback)) = playback {
+            self.state.music_stream = Some(stream);
+            self.cx
+                .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
+        }
     }
 
-    fn newest_leg(&self) -> u16 {
-        let number = |side| self.cx.added(side).map_or(0, |added| added.number);
-        number(Side::Ingress).max(number(Side::Egress))
+    fn leg_number(&self, side: Side) -> u16 {
+        self.cx.added(side).map_or(0, |added| added.number)
     }
 }

@@ -44,6 +44,8 @@ pub(crate) struct Services {
     clock: (Instant, Duration),
     /// The index of the audio stream.
     stream: u8,
+    /// The stream that plays the music of a hold.
+    music_stream: Option<u8>,
     /// With those that have failed, until their dialogs have ended.
     recorders: Vec<Recorder>,
     /// One entry for each time that a recorder was called again after it had ended its dialog.
@@ -135,6 +137,7 @@ impl Services {
             record,
             clock,
             stream,
+            music_stream: None,
             recorders,
             recalled: Vec::new(),
             digits: Vec::new(),
@@ -468,11 +471,10 @@ impl Serving<'_> {
             || record.is_recording()
             || !record.listeners.is_empty()
             || record.playing.is_some()
-            || record.hold.is_some()
         {
             self.prepare();
         }
-        self.relay_hold();
+        self.play_hold_music();
         for file in &record.files {
             self.attach_file(file);
         }

@@ -302,7 +302,7 @@ pub static PLANTS: &[Plant] = &[
     plant("file-written-without-consent", "a node writes a file while another has audio of it", "I-68")
         .by_test("the_file_of_a_call_that_ends_at_its_takeover_waits_for_the_copy"),
     plant("recording-not-continued", "a successor does not continue a file", "I-68").within(CONVERSATIONS),
-    plant("hold-forgotten", "a successor connects a party that the API holds", "I-66").within(CONVERSATIONS),
+    plant("hold-forgotten", "a successor does not continue the API's hold", "I-66").within(CONVERSATIONS),
     plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
     plant("agent-gets-two-calls", "an agent has a second channel", "I-90"),
     plant("agent-stays-busy", "a waiting caller keeps the channel of the agent that missed it", "I-91"),

@@ -127,11 +127,6 @@ impl Player {
         (!self.is_stopped).then_some(self.playback.to)
     }
 
-    /// Whether it plays to a side that is on hold.
-    pub const fn is_hold(&self) -> bool {
-        !self.is_stopped && self.playback.is_hold
-    }
-
     /// Supplies the audio of the playback with this number; `None` if it cannot be played. Until then, silence is sent.
     pub fn load(&mut self, number: u32, prompt: Option<Prompt>) {
         if number != self.playback.number || self.is_stopped {
@@ -268,7 +263,6 @@ mod tests {
             number,
             to: RelaySide::Ingress,
             law: Law::A,
-            is_hold: false,
             events: Some(101),
             relaxed: false,
             ssrc: 0x1234_5678,

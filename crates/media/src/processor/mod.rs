@@ -82,8 +82,6 @@ pub(crate) struct Processor {
     listener: Option<RelaySide>,
     /// Whether the player sends music or the ringing tone. No step takes digits from a caller who waits.
     is_waiting: bool,
-    /// Whether the listener is on hold, so that no peer's or bot's audio goes anywhere.
-    is_hold: bool,
     attachments: Attachments,
     /// Whatever changes the processor calls [`Processor::catch_up`] first.
     deferred: Deferred,
@@ -111,7 +109,6 @@ impl Processor {
             peers: [peer(), peer()],
             listener: None,
             is_waiting: false,
-            is_hold: false,
             attachments: Attachments::default(),
             deferred: Deferred::default(),
             packets: VecDeque::new(),
@@ -202,7 +199,7 @@ impl Processor {
     }
 
     fn plays_to(&self, side: RelaySide) -> bool {
-        self.is_hold
+        self.audio.is_held
             || self.listener == Some(side)
             || (side == RelaySide::Ingress && self.attachments.has_bot())
     }
@@ -217,11 +214,6 @@ impl Processor {
         }
         self.listener = listener;
         self.is_waiting = false;
-    }
-
-    pub fn set_hold(&mut self, is_hold: bool) {
-        self.catch_up();
-        self.is_hold = is_hold;
     }
 
     /// Takes a decrypted packet of a peer.
@@ -313,9 +305,9 @@ impl Processor {
     fn process_rtp(&mut self, now: Instant, side: RelaySide, header: &RtpHeader, payload: &[u8]) {
         let is_carried = self.carries(side);
         let feeds_attachments = !self.plays_to(side.other());
-        let is_hold = self.is_hold;
+        let is_held = self.audio.is_held;
         let takes_tones =
-            !is_hold && self.plays_to(side) && !(self.is_waiting && self.listener == Some(side));
+            !is_held && self.plays_to(side) && !(self.is_waiting && self.listener == Some(side));
         let Processor {
             audio,
             peers: [ingress, egress],
@@ -386,7 +378,7 @@ impl Processor {
         if key.is_new && *listener == Some(side) {
             events.push_back((side, Event::Digit(key.key)));
         }
-        if key.is_new && side == RelaySide::Ingress && !is_hold {
+        if key.is_new && side == RelaySide::Ingress && !is_held {
             attachments.digit(key.key);
         }
     }
@@ -408,7 +400,7 @@ impl Processor {
         if let Some(side) = self.listener {
             let samples: Vec<i16> = payload.iter().map(|octet| decode(law, *octet)).collect();
             self.play_samples(now, side, &samples, frame);
-            if self.is_hold {
+            if self.audio.is_held {
                 // A peer that gets no RTP may end the call.
                 self.play_samples(now, side.other(), &[0; FRAME], None);
             }
@@ -442,7 +434,7 @@ impl Processor {
         is_from_peer: bool,
     ) {
         self.catch_up();
-        if is_from_peer && to == RelaySide::Egress && !self.is_hold {
+        if is_from_peer && to == RelaySide::Egress && !self.audio.is_held {
             self.attachments.digit(key);
         }
         let is_sent = !is_from_peer || self.carries(to.other());
@@ -482,12 +474,12 @@ impl Processor {
         while self.next_tick <= now {
             self.next_tick += TICK;
             // A bot's audio waits for a prompt. During a hold it is discarded, so that its marks and its end are reported.
-            let plays_to_caller = self.listener == Some(RelaySide::Ingress) && !self.is_hold;
+            let plays_to_caller = self.listener == Some(RelaySide::Ingress) && !self.audio.is_held;
             let bot_audio = self
                 .attachments
                 .tick(now, plays_to_caller, &mut self.packets);
             if let Some(samples) = bot_audio
-                && !self.is_hold
+                && !self.audio.is_held
             {
                 self.play_samples(now, RelaySide::Ingress, &samples, None);
             }

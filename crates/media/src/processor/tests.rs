@@ -35,6 +35,7 @@ fn new_processor(callee: AudioFormat) -> Processor {
             ingress,
             egress: Some(callee),
             is_transcoded: true,
+            is_held: false,
             seed: 1,
         },
     )
@@ -205,6 +206,7 @@ fn opus_follows_the_parameters_of_each_new_sdp() {
             ..format(AudioCodec::Opus, 111, 20)
         }),
         is_transcoded: true,
+        is_held: false,
         seed: 1,
     };
     let mut new_processor = Processor::new(Instant::ZERO, audio(""));
@@ -593,6 +595,7 @@ fn recording_processor() -> Processor {
             ..format(AudioCodec::Pcma, 8, 20)
         }),
         is_transcoded: false,
+        is_held: false,
         seed: 1,
     };
     let file = FileRecording {

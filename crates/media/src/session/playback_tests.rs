@@ -33,6 +33,7 @@ impl Caller {
             ingress: Some(format),
             egress: None,
             is_transcoded: false,
+            is_held: false,
             seed: 1,
         };
         let entry = RelayEntry {
@@ -53,7 +54,6 @@ impl Caller {
             number: self.playbacks,
             to: RelaySide::Ingress,
             law: Law::A,
-            is_hold: false,
             events: None,
             relaxed: false,
             ssrc: 5,

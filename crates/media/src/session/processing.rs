@@ -6,7 +6,7 @@ use env::{Attachment, AttachmentOutput, Audio, BotCommand, RelaySide};
 use machine::Instant;
 
 use super::{EGRESS, INGRESS, PLAYER, PROCESSOR, RelaySession, endpoint_of};
-use crate::endpoint::{Endpoint, Player};
+use crate::endpoint::Endpoint;
 use crate::packet::{Component, Packet, read_rtp};
 use crate::processor::{Processor, lead_in};
 use crate::translation::Translation;
@@ -58,7 +58,7 @@ impl RelaySession {
             formats.is_transcoded && formats.egress.is_some() && !formats.is_translated();
         match self.router.processor_mut(PROCESSOR) {
             Some(processor) => processor.update(now, formats),
-            None if transcodes => {
+            None if transcodes || formats.is_held => {
                 self.ensure_processor(now);
             }
             None => {}
@@ -84,10 +84,9 @@ impl RelaySession {
     /// Links the player, and pauses the links whose destination gets something else.
     pub(super) fn relink(&mut self, now: Instant) {
         let listener = self.playback_side();
-        let is_hold = self.router.player(PLAYER).is_some_and(Player::is_hold);
-        // The player generates G.711 for one side, so any other codec and a hold need the processor.
+        // The player generates G.711, so any other codec needs the processor.
         let codec = listener.and_then(|side| Some(self.audio.as_ref()?.of(side)?.codec));
-        if is_hold || codec.is_some_and(|codec| codec.law().is_none()) {
+        if codec.is_some_and(|codec| codec.law().is_none()) {
             self.ensure_processor(now);
         }
         if let Some(player) = self.router.player_mut(PLAYER) {
@@ -100,7 +99,6 @@ impl RelaySession {
         ) {
             (Some(processor), _) => {
                 processor.set_listener(listener);
-                processor.set_hold(is_hold);
                 self.router.link(PLAYER, PROCESSOR);
                 self.update_link_pauses();
             }
@@ -230,5 +228,6 @@ const NO_AUDIO: Audio = Audio {
     ingress: None,
     egress: None,
     is_transcoded: false,
+    is_held: false,
     seed: 0,
 };

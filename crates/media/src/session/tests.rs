@@ -869,7 +869,6 @@ fn playback_to_the_caller_is_encrypted() {
         number: 1,
         to: Ingress,
         law: env::Law::A,
-        is_hold: false,
         events: None,
         relaxed: false,
         ssrc: 77,

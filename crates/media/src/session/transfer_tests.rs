@@ -122,7 +122,6 @@ fn ringing(number: u32, to: RelaySide) -> Option<Playback> {
         number,
         to,
         law: Law::A,
-        is_hold: false,
         events: Some(101),
         relaxed: false,
         ssrc: 77,

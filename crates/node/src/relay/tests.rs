@@ -598,7 +598,6 @@ fn ringback_reaches_either_side_from_its_own_port_and_relaying_resumes() {
                 number: 1,
                 to,
                 law: Law::A,
-                is_hold: false,
                 events: None,
                 relaxed: false,
                 ssrc: 77,

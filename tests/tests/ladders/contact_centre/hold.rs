@@ -42,7 +42,9 @@ fn a_hold_passes_and_records_no_audio_and_outlasts_a_takeover() {
         };
         let id = hold(&ladder, leg);
         assert_held(held, other);
-        ladder.take_over();
+        ladder.kill(ladder.holder());
+        other.sends_tone(SECRET_HERTZ, 3_000);
+        held.received_audio().lacks(SECRET_HERTZ);
         assert_held(held, other);
 
         let api = ladder.api();
@@ -73,6 +75,7 @@ fn a_hold_suspends_the_kernel_relay_and_the_media_timeout() {
     ladder.set("trunk desk", "media.timeout = '5s'");
     let [caller, agent] = connect(&ladder);
     assert_two_way_audio(caller, agent);
+    assert_eq!(ladder.api().get("/v1/status")["kernel_rules"], 2);
     let id = hold(&ladder, "caller");
     assert_held(caller, agent);
     caller.receives_nothing(10);
@@ -122,4 +125,27 @@ fn a_bot_gets_nothing_of_a_held_caller_and_its_end_is_that_of_the_hold() {
         .lacks(SECRET_HERTZ);
     assert_two_way_audio(caller, agent);
     assert!(ladder.api().of_calls("on_hold").is_empty());
+}
+
+/// The relay has no G.729, so the successor plays no music.
+#[test]
+fn a_hold_without_music_passes_no_packet() {
+    let ladder = cluster("");
+    let [caller, agent] = connect(&ladder);
+    let id = hold(&ladder, "caller");
+    caller.request("INVITE").audio("18").send();
+    agent.receives("INVITE").response(200).audio("18").send();
+    caller.receives(200).sends("ACK");
+    ladder.take_over();
+    let passed = || {
+        caller.packets();
+        agent.sends_packet(18, &[1; 20]);
+        ladder.wait(seconds(1));
+        caller.packets().len()
+    };
+    assert_eq!(passed(), 0);
+    ladder
+        .api()
+        .order(&id, "hold", &json!({ "action": "stop" }));
+    assert_eq!(passed(), 1);
 }

@@ -300,7 +300,8 @@ fn a_tenants_queue_keeps_no_channel_of_another_tenant_free() {
 fn a_customer_does_not_end_the_hold_of_the_other() {
     let ladder = traced_cluster(LATEST);
     let [shop, bank] = clients(&ladder);
-    connect(peers(&ladder));
+    let peers = peers(&ladder);
+    let [caller, _] = connect(peers);
     let id = bank.only_call();
     bank.order(&id, "hold", &json!({ "action": "start" }));
     for action in ["start", "stop"] {
@@ -308,5 +309,10 @@ fn a_customer_does_not_end_the_hold_of_the_other() {
         let response = shop.request("POST", &format!("/v1/calls/{id}/hold"), &body);
         assert_eq!(response.status, 409);
     }
+    shop.order(&id, "transfer", &json!({ "to": MOBILE }));
+    peers[2].is_called().responds(200).receives("ACK");
+    caller.receives("BYE").responds(200);
+    ladder.wait(Duration::from_secs(1));
+    assert_eq!(bank.of_calls("on_hold"), ["caller"]);
     bank.order(&id, "hold", &json!({ "action": "stop" }));
 }

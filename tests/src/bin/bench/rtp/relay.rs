@@ -45,6 +45,7 @@ pub fn main(words: &[&str]) -> io::Result<()> {
                 ingress,
                 egress,
                 is_transcoded: true,
+                is_held: false,
                 seed: 1,
             }
             .into()
