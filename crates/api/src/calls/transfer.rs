@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use call::{Action, CallRecord, Order, Side, TransferTarget};
+use call::{Action, CallId, CallRecord, Order, Side, TransferTarget};
 use cluster::{LiveCall, LiveCalls};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -87,7 +87,7 @@ pub(crate) async fn transfer(
         .and_then(|owner| resources.trunks.get(owner))
         .filter(|trunk| is_own(&trunk.name));
     if let Some(owner) = owner
-        && let Some(action) = out_of_flow(&node, &client, owner, &body).await?
+        && let Some(action) = out_of_flow(&node, &client, call.id(), owner, &body).await?
     {
         let _ordered = control::submit(&request, action).await?;
         return Ok(Json(Transferring {
@@ -140,6 +140,7 @@ pub(crate) async fn transfer(
 async fn out_of_flow(
     node: &NodeHandle,
     client: &Client,
+    call: CallId,
     owner: &trunk::Trunk,
     body: &Transfer,
 ) -> Result<Option<Action>, Problem> {
@@ -160,6 +161,12 @@ async fn out_of_flow(
     for _ in 0..LAG_POLLS {
         let visible = VisibleCalls::of(node, client);
         let other = visible.find(id)?;
+        let conversation = visible.live.linked([other.id()]);
+        if conversation.iter().any(|linked| linked.id() == call) {
+            return Err(Problem::conflict(
+                "these calls are connected already; transfer the call of the caller who waits",
+            ));
+        }
         if visible.has_trunk(other.id(), &owner.name) && takes_caller(other, &owner.name) {
             return Ok(Some(Action::Join(other.id())));
         }

@@ -167,7 +167,7 @@ fn a_flow_takes_no_step_during_a_join_and_continues_after_its_failure() {
         let caller = call_in(carrier.to((tests::ladder::node_sip(node), 5060)));
         let bot = ladder.accept_stream();
         let api = ladder.api().at(node);
-        let id = api.only_call();
+        let id = hold(&ladder, "caller");
         let briefing = Briefing::place(&ladder);
         if does_fail {
             api.order(&briefing.id, "transfer", &json!({ "to": "sip:192.0.2.4" }));
@@ -189,7 +189,12 @@ fn a_flow_takes_no_step_during_a_join_and_continues_after_its_failure() {
             assert_two_way_audio(caller, agent);
             caller.hangs_up_on(agent);
         } else {
-            caller.receives_nothing(8);
+            caller.receives_nothing(8).packets();
+            caller
+                .receives_nothing(1)
+                .received_audio()
+                .has(FIRST_HERTZ, 900);
+            api.order(&id, "hold", &json!({ "action": "stop" }));
             bot.send(play(SECOND_HERTZ, 1));
             caller
                 .receives_nothing(2)
@@ -255,4 +260,39 @@ fn a_cluster_at_version_16_refuses_hold_and_join_and_the_bot_keeps_its_caller() 
         .receives_nothing(2)
         .received_audio()
         .has(SECOND_HERTZ, 900);
+}
+
+#[test]
+fn a_briefing_is_not_joined_to_itself() {
+    let ladder = cluster("");
+    let briefing = Briefing::place(&ladder);
+    ladder.wait(seconds(1));
+    let mut calls = ladder.api().of_calls("id");
+    calls.retain(|id| *id != briefing.id);
+    let body = refusal(
+        &ladder,
+        &calls[0],
+        "transfer",
+        &json!({ "call": briefing.id }),
+    );
+    assert!(body.contains("connected already"), "{body}");
+}
+
+#[test]
+fn a_caller_takes_the_place_of_the_trunk_in_a_call_that_was_not_placed() {
+    let ladder = with_flow(MENU);
+    let [carrier, desk] = peers(&ladder);
+    let caller = call_in(carrier);
+    let id = ladder.api().only_call();
+    let agent = desk.calls("+12025550199");
+    let expert = carrier.answers(agent);
+    ladder.wait(seconds(1));
+    let mut others = ladder.api().of_calls("id");
+    others.retain(|other| *other != id);
+    ladder
+        .api()
+        .order(&id, "transfer", &json!({ "call": others[0] }));
+    agent.receives("BYE").responds(200);
+    settle(&ladder, [caller, expert], 1);
+    assert_two_way_audio(caller, expert);
 }
