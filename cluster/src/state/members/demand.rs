@@ -23,6 +23,8 @@ impl Demand {
         let queues = state.calls.queues();
         let awaited: Vec<&Scope> = queues
             .awaited_members()
+            // A caller that pauses between two rounds waits for a group without a name.
+            .filter(|scope| *scope.name() != Name::least())
             .filter(|scope| tenant.is_none() || state.resources.tenant_of_scope(scope) == tenant)
             .collect();
         let absent: BTreeSet<&Scope> = awaited
