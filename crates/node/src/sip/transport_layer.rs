@@ -108,6 +108,37 @@ impl TransportLayer {
 
     /// Sends a message from the main thread; `owner` is the home of its call, if it has one.
     pub(crate) fn send_for(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
+        if flow.is_reliable() {
+            self.repeat_earlier(owner, flow, &bytes);
+        }
+        self.dispatch(owner, flow, bytes);
+    }
+
+    /// Repeats the forwarded requests that must arrive before this message (RFC 3261 §12.2.1.1).
+    fn repeat_earlier(&self, owner: Option<Owner>, flow: Flow, bytes: &[u8]) {
+        // A held message comes here again when it is released.
+        if lock(&self.forwarded).is_empty() || self.must_hold(flow) {
+            return;
+        }
+        let Ok(message) = Message::parse(bytes, Framing::Stream) else {
+            return;
+        };
+        let Some(sender) = route::response(&message) else {
+            return;
+        };
+        let earlier = lock(&self.forwarded).preceding(self.site.now(), sender, &message);
+        for (flow, bytes) in earlier {
+            self.dispatch(owner, flow, bytes);
+        }
+    }
+
+    /// Whether a message for a stream must wait for the lease or for its address.
+    fn must_hold(&self, flow: Flow) -> bool {
+        !self.lease.may_send_from(flow.local) || lock(&self.held).awaits(flow.local)
+    }
+
+    /// Passes one message to its socket, its connection or another node, or holds it.
+    fn dispatch(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
         match flow.transport {
             // Without a lease it is lost, and retransmitted like a datagram.
             _ if flow.is_internal() => {
@@ -118,9 +149,7 @@ impl TransportLayer {
                 }
             }
             Transport::Udp => self.send_datagram(&self.outbox, flow, bytes),
-            Transport::Tcp | Transport::Tls
-                if !self.lease.may_send_from(flow.local) || lock(&self.held).awaits(flow.local) =>
-            {
+            Transport::Tcp | Transport::Tls if self.must_hold(flow) => {
                 lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
             Transport::Tcp | Transport::Tls
@@ -152,7 +181,7 @@ impl TransportLayer {
                 self.forwarding.send_via(node, &bound, &bytes);
             }
             // The address stands for a wildcard of this node.
-            Some((_, bound)) if bound != flow => self.send(bound, bytes),
+            Some((_, bound)) if bound != flow => self.dispatch(None, bound, bytes),
             // The home is lost, or its sockets are not bound yet.
             _ => {}
         }
@@ -211,7 +240,7 @@ impl TransportLayer {
         let overdue =
             lock(&self.forwarded).overdue(self.site.now(), self.site.config.times.t1, is_live);
         for (flow, bytes) in overdue {
-            self.send(flow, bytes);
+            self.dispatch(None, flow, bytes);
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use call::{CallId, Flow};
 use machine::Instant;
-use sip::{Message, Method};
+use sip::{Framing, Message, Method};
 
 /// The unanswered requests of all connections.
 #[derive(Debug, Default)]
@@ -123,6 +123,35 @@ impl Unanswered {
         overdue.into_values().collect()
     }
 
+    /// The requests with a lower CSeq in the dialog of a later request, in order. They count as sent now.
+    pub(crate) fn preceding(
+        &mut self,
+        now: Instant,
+        sender: CallId,
+        later: &Message<'_>,
+    ) -> Vec<(Flow, Bytes)> {
+        // These have no CSeq of their own.
+        if matches!(later.method(), None | Some(Method::Ack | Method::Cancel)) {
+            return Vec::new();
+        }
+        let mut earlier = BTreeMap::new();
+        for (_, request) in self
+            .requests
+            .range_mut(Key::first_of(sender)..)
+            .take_while(|(key, _)| key.sender == sender)
+        {
+            if now < request.expires && request.precedes(later) {
+                earlier.insert(request.number, request);
+            }
+        }
+        let mut copies = Vec::new();
+        for request in earlier.into_values().take(COPIES_MAX) {
+            request.sent_at = now;
+            copies.push((request.flow, request.bytes.clone()));
+        }
+        copies
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
@@ -159,15 +188,10 @@ impl Unanswered {
         flow: Flow,
         may_move: impl Fn(Flow) -> bool,
     ) -> Vec<Bytes> {
-        let first = Key {
-            sender: call,
-            branch: Vec::new(),
-            is_cancel: false,
-        };
         let mut moved = BTreeMap::new();
         for (_, request) in self
             .requests
-            .range_mut(first..)
+            .range_mut(Key::first_of(call)..)
             .take_while(|(key, _)| key.sender == call)
         {
             let is_older = request.flow.connection < flow.connection && request.call_id == call_id;
@@ -204,7 +228,33 @@ impl Unanswered {
     }
 }
 
+impl Request {
+    /// Whether it has a lower CSeq than another request of its dialog.
+    fn precedes(&self, later: &Message<'_>) -> bool {
+        let Ok(own) = Message::parse(&self.bytes, Framing::Stream) else {
+            return false;
+        };
+        let (Ok((cseq, _)), Ok((later_cseq, _)), Ok(Some(tag))) =
+            (own.cseq(), later.cseq(), own.to_tag())
+        else {
+            return false;
+        };
+        cseq < later_cseq
+            && own.call_id().ok() == later.call_id().ok()
+            && later.to_tag().ok().flatten() == Some(tag)
+    }
+}
+
 impl Key {
+    /// The lower bound of a sender's keys.
+    const fn first_of(sender: CallId) -> Key {
+        Key {
+            sender,
+            branch: Vec::new(),
+            is_cancel: false,
+        }
+    }
+
     fn of(sender: CallId, message: &Message<'_>) -> Option<Key> {
         let branch = message.top_via().ok()?.branch?.to_vec();
         let (_, method) = message.cseq().ok()?;
@@ -217,12 +267,13 @@ impl Key {
 }
 
 const RESENDS_MAX: u8 = 3;
+/// The most copies before one request. It bounds what a flood of requests to a silent peer can add.
+const COPIES_MAX: usize = 8;
 /// After this time a call may have turned to its next target, and a copy of its INVITE would make the first one ring.
 const INVITE_RESEND_MAX: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {
-    use sip::Framing;
     use trunk::Transport;
 
     use super::*;
@@ -286,6 +337,23 @@ mod tests {
         assert_eq!(table.connection_lost(at(2), 4), [Lost::GivenUp(bye)]);
         table.expire(at(32));
         assert!(table.is_empty());
+    }
+
+    #[test]
+    fn only_the_earlier_requests_of_its_dialog_precede_a_request() {
+        let probe = request("OPTIONS", "a", ";tag=2");
+        let mut table = Unanswered::default();
+        write(&mut table, 1, &probe);
+        write(&mut table, 1, &request("INFO", "b", ";tag=other-fork"));
+        let mut preceding = |method: &str, cseq: &str| {
+            let text =
+                String::from_utf8_lossy(&request(method, "c", ";tag=2")).replace("CSeq: 1", cseq);
+            let later = Message::parse(text.as_bytes(), Framing::Stream).unwrap();
+            table.preceding(at(1), CALL, &later)
+        };
+        assert!(preceding("OPTIONS", "CSeq: 1").is_empty());
+        assert!(preceding("ACK", "CSeq: 2").is_empty());
+        assert_eq!(preceding("BYE", "CSeq: 2"), [(flow(1), probe)]);
     }
 
     #[test]
