@@ -500,9 +500,8 @@ impl TransportLayer {
     /// or be committed by this node alone.
     pub(crate) fn send_unleased(&self, flow: Flow, bytes: Bytes) {
         match flow.transport {
-            _ if !flow.is_internal() && self.homes.at(flow.local).is_none() => {
-                self.send_via_holder(flow, bytes)
-            }
+            _ if flow.is_internal() => self.send(flow, bytes),
+            _ if self.homes.at(flow.local).is_none() => self.send_via_holder(flow, bytes),
             _ if !self.lease.answers_at(flow.local.ip()) => self.send(flow, bytes),
             Transport::Udp => {
                 self.outbox.send_unleased(flow.local, flow.remote, bytes);
