@@ -106,6 +106,27 @@ fn a_peer_that_accepts_a_reinvite_with_a_lost_contact_gets_another() {
     callee.responds(200).receives("ACK").hangs_up_on(caller);
 }
 
+#[test]
+fn a_later_target_is_called_from_an_address_that_has_returned_since_the_call_began() {
+    let ladder = Homes::Fixed.cluster();
+    ladder.set(
+        "trunk pbx",
+        "delivery.targets = ['sip:192.0.2.3:5060', 'account:1']",
+    );
+    let first_target = ladder.udp("192.0.2.3");
+    let site = Site::new(&ladder, Homes::Fixed, Strict::PbxBehindNat);
+    let node = ladder.node_at(site.registered.ip());
+    ladder.drain(node);
+    ladder.wait(seconds(2));
+    let caller = site.desk.to(site.elsewhere()).calls(PBX_NUMBER);
+    let first = first_target.is_called().responds(100);
+    ladder.resume(node);
+    ladder.wait(seconds(1));
+    first.responds(503);
+    let callee = site.peer.answers(caller);
+    assert_eq!(callee.first().source(), site.registered);
+}
+
 /// RFC 3261 §17.1.1.2, §17.2.2. The replies are lost, and so is the node that knew where the calls were.
 #[test]
 fn ended_calls_repeat_their_last_replies_through_a_new_holder() {

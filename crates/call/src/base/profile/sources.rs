@@ -34,18 +34,32 @@ impl CallProfile {
         if planted("leg-ignores-registration") {
             return None;
         }
+        if target.from_former_source.is_some() {
+            return None;
+        }
         let local = match &target.registered {
-            Some(registered) => registered.local?,
+            Some(registered) => match registered.local {
+                Some(local) if self.context.may_serve(&target.party, host, local) => {
+                    return Some(local);
+                }
+                // The call's home chooses among its addresses, as it did for the REGISTER.
+                None if !target.is_account() => return None,
+                // Since the plan was made, the address may have returned or the registration may have moved.
+                _ => self.present_local(target, host)?,
+            },
             // A peer may redirect a call to itself.
-            None if target.redirected.is_some() => *self
-                .context
-                .registrations
-                .local_ends(&target.party, host)
-                .first()?,
+            None if target.redirected.is_some() => self.present_local(target, host)?,
             None => return None,
         };
-        (target.from_former_source.is_none() && self.context.may_serve(&target.party, host, local))
+        self.context
+            .may_serve(&target.party, host, local)
             .then_some(local)
+    }
+
+    /// Our end of the registration that a target's party has at a host now.
+    fn present_local(&self, target: &Target, host: Hop) -> Option<SocketAddr> {
+        let ends = self.context.registrations.local_ends(&target.party, host);
+        ends.first().copied()
     }
 
     /// Whether an INVITE along this flow has left from another address than its former source.
