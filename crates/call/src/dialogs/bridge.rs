@@ -51,6 +51,10 @@ impl Dialogs {
         let received =
             self.dialog_mut(side)?
                 .receive_request(&view, description(&view).is_some(), draw);
+        // The request that it crosses may be the re-INVITE that can't reach its sender.
+        if matches!(received, Ok(_) | Err(Reject::Glare)) {
+            self.follow_to_former_address(cx, media, side, flow);
+        }
         if received.is_ok() {
             self.follow_request(cx, media, side, flow);
             self.postpone_dialog_check(cx, side);

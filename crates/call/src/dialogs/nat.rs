@@ -18,7 +18,7 @@ use crate::base::sides::Sides;
 use crate::dialogs::Dialogs;
 use crate::dialogs::any_transaction::Client;
 use crate::dialogs::exchange::SentRequest;
-use crate::dialogs::leg::{Leg, Role};
+use crate::dialogs::leg::{Fallback, Leg, Role};
 use crate::media::Media;
 use crate::wire::next_hop::PeerSource;
 
@@ -83,7 +83,7 @@ impl Dialogs {
     /// Moves each leg to our address at which its peer is registered now, or away from one that is lost.
     pub fn follow_local_addresses(&mut self, cx: &CallContext) {
         for side in Side::BOTH {
-            let Some(leg) = self.legs.get_mut(side) else {
+            let Some(leg) = self.legs.get(side) else {
                 continue;
             };
             let Some(local) = cx.new_local(side, leg.flow) else {
@@ -92,18 +92,56 @@ impl Dialogs {
             if is_mute_own_address(cx, Flow { local, ..leg.flow }) {
                 continue;
             }
-            let before = std::mem::replace(&mut leg.flow.local, local);
-            leg.flow.connection = 0;
-            for sent in self.exchanges.all_sent() {
-                if sent.side != side || sent.flow.local != before {
-                    continue;
-                }
-                sent.flow.local = local;
-                sent.former_local.get_or_insert_with(|| Box::new(before));
-                if sent.flow.is_reliable() && !sent.client.is_final() {
-                    // No timer retransmits it.
-                    sent.again_at = Some(cx.now());
-                }
+            self.move_local(cx, side, local);
+        }
+    }
+
+    /// A peer behind NAT that no re-INVITE has reached sends a request to our former address, which serves again. Its
+    /// NAT may admit no other flow, so the leg takes this one.
+    pub(super) fn follow_to_former_address(
+        &mut self,
+        cx: &mut CallContext,
+        media: &mut Media,
+        side: Side,
+        flow: Flow,
+    ) {
+        let Some(leg) = self.legs.get_mut(side) else {
+            return;
+        };
+        let is_former = flow.local == leg.known_at
+            && flow.local != leg.flow.local
+            && flow.transport == leg.flow.transport;
+        if !is_former || flow.is_internal() || leg.fallback == Fallback::Offered {
+            return;
+        }
+        // A registration comes first.
+        if flow.connection == Flow::INBOUND || cx.new_local(side, flow).is_some() {
+            return;
+        }
+        if leg.is_behind_nat(cx, flow) && cx.context().can_send_from(flow.transport, flow.local) {
+            leg.binding = None;
+            self.move_local(cx, side, flow.local);
+            self.move_to(cx, media, side, flow);
+        }
+    }
+
+    /// Moves a leg and its open requests to another address of ours.
+    fn move_local(&mut self, cx: &CallContext, side: Side, local: SocketAddr) {
+        let Some(leg) = self.legs.get_mut(side) else {
+            debug_assert!(false, "only a bridged leg moves");
+            return;
+        };
+        let before = std::mem::replace(&mut leg.flow.local, local);
+        leg.flow.connection = 0;
+        for sent in self.exchanges.all_sent() {
+            if sent.side != side || sent.flow.local != before {
+                continue;
+            }
+            sent.flow.local = local;
+            sent.former_local.get_or_insert_with(|| Box::new(before));
+            if sent.flow.is_reliable() && !sent.client.is_final() {
+                // No timer retransmits it.
+                sent.again_at = Some(cx.now());
             }
         }
     }

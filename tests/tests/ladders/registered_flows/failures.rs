@@ -127,6 +127,27 @@ fn a_later_target_is_called_from_an_address_that_has_returned_since_the_call_beg
     assert_eq!(callee.first().source(), site.registered);
 }
 
+#[test]
+fn a_pbx_behind_nat_gets_its_audio_back_by_a_request_to_its_restarted_node() {
+    let ladder = Homes::Fixed.cluster();
+    let lost = 3;
+    let address = (node_sip(lost), 5060);
+    let pbx = ladder.tcp("192.0.2.1").account("office", PASSWORD);
+    pbx.behind_nat().to(address).registered();
+    let caller = desk(&ladder).to(address).calls(PBX_NUMBER);
+    let callee = pbx.answers(caller).receives_nothing(1);
+    ladder.kill(lost);
+    caller
+        .within(5)
+        .receives("INVITE")
+        .responds(200)
+        .receives("ACK");
+    ladder.restart(lost);
+    callee.receives_nothing(3).sends("INVITE").receives(491);
+    callee.receives("INVITE").responds(200).receives("ACK");
+    callee.talks_with(caller);
+}
+
 /// RFC 3261 §17.1.1.2, §17.2.2. The replies are lost, and so is the node that knew where the calls were.
 #[test]
 fn ended_calls_repeat_their_last_replies_through_a_new_holder() {
