@@ -22,6 +22,8 @@ use crate::setup::invitation::Prack;
 pub(super) struct ConnectionChecks {
     /// The number of connections that the call has lost.
     losses: u8,
+    /// Whether another home, at which a leg had its connection, has changed its holder.
+    has_source_moved: bool,
     /// The peers that are checked before the answer.
     ringing: Sides<Option<RingingCheck>>,
 }
@@ -140,6 +142,9 @@ impl Call {
             }
         }
         if flow.is_reliable() {
+            self.connection_checks
+                .get_or_insert_default()
+                .has_source_moved = true;
             self.disconnected(flow);
         }
     }
@@ -148,9 +153,10 @@ impl Call {
     /// yet is never reset, and may have swallowed its BYE.
     pub(super) fn check_silent_peer(&mut self, side: Side) {
         let leg = self.dialogs.legs().get(side);
-        if self.media.is_resumed()
-            && self.cx.is_answered()
-            && leg.is_some_and(|leg| leg.flow().is_reliable())
+        let checks = self.connection_checks.as_ref();
+        let had_takeover =
+            self.media.is_resumed() || checks.is_some_and(|checks| checks.has_source_moved);
+        if had_takeover && self.cx.is_answered() && leg.is_some_and(|leg| leg.flow().is_reliable())
         {
             self.dialogs.check_peer(&self.cx, side, Duration::ZERO);
         }

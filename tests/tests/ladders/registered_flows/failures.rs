@@ -148,6 +148,32 @@ fn a_pbx_behind_nat_gets_its_audio_back_by_a_request_to_its_restarted_node() {
     callee.talks_with(caller);
 }
 
+/// Its BYE may have gone into a connection that was too young to be recorded, and so was never reset.
+#[test]
+fn a_peer_on_a_stream_is_probed_when_its_audio_stops_long_after_a_takeover() {
+    let [registered, elsewhere, _] = Homes::Floating.addresses();
+    for lost in [elsewhere, registered] {
+        let ladder = Homes::Floating.cluster();
+        let pbx = ladder.tcp("192.0.2.1").account("office", PASSWORD);
+        pbx.to(registered).registered();
+        ladder.wait(seconds(1));
+        let caller = desk(&ladder).to(elsewhere).calls(PBX_NUMBER);
+        let callee = pbx.answers(caller).receives_nothing(1);
+        ladder.kill(ladder.node_at(lost.ip()));
+        for _ in 0..3 {
+            ladder.wait(seconds(4));
+            callee.talks_with(caller);
+        }
+        while let Some(repeated) = callee.within(0).next() {
+            assert_eq!(repeated.name(), "ACK");
+        }
+        pbx.answers_by_itself(&["OPTIONS"]);
+        callee.receives_nothing(8);
+        callee.within(4).receives("OPTIONS").responds(481);
+        caller.receives("BYE").responds(200);
+    }
+}
+
 /// RFC 3261 §17.1.1.2, §17.2.2. The replies are lost, and so is the node that knew where the calls were.
 #[test]
 fn ended_calls_repeat_their_last_replies_through_a_new_holder() {
