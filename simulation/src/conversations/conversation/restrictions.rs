@@ -19,6 +19,8 @@ pub(super) enum Restriction {
     /// The suspension also ends calls that ring, and transfers with them.
     /// A consultation that it ends may have been answered.
     SuspensionHangUp,
+    /// It has ended the consultation that a REFER names (RFC 3891 §3).
+    EndedConsultation,
     /// The destination is on a block list.
     Block,
     /// So is the number that a failover forwards to, and the caller gets the failure of the target before it.
@@ -71,6 +73,7 @@ impl Restriction {
                 (&[409], "may not call this target"),
             ],
             Restriction::SuspensionHangUp => &[(&[200, 487, 503], "suspended")],
+            Restriction::EndedConsultation => &[(&[481], "")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),

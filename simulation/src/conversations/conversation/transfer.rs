@@ -456,6 +456,15 @@ fn transfer_restrictions(
     {
         restrictions.insert(Restriction::BlockedFailover);
     }
+    if restrictions.contains(&Restriction::SuspensionHangUp)
+        && let Some(leg) = transfer.consultation
+        && matches!(
+            conversation.legs[leg].phone.ended,
+            Some((_, Ending::Released))
+        )
+    {
+        restrictions.insert(Restriction::EndedConsultation);
+    }
     let awaits_response =
         action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;
     if awaits_response && restrictions.contains(&Restriction::Deletion) {
