@@ -36,6 +36,8 @@ struct State {
     lost_byes: BTreeSet<u32>,
     /// The times at which a peer could not open a connection, with its address.
     refusals: Vec<(Instant, IpAddr)>,
+    /// Calls that are placed to a node's own address, or have had a message from or to one.
+    at_fixed_homes: BTreeSet<u32>,
     /// Calls for which a node sent a message into a connection that the peer had lost, each with the time at which the
     /// last such connection times out.
     silently_lost: BTreeMap<u32, Instant>,
@@ -278,6 +280,23 @@ impl Effects {
             .any(|(at, refused)| *refused == peer && *at <= until && from <= *at + TRANSACTION)
     }
 
+    /// Records that a call uses a node's own address.
+    pub fn use_fixed_home(&self, number: u32) {
+        self.lock().at_fixed_homes.insert(number);
+    }
+
+    /// Whether a refused connection of its peer may concern this call. Only a node's own address refuses connections.
+    pub fn was_call_refused(
+        &self,
+        number: u32,
+        peer: IpAddr,
+        from: Instant,
+        until: Instant,
+    ) -> bool {
+        let uses_fixed_home = self.lock().at_fixed_homes.contains(&number);
+        uses_fixed_home && self.was_refused(peer, from, until)
+    }
+
     /// Records that a node sent a message of a call into a connection that the peer had lost, and when that times out.
     pub fn record_silent_loss(&self, number: u32, times_out_at: Instant) {
         let mut state = self.lock();
@@ -486,6 +505,17 @@ const GAP: Duration = Duration::from_secs(3);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_connection_concerns_only_calls_at_own_addresses() {
+        let effects = Effects::default();
+        let peer = IpAddr::from([10, 0, 1, 1]);
+        let now = Instant::ZERO;
+        effects.refuse(now, peer);
+        effects.use_fixed_home(1);
+        assert!(effects.was_call_refused(1, peer, now, now));
+        assert!(!effects.was_call_refused(2, peer, now, now));
+    }
 
     #[test]
     fn an_excuse_is_for_one_call_and_expires_with_its_transaction() {

@@ -229,10 +229,10 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
     if *result == Outcome::HungUp && is_stuck_on_stopping_node(cx) {
         return Some(Exception::ReinviteForbidden);
     }
-    if history
-        .ends()
-        .any(|end| cx.effects.was_refused(end.peer.ip(), since, *at))
-    {
+    if history.ends().any(|end| {
+        cx.effects
+            .was_call_refused(cx.number, end.peer.ip(), since, *at)
+    }) {
         return Some(Exception::FixedHomeLost);
     }
     if may_be_uncommitted(cx.number, history, cx.effects, cx.plan) {

@@ -38,6 +38,9 @@ struct Transaction {
 
 impl LostMessages {
     pub(super) fn new(plan: &Plan, effects: Arc<Effects>) -> LostMessages {
+        for call in plan.calls.iter().filter(|call| node_at(call.to).is_some()) {
+            effects.use_fixed_home(call.number);
+        }
         let diversions = plan
             .faults
             .iter()
@@ -77,6 +80,7 @@ impl Invariant for LostMessages {
                 .lose(sent.at, number, method, Exception::Unavailable);
         }
         let machine = node_at(sent.from.ip()).or(node_at(sent.to.ip()))?;
+        self.effects.use_fixed_home(number);
         let transaction = Transaction {
             number,
             call_id: message.call_id.to_owned(),

@@ -39,7 +39,7 @@ pub fn judge(
             effects.storm(until - FOUND_WITHIN, until)
         } else if history
             .ends()
-            .any(|end| effects.was_refused(end.peer.ip(), from, until))
+            .any(|end| effects.was_call_refused(*number, end.peer.ip(), from, until))
         {
             Some(Exception::FixedHomeLost)
         } else {
