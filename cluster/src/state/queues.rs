@@ -156,6 +156,11 @@ impl Queues {
             .map(|(rank, _)| *rank)
     }
 
+    /// The limits that have callers.
+    pub(super) fn awaited(&self) -> impl ExactSizeIterator<Item = &Scope> {
+        self.by_scope.keys()
+    }
+
     /// The members and groups that callers wait for.
     pub(super) fn awaited_members(&self) -> impl Iterator<Item = &Scope> {
         let from = self.by_scope.range(Scope::Member(Name::least())..);

@@ -50,23 +50,36 @@ impl<'a> TenantLimit<'a> {
         if free == 0 {
             return 0;
         }
-        // Only a caller whose own trunk has room keeps a channel. Otherwise one long queue would block the other trunks.
-        let due =
-            self.state
-                .calls
-                .queues()
-                .due(|scope| match TenantLimit::over(self.state, scope) {
-                    Some(limit) if limit.tenant == self.tenant => {
-                        self.state.slots.free(scope, &self.state.resources)
-                    }
-                    _ => Some(0),
-                });
-        let ahead: BTreeSet<Rank> = due
-            .into_iter()
-            .map(|(_, caller)| caller)
-            .filter(|caller| rank.is_none_or(|rank| *caller < rank))
-            .collect();
-        free.saturating_sub(ahead.len() as u32)
+        let heads = self.heads();
+        let ahead = rank.map_or(heads.len(), |rank| heads.range(..rank).count());
+        free.saturating_sub(ahead as u32)
+    }
+
+    /// The first waiting caller of each of its trunks that has room. Only these keep a channel, so that a long queue
+    /// whose targets are busy or down does not block the other trunks.
+    fn heads(self) -> BTreeSet<Rank> {
+        let State {
+            slots,
+            resources,
+            calls,
+            ..
+        } = self.state;
+        let queues = calls.queues();
+        let head = |scope: &Scope| {
+            let first = queues.waiting(scope, None).next()?;
+            (slots.free(scope, resources) != Some(0)).then_some(first)
+        };
+        match slots.tenants().trunks(self.tenant) {
+            Some(trunks) if trunks.len() < queues.awaited().len() => trunks
+                .iter()
+                .filter_map(|trunk| head(&Scope::Trunk(trunk.clone())))
+                .collect(),
+            _ => queues
+                .awaited()
+                .filter(|scope| self.counts(scope))
+                .filter_map(head)
+                .collect(),
+        }
     }
 
     /// The tokens of its trunks that shards have.
@@ -115,6 +128,9 @@ pub(super) fn refusal(
                 .count()
         };
         let needed = count(wanted).saturating_sub(count(held)) as u32;
+        if needed == 0 {
+            return None;
+        }
         let lent = if counts_loans { limit.lent() } else { 0 };
         let mut room = limit.room(rank).saturating_sub(lent);
         if planted("tenant-limit-passed") {
@@ -130,24 +146,18 @@ pub(super) fn refusal(
     })
 }
 
-/// Those of the callers that are due for whom their tenant has a channel. The longest wait over all its trunks comes first.
+/// Those of the callers that are due for whom their tenant has a channel. `due` has each scope's callers in order.
 pub(super) fn turns(state: &State, due: Vec<(&Scope, Rank)>) -> Vec<CallId> {
     let mut turns = Vec::new();
-    let mut limited = BTreeMap::new();
-    for (scope, rank) in due {
-        match TenantLimit::over(state, scope) {
-            Some(limit) => {
-                let (_, callers) = limited
-                    .entry(limit.tenant)
-                    .or_insert_with(|| (limit, BTreeSet::new()));
-                callers.insert(rank);
-            }
-            None => turns.push(rank.1),
-        }
-    }
-    for (limit, callers) in limited.into_values() {
-        let served = callers.into_iter().take(limit.free() as usize);
-        turns.extend(served.map(|(_, call)| call));
+    for callers in due.chunk_by(|(one, _), (other, _)| one == other) {
+        let mut ranks = callers.iter().map(|(_, rank)| *rank).peekable();
+        let limit = callers
+            .first()
+            .and_then(|(scope, _)| TenantLimit::over(state, scope));
+        let room = limit.map_or(usize::MAX, |limit| {
+            limit.room(ranks.peek().copied()) as usize
+        });
+        turns.extend(ranks.take(room).map(|(_, call)| call));
     }
     turns
 }

@@ -11,7 +11,7 @@ fn two_trunks(settings: &str) -> Ladder {
     ladder.add(&format!(
         "tenant = [{{ name = 'centre' }}, {{ name = 'other' }}]
         trunk = [{{ name = 'shop', tenant = 'centre', default_caller_id = '+12025550177', access.networks = ['{SHOP}/32'] }}]
-        flow = [{{ name = 'line', steps = [{{ queue = {{ targets = ['{AGENT}'] }} }}] }}]
+        flow = [{{ name = 'line', steps = [{{ queue = {{ targets = ['{AGENT}'], retry = '1s' }} }}] }}]
         emergency = {{ numbers = ['911'], gateways = ['carrier'] }}"
     ));
     ladder.set("trunk desk", "tenant = 'centre'");
@@ -74,7 +74,7 @@ fn a_queue_for_a_group_waits_for_its_tenants_limit_too() {
     ));
     ladder.set(
         "flow line",
-        "tenant = 'centre'\nsteps = [{ queue = { targets = ['group:pbxs'] } }]",
+        "tenant = 'centre'\nsteps = [{ queue = { targets = ['group:pbxs'], retry = '1s' } }]",
     );
     waits_and_keeps_a_channel(&ladder);
 }
@@ -98,12 +98,31 @@ fn waits_and_keeps_a_channel(ladder: &Ladder) {
     // The freed channel is the first caller's, also between its attempts.
     first.0.hangs_up_on(first.1);
     desk.is_called().responds(486);
-    ladder.wait(seconds(1));
+    ladder.wait(Duration::from_millis(300));
     shop.calls(OUTSIDE).receives(503).with("tenant.concurrent");
-    ladder.wait(seconds(4));
     desk.is_called().responds(200).receives("ACK");
 
     // The other callers wait for their target now.
     second.0.hangs_up_on(second.1);
     carrier.answers(shop.calls(OUTSIDE));
+}
+
+#[test]
+fn a_queue_whose_pbx_is_away_does_not_block_the_other_trunks() {
+    let ladder = two_trunks(
+        "limits.concurrent = 9\naccount = [{ username = 'pbx', password = 'a-long-secret-4711' }]",
+    );
+    ladder.set("tenant centre", "concurrent = 2");
+    ladder.set(
+        "flow line",
+        "steps = [{ queue = { targets = ['account:1'] } }]",
+    );
+    deliver_to(&ladder, &["flow:line"]);
+    let [carrier, _] = peers(&ladder);
+    for _ in 0..3 {
+        carrier.calls(NUMBER).receives(200).sends("ACK");
+    }
+    ladder.wait(seconds(1));
+    assert_eq!(ladder.api().get("/v1/queues")[0]["waiting"], 3);
+    carrier.answers(ladder.udp(SHOP).calls(OUTSIDE));
 }
