@@ -106,10 +106,17 @@ impl Queues {
         self.by_scope == other.by_scope && self.lengths == other.lengths
     }
 
-    /// The refusal of a further caller, if a queue has its `max_length`.
-    pub(super) fn refuses(&self, queue: &QueueId, resources: &Resources) -> Option<Limited> {
+    /// The refusal of a further caller, if a queue has its `max_length`. `name` finds a queue that has moved since the caller
+    /// entered its flow.
+    pub(super) fn refuses(
+        &self,
+        queue: &QueueId,
+        name: Option<&Name>,
+        resources: &Resources,
+    ) -> Option<Limited> {
         let flow = resources.flows.get(&queue.flow)?;
-        let step = usize::from(queue.step);
+        let moved = name.and_then(|name| flow.queue_position(name));
+        let step = usize::from(moved.unwrap_or(queue.step));
         let count = |name: Option<&Name>| self.lengths.get(&queue.key(name)).copied().unwrap_or(0);
         let name = flow.queue_name(step).and_then(|name| Name::new(name).ok());
         // Some callers may have joined before the queue had its name, or before their shard has reported it.

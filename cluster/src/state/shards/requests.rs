@@ -72,11 +72,11 @@ impl<'a> ShardCall<'a> {
     }
 
     fn join(self, caller: &QueuedCaller) -> Ruling {
-        if let Some(limited) = self
-            .state
-            .calls
-            .queues()
-            .refuses(&caller.queue, &self.state.resources)
+        if let Some(limited) =
+            self.state
+                .calls
+                .queues()
+                .refuses(&caller.queue, None, &self.state.resources)
         {
             return Ruling::Made(Err(Box::new(limited)));
         }

@@ -250,11 +250,11 @@ impl CallStep<'_> {
         if ivr.queue.is_some()
             && !has_place
             && self.state.version().limits_queues()
-            && let Some(limited) = self
-                .state
-                .calls
-                .queues()
-                .refuses(&queue, &self.state.resources)
+            && let Some(limited) = self.state.calls.queues().refuses(
+                &queue,
+                ivr.queue_name.as_ref(),
+                &self.state.resources,
+            )
         {
             if ivr.queued_at.is_some() {
                 let noted = self

@@ -145,7 +145,7 @@ impl<'a> Reader<'a> {
                     };
                 }
                 "ring" => queue.connect.ring = Some(self.duration(&at, value)),
-"name" => queue.name = self.queue_name(&at, value),
+                "name" => queue.name = self.queue_name(&at, value),
                 "music" => queue.music = self.prompt(&at, key, value),
                 "announce" => queue.announce = self.prompt(&at, key, value),
                 "every" => queue.every = self.duration(&at, value).max(Duration::from_secs(1)),
