@@ -15,13 +15,14 @@ fn with_east_at(target: &str) -> Ladder {
     let ladder = Ladder::new(1, RESOURCES);
     let dns = ladder.outside();
     dns.host("east.example", EAST);
+    dns.host("east.example.", EAST);
     dns.host("alias.example", EAST);
     dns.host("west.example", WEST);
     dns.srv("_sip._udp.pool.example", (1, 1), "east.example", 5060);
     dns.srv("_sip._udp.pool.example", (2, 1), "west.example", 5060);
     ladder.set(
         "trunk desk",
-        "redirect = { follow = true, trusted = ['192.0.2.0/24', '::ffff:0:0/96', 'east.example', 'alias.example', 'pool.example'] }
+        "redirect = { follow = true, max_hops = 2, trusted = ['192.0.2.0/24', '::ffff:0:0/96', 'east.example', 'alias.example', 'pool.example'] }
         access.networks = ['192.0.2.0/24']
         account = [{ username = 'east', password = 'a-long-secret-4711' }]",
     );
@@ -63,7 +64,7 @@ fn a_full_pbx_gets_no_call_in_any_spelling_of_its_address() {
         ] {
             redirected(parties, contact)
                 .receives(486)
-                .with("east carries 1 calls");
+                .with("member.concurrent");
         }
         let neighbour = ladder.udp("192.0.2.61:5070");
         neighbour.answers(redirected(parties, "<sip:7@192.0.2.61:5070>"));
@@ -122,4 +123,35 @@ fn keys_that_a_pbx_or_an_agent_ignores_get_warnings() {
     assert_eq!(keys.map(ignored), [false, true, true]);
     ladder.set("member east", "agent = true");
     assert_eq!(keys.map(ignored), [true, false, false]);
+}
+
+#[test]
+fn an_agent_cannot_forward_a_call_to_a_full_member() {
+    for contact in ["<sip:7@192.0.2.61>", "<sip:7@alias.example>"] {
+        let ladder = with_east_at("sip:192.0.2.61");
+        let parties = peers(&ladder);
+        let east = ladder.udp(EAST);
+        east.answers(redirected(parties, contact));
+        ladder.add("member = [{ name = 'anna', trunk = 'desk', target = 'sip:anna@192.0.2.20', agent = true }]");
+        ladder.set(&format!("number {NUMBER}"), "delivery = ['member:anna']");
+        ladder
+            .api()
+            .post("/v1/presence/anna", &json!({ "presence": "ready" }));
+        let caller = redirected(parties, contact);
+        east.is_not_called();
+        caller.receives(486);
+    }
+}
+
+#[test]
+fn the_next_host_of_a_name_follows_a_failed_redirect_of_the_first() {
+    let ladder = with_east_at("sip:192.0.2.61");
+    let [east, west, third] = [EAST, WEST, "192.0.2.63"].map(|at| ladder.udp(at));
+    let caller = redirected(peers(&ladder), "<sip:7@pool.example>");
+    east.is_called()
+        .response(302)
+        .with("Contact: <sip:7@192.0.2.63>")
+        .send();
+    third.is_called().responds(500);
+    west.answers(caller);
 }

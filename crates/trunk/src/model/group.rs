@@ -143,6 +143,25 @@ impl Resources {
             .any(|((_, on), _)| on.as_ref() != Some(trunk))
     }
 
+    /// The members of a trunk that a URI with this user may lead to: those whose target has that user, or none.
+    pub fn members_for_user(&self, trunk: &Name, user: &str) -> Vec<&Member> {
+        let index = &self.index.targets.members_by_user;
+        let mut members = Vec::new();
+        if index.is_empty() {
+            return members;
+        }
+        let user = crate::numbering::number::unescape(user);
+        for user in [&*user, ""] {
+            let from = index.range((trunk.clone(), user.to_owned(), Name::least())..);
+            for ((_, _, name), _) in
+                from.take_while(|((of, known, _), _)| of == trunk && known == user)
+            {
+                members.extend(self.members.get(name).map(|member| &**member));
+            }
+        }
+        members
+    }
+
     /// The tenant of a member's trunk.
     pub fn tenant_of_member(&self, member: &Member) -> Option<&Name> {
         self.trunks.get(&member.trunk)?.tenant.as_ref()

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 
 use smallvec::SmallVec;
-use trunk::{Hop, Host, Kind, Member, Resources, Target, TargetSpec, Transport};
+use trunk::{Hop, Host, Member, Resources, Target, TargetSpec, Transport};
 
 use super::screening::is_trusted_redirect;
 use crate::wire::context::{Context, settings};
 
 /// A redirecting target with the slots that its Contacts inherit. A PBX is rid of the call, but an agent that forwards
-/// its telephone still takes it.
+/// its telephone still takes it, unless that leads to another member.
 pub(super) fn redirecting<'a>(resources: &Resources, target: &'a Target) -> Cow<'a, Target> {
     let member = target.member().and_then(|name| resources.members.get(name));
     if member.is_none_or(|member| member.agent) {
@@ -23,12 +23,20 @@ pub(super) fn redirecting<'a>(resources: &Resources, target: &'a Target) -> Cow<
 
 /// Gives a Contact the slot of the member that it names. A proxy must not have replaced its host yet.
 pub(super) fn assign(context: &Context, contact: &mut Target) {
-    let at = Endpoint::new(&contact.host, contact.port, contact.transport);
-    if contact.member().is_none()
-        && let Some(member) = member_at(context, contact, &at)
-    {
-        contact.slots.push(member.slot());
+    if let Some(member) = named_by(context, contact) {
+        give_to(contact, member);
     }
+}
+
+fn named_by<'a>(context: &'a Context, contact: &Target) -> Option<&'a Member> {
+    let at = Endpoint::new(&contact.host, contact.port, contact.transport);
+    member_at(context, contact, &at)
+}
+
+/// A call has one member at a time.
+fn give_to(contact: &mut Target, member: &Member) {
+    contact.slots.retain(|slot| slot.member().is_none());
+    contact.slots.push(member.slot());
 }
 
 /// Handles the addresses of a Contact's host name. `tried` is the plan up to and including that Contact.
@@ -40,31 +48,40 @@ pub(super) fn divide(
     tried: &[Target],
     hops: &mut SmallVec<[Hop; 1]>,
 ) -> Vec<Target> {
-    let [.., previous, contact] = tried else {
+    let [earlier @ .., contact] = tried else {
         return Vec::new();
     };
     let is_proxied = || {
         settings(&context.resources, &contact.party)
             .is_some_and(|settings| settings.outbound.proxy.is_some())
     };
-    if !is_trusted_redirect(contact) || is_proxied() {
+    if !is_trusted_redirect(contact) || is_proxied() || named_by(context, contact).is_some() {
         return Vec::new();
     }
     let owner = |hop: &Hop| member_at(context, contact, &Endpoint::of(hop.address));
-    if previous.uri == contact.uri {
-        let is_own = |hop: &Hop| owner(hop).map(|member| &member.name) == contact.member();
-        // A member that the Contact has named may have addresses that are not known yet.
-        if contact.member().is_none() || hops.iter().any(is_own) {
-            hops.retain(|hop| is_own(hop));
-        }
+    // Redirects add no URI twice, so an equal one is the Contact that this is a copy of.
+    let mut redirected = earlier
+        .iter()
+        .rev()
+        .take_while(|target| target.redirected.is_some());
+    if redirected.any(|target| target.uri == contact.uri) {
+        let name = |hop: &Hop| owner(hop).map(|member| &member.name);
+        // The copy for the other addresses may have the slot of an agent that forwards the call.
+        let own = hops
+            .iter()
+            .filter_map(name)
+            .find(|name| Some(*name) == contact.member());
+        hops.retain(|hop| name(hop) == own);
         return Vec::new();
     }
     let mut copies: Vec<Target> = Vec::new();
-    if contact.member().is_none() && hops.iter().any(|hop| owner(hop).is_some()) {
+    if hops.iter().any(|hop| owner(hop).is_some()) {
         for hop in hops.iter() {
             let mut copy = contact.clone();
-            copy.slots.extend(owner(hop).map(Member::slot));
-            if copies.iter().all(|known| known.slots != copy.slots) {
+            if let Some(member) = owner(hop) {
+                give_to(&mut copy, member);
+            }
+            if copies.iter().all(|known| known.member() != copy.member()) {
                 copies.push(copy);
             }
         }
@@ -80,7 +97,7 @@ fn member_at<'a>(context: &'a Context, contact: &Target, at: &Endpoint<'_>) -> O
     let called = sip::decode(contact.user().as_bytes());
     let is_called = |user: &str| sip::decode(user.as_bytes()) == called;
     let mut of_any_user = None;
-    for member in resources.members_of(Kind::Trunk, trunk) {
+    for member in resources.members_for_user(trunk, contact.user()) {
         if let TargetSpec::Account(account) = member.target {
             for (_, binding) in context.registrations.bindings(trunk, account) {
                 if !at.is(&Endpoint::new(
@@ -97,9 +114,7 @@ fn member_at<'a>(context: &'a Context, contact: &Target, at: &Endpoint<'_>) -> O
                     of_any_user.get_or_insert(member);
                 }
             }
-        } else if let Some(target) = member.target.sip_target()
-            && target.user.as_deref().is_none_or(is_called)
-        {
+        } else if let Some(target) = member.target.sip_target() {
             let resolves_there = || {
                 let addresses = context.known_addresses.addresses_of(trunk, &target);
                 addresses

@@ -3,7 +3,8 @@
 use imbl::OrdMap;
 
 use crate::model::resource::{Number, Resource};
-use crate::model::target::SipTarget;
+use crate::model::target::{SipTarget, TargetSpec};
+use crate::numbering::number::unescape;
 use crate::policy::address_claims::{Claims, count};
 use crate::value::name::Name;
 
@@ -18,6 +19,8 @@ pub(crate) struct Targets {
     pub(crate) names: TrunkTargets,
     /// The targets that tenants have set.
     pub(crate) restricted: TrunkTargets,
+    /// The members that are reached by SIP: each with its trunk, and the unescaped user of its target, which may be empty.
+    pub(crate) members_by_user: OrdMap<(Name, String, Name), usize>,
     /// The number of members that each group has on each trunk. `None` counts those whose address may be IPv6.
     pub(crate) group_trunks: OrdMap<(Name, Option<Name>), usize>,
 }
@@ -25,6 +28,19 @@ pub(crate) struct Targets {
 impl Targets {
     pub(super) fn change(&mut self, resource: &Resource, adds: bool) {
         if let Resource::Member(member) = resource {
+            if !matches!(member.target, TargetSpec::Number(_)) {
+                let user = member
+                    .target
+                    .sip_target()
+                    .and_then(|target| target.user)
+                    .unwrap_or_default();
+                let key = (
+                    member.trunk.clone(),
+                    unescape(&user).into_owned(),
+                    member.name.clone(),
+                );
+                count(&mut self.members_by_user, key, adds);
+            }
             let is_plain = member
                 .target
                 .sip_target()
