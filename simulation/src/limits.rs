@@ -44,7 +44,8 @@ pub(crate) fn draw(plan: &mut Plan) {
         tenant.paid_legs = sometimes(1, 2);
     }
     if rng.below(3) == 0 {
-        let most = u64::from(plan.limit).min(calls / 3);
+        // Also above the trunk's limit, whose faults it would otherwise hide.
+        let most = (u64::from(plan.limit) * 3 / 2).min(calls / 3);
         plan.limits.tenant_channels = Some((most - rng.below(most / 2 + 1)).max(1) as u32);
     }
 }

@@ -411,6 +411,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     }
     if plan.limits.tenant_channels.is_some() {
         all.push(Box::new(tenant_limit::TenantLimit));
+        all.push(Box::new(NoFalseRefusal::for_tenant(effects.clone())));
     }
     if plan.limits.paid_legs.is_some()
         || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())

@@ -19,6 +19,8 @@ use crate::sip_text::Start;
 /// I-2: a refusal is compared with what was in use shortly before.
 #[derive(Debug)]
 pub struct NoFalseRefusal {
+    /// Whether it judges the refusals by the tenant's limit, or the others. Neither kind excuses the other.
+    is_for_tenant: bool,
     effects: Arc<Effects>,
     /// When a replica last had a full scope or a tenant without credit. It may also have had one between two checks,
     /// if it caught up by several entries or several calls ended.
@@ -52,7 +54,7 @@ fn is_full(state: &State, lent: impl Fn(&Scope) -> u32) -> bool {
         let limit = state.resources().concurrent(scope);
         limit.is_some_and(|limit| state.usage(scope).concurrent + lent(scope) >= limit)
     });
-    has_full || is_spent(state) || super::tenant_limit::is_full(state, lent)
+    has_full || is_spent(state)
 }
 
 /// The progress of a node's replica.
@@ -88,6 +90,7 @@ impl NoFalseRefusal {
     /// Records in `effects` which calls a limit has refused.
     pub fn new(effects: Arc<Effects>) -> NoFalseRefusal {
         NoFalseRefusal {
+            is_for_tenant: false,
             effects,
             full: None,
             seen: BTreeMap::new(),
@@ -96,11 +99,24 @@ impl NoFalseRefusal {
         }
     }
 
+    /// The same for the tenant's limit.
+    pub fn for_tenant(effects: Arc<Effects>) -> NoFalseRefusal {
+        NoFalseRefusal {
+            is_for_tenant: true,
+            ..NoFalseRefusal::new(effects)
+        }
+    }
+
     fn is_full(&self, node: &NodeHandle) -> bool {
         node.cluster().read(|state| {
             let is_far_apart =
                 !state.shards().is_empty() && self.effects.counts().contains_key(&Kind::FarApart);
-            is_full(state, |scope| unreported(state, scope, is_far_apart))
+            let lent = |scope: &Scope| unreported(state, scope, is_far_apart);
+            if self.is_for_tenant {
+                super::tenant_limit::is_full(state, lent)
+            } else {
+                is_full(state, lent)
+            }
         })
     }
 
@@ -132,10 +148,12 @@ impl Invariant for NoFalseRefusal {
         };
         let number = message.number?;
         let contains = |text: &[u8]| sent.bytes.windows(text.len()).any(|window| window == text);
-        if ![LIMITED, TENANT, PAID_LEGS, UNPAID]
-            .into_iter()
-            .any(contains)
-        {
+        let reasons: &[&[u8]] = if self.is_for_tenant {
+            &[TENANT]
+        } else {
+            &[LIMITED, PAID_LEGS, UNPAID]
+        };
+        if !reasons.iter().copied().any(contains) {
             return None;
         }
         self.effects.limit(number);
