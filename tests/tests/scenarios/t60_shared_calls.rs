@@ -13,6 +13,8 @@ const PBXS: u8 = 20;
 const WEIGHTS: [u8; 3] = [1, 2, 3];
 /// Above the shares of the first 120 calls, and not in their proportion.
 const LIMITS: [usize; 3] = [30, 43, 62];
+/// By default, SIPp aborts a call whose INVITE is retransmitted after its 200, as happens in a takeover.
+const TOLERANT: [&str; 2] = ["-default_behaviors", "all,-abortunexp"];
 
 #[test]
 fn t60_pbxs_get_their_shares_and_never_more_than_their_limits_across_a_kill() {
@@ -25,15 +27,17 @@ fn t60_pbxs_get_their_shares_and_never_more_than_their_limits_across_a_kill() {
             Transport::Udp,
         )
         .answer_options()
+        .options(&TOLERANT)
         .start()
     });
     let total = |word| pbxs.iter().map(|pbx| count(pbx, word)).sum::<usize>();
 
     let leader = trio.await_leader();
-    let first = call_each_home(&trio, 30, 40);
-    wait::until("a quarter of the calls have arrived", || total("up") >= 30);
+    let mut first = Vec::from(call_each_home(&trio, 30, 20));
+    wait::until("calls arrive", || total("up") >= 15);
     trio.node_mut(leader).kill();
-    assert_eq!(await_answers(&first, 40), 120);
+    first.extend(call_each_home(&trio, 33, 20));
+    assert_eq!(await_answers(&first, 20), 120);
     for (pbx, share) in pbxs.iter().zip([20, 40, 60]) {
         let calls = count(pbx, "up");
         assert!(
@@ -42,7 +46,13 @@ fn t60_pbxs_get_their_shares_and_never_more_than_their_limits_across_a_kill() {
         );
     }
 
-    // The limits add up to 135.
+    // The limits add up to 135, and are reached during another takeover.
+    trio.node_mut(leader).start();
+    trio.await_replication();
+    let holder = trio
+        .holder(trio.node(leader), 1)
+        .expect("the home has a holder");
+    trio.node_mut(holder).kill();
     let second = call_each_home(&trio, 40, 10);
     assert_eq!(await_answers(&second, 10), 15);
 
@@ -51,7 +61,7 @@ fn t60_pbxs_get_their_shares_and_never_more_than_their_limits_across_a_kill() {
         caller.release();
     }
     wait::until("the first calls have ended", || {
-        total("down") == 120 && first.iter().all(|caller| count(caller, "ended") == 40)
+        total("down") == 120 && first.iter().all(|caller| count(caller, "ended") == 20)
     });
     let third = call_each_home(&trio, 50, 45);
     assert_eq!(await_answers(&third, 45), 120);
@@ -60,8 +70,8 @@ fn t60_pbxs_get_their_shares_and_never_more_than_their_limits_across_a_kill() {
 }
 
 fn resources(trio: &Trio) -> String {
-    let callers =
-        [31, 32, 33, 41, 42, 43, 51, 52, 53].map(|peer| format!("{}/32", trio.peer(peer).ip()));
+    let callers = [31, 32, 33, 34, 35, 36, 41, 42, 43, 51, 52, 53]
+        .map(|peer| format!("{}/32", trio.peer(peer).ip()));
     let mut text = format!(
         "gateway = [{{ name = 'carrier', targets = ['sip:{}'], networks = {callers:?} }}]
         number = [{{ e164 = '{NUMBER}', trunk = 'centre' }}]
@@ -70,6 +80,7 @@ fn resources(trio: &Trio) -> String {
         name = 'centre'
         access.networks = ['{}/32']
         delivery.targets = ['group:pbxs']
+        timers.no_response = '30s'  # a slow SIPp must not cause a failover
         ",
         trio.peer(29),
         trio.peer(PBXS + 1).ip()
@@ -102,6 +113,7 @@ fn call_each_home(trio: &Trio, peer: u8, calls: u32) -> [Running; 3] {
         )
         .load(40, calls, Duration::ZERO, NUMBER)
         .answer_options()
+        .options(&TOLERANT)
         .start()
     })
 }
