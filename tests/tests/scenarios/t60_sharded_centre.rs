@@ -99,7 +99,7 @@ fn t60_recorded_callers_wait_in_their_shards_and_keep_their_places_when_a_node_d
     for call in order.iter().filter_map(Value::as_str) {
         wait::until("a waiting caller's steps come from its node", || {
             let steps = get(trio.node(observer), &format!("/v1/calls/{call}/steps"));
-            let mut steps = steps["items"].as_array().into_iter().flatten();
+            let mut steps = steps["steps"].as_array().into_iter().flatten();
             steps.any(|step| step["kind"] == "queue")
         });
     }

@@ -18,7 +18,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .needs_idempotency_key(),
         Route::get("/v1/calls/{id}", Own(Read), live::call_by_id).named("get_call", "one call"),
         Route::get("/v1/calls/{id}/steps", Own(Read), steps::list)
-            .named("list_call_steps", "the steps of a live call so far"),
+            .named("get_call_steps", "the steps of a live call so far"),
         Route::delete("/v1/calls/{id}", Own(Operate), live::hang_up)
             .named("hang_up", "ends a call; 503 if it has not ended within 8 s"),
         Route::post("/v1/calls/{id}/transfer", Own(Operate), transfer::transfer)

@@ -16,8 +16,8 @@ use crate::view::{self, Part, TenantView, VisibleCalls};
 
 /// The steps of a live call, oldest first.
 #[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct CallStepList {
-    items: Vec<CallStep>,
+pub(crate) struct CallSteps {
+    steps: Vec<CallStep>,
 }
 
 /// GET /v1/calls/{id}/steps.
@@ -25,7 +25,7 @@ pub(crate) async fn list(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(id): Path<String>,
-) -> Result<Json<CallStepList>, Problem> {
+) -> Result<Json<CallSteps>, Problem> {
     let call = VisibleCalls::of(&node, &client).find(&id)?.id();
     let record = node.cdr_so_far(call).await;
     // It may have ended meanwhile.
@@ -36,8 +36,8 @@ pub(crate) async fn list(
             "the node that carries the call does not reply; try again in a moment",
         ));
     };
-    Ok(Json(CallStepList {
-        items: view::live_steps(record, visible.view),
+    Ok(Json(CallSteps {
+        steps: view::live_steps(record, visible.view),
     }))
 }
 

@@ -57,7 +57,7 @@ fn the_steps_of_a_call_survive_a_takeover() {
     );
     let live = api.get(&format!("/v1/calls/{}/steps", api.only_call()));
     assert_eq!(
-        described(&live["items"]),
+        described(&live["steps"]),
         "flow line, key other, key 1 chosen, queue support, ring busy, ring"
     );
     agent.responds(200).receives("ACK");
@@ -101,7 +101,7 @@ fn only_the_queues_tenant_learns_that_a_caller_gave_up() {
         (&shop, "answered", "ring answered, talk"),
     ] {
         assert_eq!(api.of_calls("stage"), [stage]);
-        assert_eq!(described(&api.get(&path)["items"]), steps);
+        assert_eq!(described(&api.get(&path)["steps"]), steps);
     }
     caller.sends("BYE").receives(200);
     ladder.wait(seconds(1));

@@ -46,9 +46,9 @@ const current = async (id) => (await find(path`calls/${id}`)) ?? find(path`cdrs/
 /** @type {(call: Api.Call, page: Page) => Child} */
 function liveSteps(call, page) {
   // With the time in it, the data changes and the bars grow.
-  /** @type {() => Promise<{steps: Maybe<Api.List<Api.CallStep>>, at: number}>} */
-  const load = async () => ({ steps: await find(path`calls/${call.id}/steps`), at: now() });
-  return section(page, load, ({ steps }) => !!steps?.items.length && card("Steps", timeline(steps.items, call)), 2000);
+  /** @type {() => Promise<{steps?: Api.CallStep[], at: number}>} */
+  const load = async () => ({ ...(await find(path`calls/${call.id}/steps`)), at: now() });
+  return section(page, load, ({ steps }) => !!steps?.length && card("Steps", timeline(steps, call)), 2000);
 }
 
 /** @param {Api.Call} call */
@@ -57,7 +57,7 @@ function inProgress(call) {
     ["State", stageBadge(call)],
     ["Recording", call.recording ? recordingBadge(call) : "off"],
     ["Started", time(call.started_at)],
-    ["Answered", time(call.answered_at)],
+    ["Answered", (call.stage ?? call.state) === "answered" && time(call.answered_at)],
     ["Trunk", named("trunks", call.trunk)],
     ["Carrier", isProvider() && named("gateways", call.gateway)],
   ]);

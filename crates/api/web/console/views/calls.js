@@ -61,7 +61,7 @@ function queues(all) {
     ["Step", (it) => it.step, "number wide"],
     ["Trunk", (it) => named("trunks", it.trunk), "wide"],
     ["Waiting", (it) => figure(it.waiting), "number"],
-    ["Ringing", (it) => figure(it.ringing), "number"],
+    ["Ringing", (it) => figure(it.ringing), "number wide"],
     ["Longest wait", (it) => duration(it.longest_wait_ms / 1000), "number"],
   ]), link("Who waits", "queues", "button"));
 }

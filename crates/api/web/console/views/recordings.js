@@ -41,7 +41,6 @@ export default function view(page) {
         ["To", (file) => file.to, "wide"],
         ["Duration", (file) => file.started_at && duration((file.duration_ms ?? 0) / 1000), "number"],
         ["Outcome", (file) => file.outcome && outcomeBadge(file), "wide"],
-        ["Answered by", (file) => file.answered_by, "text wide"],
         ["Day", (file) => file.day, "wide"],
         isProvider() && ["Customer", (file) => named("tenants", file.tenant), "wide"],
         ["Format", (file) => (file.file.endsWith(".wav") ? "WAV" : "Opus"), "wide"],
