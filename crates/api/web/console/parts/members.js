@@ -23,9 +23,9 @@ export const ACTIVITIES = {
 
 /** @returns {import("./table.js").Column<Api.Member>[]} */
 export const memberColumns = () => [
-  ["Name", nameOf, "text"],
+  ["Name", nameOf, "wraps"],
   ["State", stateOf, "text"],
-  ["Time", timeOf, "number wide"],
+  ["Time", timeOf, "wide"],
   ["Calls", callsOf, "wide"],
   ["Groups", ({ groups }) => (groups.length ? groups.map((group, at) => [at > 0 && ", ", named("groups", group)]) : null), "text wide"],
   ["Target", (member) => member.target, "wide"],

@@ -32,6 +32,8 @@ export function section(page, load, draw, everyMs) {
     try {
       const data = await load();
       fill(problem);
+      // A click that has begun during the request would be lost with its button.
+      if (everyMs && shown && isInUse(body)) return;
       if (shown !== (shown = JSON.stringify(data))) replace(body, draw(data));
     } catch (error) {
       if (!shown) fill(body);

@@ -28,8 +28,9 @@ export default async function view(page) {
   return [
     heading("Queues", null, link("Agents", "members", "button")),
     periodFilters(page),
-    waitingCard(page, { trunk }),
+    // The agents come first, so that their buttons don't move when callers come and go.
     agents.length > 0 && card("Agents now", memberBoard(page, { ...own, agent: true, activity: LOGGED_IN }, "No agent is logged in.")),
+    waitingCard(page, { trunk }),
     section(page, () => load(page), (loaded) => figures(page, loaded), 10_000),
   ];
 }
