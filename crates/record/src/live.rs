@@ -657,6 +657,8 @@ impl CallRecord {
             self.apply_rehome(anchor);
         }
         if let (Some(joined_at), Some(other)) = (joined_at, linked_call(leg)) {
+            // A successor sets the call's clock by the last attempt's start and commit.
+            self.moments.attempt = at;
             self.leave_application(other, *joined_at);
         }
     }

@@ -246,6 +246,13 @@ impl Media {
         *self.has_written.of(side)
     }
 
+    /// A new leg is offered the ports of a side. A flow that has answered a late offer has written no SDP with them.
+    pub fn note_offered(&mut self, side: Side) {
+        if self.is_anchored() {
+            *self.has_written.of_mut(side) = true;
+        }
+    }
+
     pub const fn is_held_by_order(&self) -> bool {
         self.is_held_by_order
     }

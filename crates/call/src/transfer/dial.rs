@@ -224,6 +224,7 @@ impl Transferring<'_> {
                 .ok_or_else(|| LocalResponse::new(400, "transfer: the target can't be called"))?,
         );
         self.state.legs_added = number;
+        self.media.note_offered(side);
         Ok(())
     }
 

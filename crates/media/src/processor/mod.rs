@@ -324,7 +324,7 @@ impl Processor {
         };
         let Some(format) = audio.of(side) else {
             // After a late offer, G.711 or G.722 may arrive before the answer that gives the format.
-            if static_codec(header.payload).is_none() {
+            if static_codec(header.payload).is_none() && !is_held {
                 attachments.pass(now, side, header, payload, packets);
             }
             return;

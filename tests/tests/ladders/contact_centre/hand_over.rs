@@ -78,6 +78,7 @@ fn a_bot_holds_briefs_and_joins_whenever_its_node_dies() {
         let ladder = with_flow(BOT);
         let [carrier, desk] = peers(&ladder);
         let caller = call_in(carrier);
+        let answered = ladder.elapsed();
         let bot = ladder.accept_stream();
         let id = hold(&ladder, "caller");
         let briefing = Briefing::place(&ladder);
@@ -98,7 +99,15 @@ fn a_bot_holds_briefs_and_joins_whenever_its_node_dies() {
         assert!(!bot.is_open());
         desk.is_not_called();
         caller.hangs_up_on(briefing.expert);
+        let lasted = ladder.elapsed() - answered;
         ladder.all_is_over_and_recorded(3);
+        let billed = record_of(&ladder, "id", &id)["duration_ms"]
+            .as_u64()
+            .unwrap();
+        assert!(
+            Duration::from_millis(billed).abs_diff(lasted) < seconds(1),
+            "{billed} ms, {lasted:?}"
+        );
         assert_eq!(record_of(&ladder, "id", &briefing.id)["linked_id"], id);
         assert!(
             Record(record_of(&ladder, "id", &id))
@@ -148,7 +157,7 @@ fn a_join_cancels_the_mobile_that_a_queue_calls_and_that_leg_stays_unanswered() 
     briefing.join(&ladder, &id);
     mobile.receives("CANCEL");
     briefing.assert_joined(&ladder, caller);
-    assert_eq!(ladder.api().get("/v1/queues")["items"], json!([]));
+    assert_eq!(ladder.api().get("/v1/queues"), json!([]));
     caller.hangs_up_on(briefing.expert);
 
     let forwarded = record_of(&ladder, "direction", "forward");
