@@ -173,7 +173,7 @@ features! {
     /// A transfer by the API.
     ApiTransfer = ("api-transfer", Action, 30),
     /// A bot briefs a person in a placed call, to which the API then joins the caller of a menu, a bot or a queue.
-    HandOver = ("hand-over", Action, 40),
+    HandOver = ("hand-over", Action, 80),
     /// The API puts the customer on hold, and ends that.
     ApiHold = ("api-hold", Action, 8),
     /// The API plays a prompt.
@@ -213,7 +213,7 @@ impl Feature {
     ];
 
     /// The features of calls that don't come in to a flow, and those that may refuse the call of a briefing.
-    pub(super) const AGAINST_HAND_OVER: [Feature; 10] = [
+    pub(super) const AGAINST_HAND_OVER: [Feature; 9] = [
         Feature::Outgoing,
         Feature::Emergency,
         Feature::Placed,
@@ -223,7 +223,6 @@ impl Feature {
         Feature::SuspendHangUp,
         Feature::Block,
         Feature::Delete,
-        Feature::Outage,
     ];
 
     /// Every feature.

@@ -7,12 +7,17 @@ use machine::Rng;
 use super::feature::{Feature, Features, Scope};
 use super::{Step, TenantScript};
 use crate::plan::Plan;
+use crate::services::Service;
 
 /// Adds them to the conversations of a plan.
 pub(crate) fn draw_hand_overs(plan: &mut Plan) {
     let mut rng = Rng::from_u64(plan.seed ^ SALT);
+    let do_bots_work = plan
+        .outages
+        .iter()
+        .all(|outage| outage.service != Some(Service::Streams));
     for tenant in &mut plan.tenants {
-        let can_brief = plan.outages.is_empty() && admits_briefings(tenant);
+        let can_brief = do_bots_work && admits_briefings(tenant);
         for script in &mut tenant.conversations {
             let mut possible = Features([Feature::ApiHold].into());
             if can_brief
