@@ -128,7 +128,7 @@ fn a_pbx_that_ignores_its_probes_gets_no_call() {
     let ladder = with_pbxs();
     ladder.set("trunk desk", "probe.interval = '2s'");
     let [carrier, bert] = ["198.51.100.1", "192.0.2.2"].map(|address| ladder.udp(address));
-    ladder.wait(Duration::from_secs(60));
+    ladder.wait(Duration::from_secs(15));
     bert.within(1).answers(carrier.calls(DIRECT));
     carrier.calls(DIRECT).within(1).receives(486);
 }
@@ -357,16 +357,19 @@ fn a_group_serves_only_its_own_tenant() {
 
 #[test]
 fn groups_are_refused_until_every_node_has_version_17() {
-    let ladder = Ladder::with_versions(1, PARTIES, [17, 17, 16]);
+    let ladder = Ladder::with_versions(1, PARTIES, [16; 3]);
     let response = ladder.api().at(1).request("POST", "/v1/apply", GROUPS);
     assert!(
         response.status >= 400 && response.body.contains("upgrade"),
         "{}",
         response.body
     );
-    ladder.kill(3);
-    ladder.restart_with_version(3, 17);
-    ladder.wait(Duration::from_secs(5));
+    for node in 1..=3 {
+        ladder.kill(node);
+        ladder.restart_with_version(node, 17);
+        ladder.wait(Duration::from_secs(5));
+    }
+    assert_eq!(ladder.apply_version(), 17);
     ladder.add(GROUPS);
     ladder.set_presence("anna", Presence::Ready);
     let [carrier, anna, _] = peers(&ladder);

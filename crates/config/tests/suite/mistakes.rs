@@ -216,7 +216,7 @@ fn an_invalid_value_gets_an_example() {
         &trunk("delivery = { targets = [\"acount:1\"] }"),
         &[
             "r.toml:3:25: `acount:1` is not a valid target (a target is `account:N`, `sip:…`, `srv:DOMAIN`, `flow:NAME`, \
-           `number:…`, `trunk:NAME:USER`, `stream:URL` or `lookup:URL`)",
+           `number:…`, `trunk:NAME:USER`, `group:NAME`, `member:NAME`, `stream:URL` or `lookup:URL`)",
         ],
     );
     assert_problems(

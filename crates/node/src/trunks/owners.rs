@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use env::Spawn;
 use imbl::ordmap::DiffItem;
-use trunk::{Gateway, Name, Number, Resources, SipTarget, Table, TargetSpec, Trunk};
+use trunk::{Gateway, Kind, Member, Name, Number, Resources, SipTarget, Table, TargetSpec, Trunk};
 
 use super::PartyId;
 
@@ -13,11 +13,19 @@ use super::PartyId;
 pub(super) struct Owners {
     references: BTreeSet<Reference>,
     /// The tables as they were indexed. They share their memory with the current ones.
-    indexed: (Table<Gateway>, Table<Trunk>, Table<Number>),
+    indexed: Tables,
 }
 
-/// A target, the party that names it, and the number in whose delivery list it stands, if any.
-type Reference = (SipTarget, PartyId, Option<Name>);
+#[derive(Default)]
+struct Tables {
+    gateways: Table<Gateway>,
+    trunks: Table<Trunk>,
+    numbers: Table<Number>,
+    members: Table<Member>,
+}
+
+/// A target, the party that names it, and the number or member that has it, if any.
+type Reference = (SipTarget, PartyId, Option<(Kind, Name)>);
 
 /// What updates of [`Owners`] have changed.
 #[derive(Default)]
@@ -38,21 +46,23 @@ impl Owners {
         changes: &mut Changes,
         spawn: &dyn Spawn,
     ) {
-        let current = (
-            resources.gateways.clone(),
-            resources.trunks.clone(),
-            resources.numbers.clone(),
-        );
+        let current = Tables {
+            gateways: resources.gateways.clone(),
+            trunks: resources.trunks.clone(),
+            numbers: resources.numbers.clone(),
+            members: resources.members.clone(),
+        };
         let old = std::mem::replace(&mut self.indexed, current);
-        let gateway_changes = self.follow(&old.0, &resources.gateways, changes, |_, gateway| {
-            let party = PartyId::Gateway(gateway.name.clone());
-            gateway
-                .targets
-                .iter()
-                .map(|target| (target.peer(), party.clone(), None))
-                .collect()
-        });
-        let trunk_changes = self.follow(&old.1, &resources.trunks, changes, |_, trunk| {
+        let gateway_changes =
+            self.follow(&old.gateways, &resources.gateways, changes, |_, gateway| {
+                let party = PartyId::Gateway(gateway.name.clone());
+                gateway
+                    .targets
+                    .iter()
+                    .map(|target| (target.peer(), party.clone(), None))
+                    .collect()
+            });
+        let trunk_changes = self.follow(&old.trunks, &resources.trunks, changes, |_, trunk| {
             references(
                 trunk
                     .delivery
@@ -63,20 +73,35 @@ impl Owners {
                 None,
             )
         });
-        let number_changes = self.follow(&old.2, &resources.numbers, changes, |key, number| {
-            number
-                .trunk
-                .iter()
-                .flat_map(|trunk| references(number.delivery.iter(), trunk, Some(key)))
-                .collect()
-        });
-        if gateway_changes + trunk_changes + number_changes > BULK {
+        let number_changes =
+            self.follow(&old.numbers, &resources.numbers, changes, |key, number| {
+                number
+                    .trunk
+                    .iter()
+                    .flat_map(|trunk| {
+                        references(
+                            number.delivery.iter(),
+                            trunk,
+                            Some((Kind::Number, key.clone())),
+                        )
+                    })
+                    .collect()
+            });
+        let member_changes =
+            self.follow(&old.members, &resources.members, changes, |key, member| {
+                references(
+                    std::iter::once(&member.target),
+                    &member.trunk,
+                    Some((Kind::Member, key.clone())),
+                )
+            });
+        if gateway_changes + trunk_changes + number_changes + member_changes > BULK {
             changes.is_bulk = true;
             spawn.spawn_blocking(Box::new(move || drop(old)));
             return;
         }
-        // A trunk's settings also count for the targets of its numbers and accounts.
-        for item in old.1.diff(&resources.trunks) {
+        // A trunk's settings also count for the targets of its numbers, members and accounts.
+        for item in old.trunks.diff(&resources.trunks) {
             if let DiffItem::Update { old: (name, _), .. } | DiffItem::Remove(name, _) = item {
                 changes.trunks.insert(name.clone());
                 changes.targets.extend(resources.targets_of(name).cloned());
@@ -87,7 +112,9 @@ impl Owners {
     /// The first party that names the target and has probing enabled: gateways before trunks, then by name. A trunk whose
     /// tenant has named it comes last, since it may be barred from the address.
     pub(super) fn of(&self, target: &SipTarget, resources: &Resources) -> Option<&PartyId> {
-        let (gateways, trunks, _) = &self.indexed;
+        let Tables {
+            gateways, trunks, ..
+        } = &self.indexed;
         let first = (target.clone(), PartyId::Gateway(Name::least()), None);
         let references = self
             .references
@@ -153,7 +180,7 @@ impl Owners {
 fn references<'a>(
     list: impl Iterator<Item = &'a TargetSpec>,
     trunk: &Name,
-    number: Option<&Name>,
+    holder: Option<(Kind, Name)>,
 ) -> Vec<Reference> {
     let targets = list.filter_map(|spec| match spec.plain() {
         TargetSpec::Sip(target) => Some(target.peer()),
@@ -161,7 +188,7 @@ fn references<'a>(
         _ => None,
     });
     targets
-        .map(|target| (target, PartyId::Trunk(trunk.clone()), number.cloned()))
+        .map(|target| (target, PartyId::Trunk(trunk.clone()), holder.clone()))
         .collect()
 }
 
