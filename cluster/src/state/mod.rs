@@ -65,6 +65,7 @@ mod windows;
 use std::sync::Arc;
 
 use machine::ClusterTime;
+use machine::museum::planted;
 use record::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
 use trunk::{Name, Resources, Scope, Side};
 
@@ -435,7 +436,7 @@ impl State {
     /// The callers in queues whose turn has come.
     pub fn queue_turns(&self) -> Vec<CallId> {
         let queues = self.calls.queues();
-        if machine::museum::planted("queue-in-any-order") {
+        if planted("queue-in-any-order") {
             return queues.callers();
         }
         let due = queues.due(|scope| self.slots.free(scope, &self.resources));

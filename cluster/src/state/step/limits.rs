@@ -4,7 +4,7 @@ use machine::museum::planted;
 use record::{Admit, Attempt, CallId, CallRecord, Limited, LimitedBy, Phase};
 use trunk::{Rating, Scope, Side, Slot, Target};
 
-use super::{CallStep, rated};
+use super::{CallStep, members, rated};
 use crate::model::windows::Windows;
 use crate::state::members::Allotment;
 use crate::state::placed_channel::PlacedChannel;
@@ -83,7 +83,7 @@ impl CallStep<'_> {
         for (at, target) in targets.skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
-            match self.member_slots(admit, at, record) {
+            match members::member_slots(self, admit, at, record) {
                 Ok(slots) => wanted.extend(slots),
                 Err(_) if is_exempt(admit) => {}
                 Err(limited) => {

@@ -13,126 +13,125 @@ pub(super) struct HeldMember {
     has_answered: bool,
 }
 
-impl CallStep<'_> {
-    /// The slots of the member that the target with the index `at` chooses, beyond those in the plan; none unless it is
-    /// a group. Refuses a group or a member that can't take the call.
-    pub(super) fn member_slots(
-        &self,
-        admit: &Admit,
-        at: u16,
-        record: Option<&CallRecord>,
-    ) -> Result<Vec<Slot>, Limited> {
-        let Some((earlier, [target, ..])) = admit.plan.targets.split_at_checked(usize::from(at))
-        else {
-            return Ok(Vec::new());
-        };
-        let (wanted, tried) = match (target.member(), target.group().map(Name::new)) {
-            (Some(member), _) if record.and_then(CallRecord::member) != Some(member) => {
-                (Scope::Member(member.clone()), Vec::new())
+/// The slots of the member that the target with the index `at` chooses, beyond those in the plan; none unless it is
+/// a group. Refuses a group or a member that can't take the call.
+pub(super) fn member_slots(
+    step: &CallStep<'_>,
+    admit: &Admit,
+    at: u16,
+    record: Option<&CallRecord>,
+) -> Result<Vec<Slot>, Limited> {
+    let Some((earlier, [target, ..])) = admit.plan.targets.split_at_checked(usize::from(at)) else {
+        return Ok(Vec::new());
+    };
+    let (wanted, tried) = match (target.member(), target.group().map(Name::new)) {
+        (Some(member), _) if record.and_then(CallRecord::member) != Some(member) => {
+            (Scope::Member(member.clone()), Vec::new())
+        }
+        (None, Some(Ok(group))) => (Scope::Group(group), chosen_in_round(target, earlier)),
+        // A call keeps a member that was paused after it had been chosen.
+        _ => return Ok(Vec::new()),
+    };
+    let claimant = Claimant {
+        rank: record.and_then(|record| Some((record.queue()?.since, record.id))),
+        held: &assured_slots(step, admit, record),
+        tried: &tried,
+    };
+    let mut slots = Allotment::claim(step.state, &wanted, &claimant)?;
+    if target.member().is_some() {
+        return Ok(Vec::new());
+    }
+    slots.retain(|slot| !target.slots.contains(slot) && !admit.plan.slots.contains(slot));
+    Ok(slots)
+}
+
+/// The same for a target that has just been found free.
+pub(super) fn granted_member_slots(
+    step: &CallStep<'_>,
+    admit: &Admit,
+    at: u16,
+    record: Option<&CallRecord>,
+) -> Vec<Slot> {
+    member_slots(step, admit, at, record).unwrap_or_default()
+}
+
+/// The slots that a call has, or gets regardless of their limits.
+fn assured_slots(step: &CallStep<'_>, admit: &Admit, record: Option<&CallRecord>) -> Vec<Slot> {
+    let mut slots = record
+        .map_or(&admit.plan.slots, |record| &record.slots)
+        .clone();
+    if record.is_none() {
+        slots.extend(PlacedChannel::passing_to(step.state, admit).map(|passed| passed.slot));
+    }
+    if let Some(scope) = step.callback_scope(admit) {
+        slots.push(Slot {
+            scope,
+            side: Side::Egress,
+        });
+    }
+    slots
+}
+
+/// Frees an agent whose leg is about to be replaced. A new leg of the same trunk keeps the other slots.
+pub(super) fn release_agent(step: &mut CallStep<'_>) {
+    let member = held_member(step).and_then(|held| step.state.resources.members.get(&held.name));
+    let Some(slot) = member
+        .filter(|member| member.agent)
+        .map(|agent| agent.slot())
+    else {
+        return;
+    };
+    step.state
+        .slots
+        .release(step.call, std::slice::from_ref(&slot));
+    step.state
+        .calls
+        .update(step.call, |record| record.give_up(&slot));
+}
+
+pub(super) fn held_member(step: &CallStep<'_>) -> Option<HeldMember> {
+    let record = record_with_member(step)?;
+    Some(HeldMember {
+        name: record.member()?.clone(),
+        has_answered: has_callee(record),
+    })
+}
+
+/// Notes that a command has taken or released a member's slot, whichever command it was.
+pub(super) fn follow_member(
+    step: &mut CallStep<'_>,
+    before: Option<HeldMember>,
+    command: &CallCommand,
+) {
+    let record = record_with_member(step);
+    let after = record.and_then(CallRecord::member).cloned();
+    if before.as_ref().map(|held| &held.name) == after.as_ref() {
+        return;
+    }
+    let group = record
+        .and_then(|record| record.target()?.group())
+        .map(str::to_owned);
+    let mut members = MemberWriter::of(step.state);
+    if let Some(before) = before {
+        let release = match command {
+            _ if before.has_answered => Release::Answered,
+            CallCommand::Change(Change::End(end)) if end.by != HangupBy::Callee => {
+                Release::Withdrawn
             }
-            (None, Some(Ok(group))) => (Scope::Group(group), chosen_in_round(target, earlier)),
-            // A call keeps a member that was paused after it had been chosen.
-            _ => return Ok(Vec::new()),
+            _ => Release::Missed,
         };
-        let claimant = Claimant {
-            rank: record.and_then(|record| Some((record.queue()?.since, record.id))),
-            held: &self.assured_slots(admit, record),
-            tried: &tried,
-        };
-        let mut slots = Allotment::claim(self.state, &wanted, &claimant)?;
-        if target.member().is_some() {
-            return Ok(Vec::new());
-        }
-        slots.retain(|slot| !target.slots.contains(slot) && !admit.plan.slots.contains(slot));
-        Ok(slots)
+        members.note_release(&before.name, release);
     }
+    if let Some(after) = after {
+        members.note_call(&after, group.as_deref());
+    }
+}
 
-    /// The same for a target that has just been found free.
-    pub(super) fn granted_member_slots(
-        &self,
-        admit: &Admit,
-        at: u16,
-        record: Option<&CallRecord>,
-    ) -> Vec<Slot> {
-        self.member_slots(admit, at, record).unwrap_or_default()
+fn record_with_member<'a>(step: &'a CallStep<'_>) -> Option<&'a CallRecord> {
+    if !step.state.slots.has_member(step.call) {
+        return None;
     }
-
-    /// The slots that a call has, or gets regardless of their limits.
-    fn assured_slots(&self, admit: &Admit, record: Option<&CallRecord>) -> Vec<Slot> {
-        let mut slots = record
-            .map_or(&admit.plan.slots, |record| &record.slots)
-            .clone();
-        if record.is_none() {
-            slots.extend(PlacedChannel::passing_to(self.state, admit).map(|passed| passed.slot));
-        }
-        if let Some(scope) = self.callback_scope(admit) {
-            slots.push(Slot {
-                scope,
-                side: Side::Egress,
-            });
-        }
-        slots
-    }
-
-    /// Frees an agent whose leg is about to be replaced. A new leg of the same trunk keeps the other slots.
-    pub(super) fn release_agent(&mut self) {
-        let member = self
-            .held_member()
-            .and_then(|held| self.state.resources.members.get(&held.name));
-        let Some(slot) = member
-            .filter(|member| member.agent)
-            .map(|agent| agent.slot())
-        else {
-            return;
-        };
-        self.state
-            .slots
-            .release(self.call, std::slice::from_ref(&slot));
-        self.state
-            .calls
-            .update(self.call, |record| record.give_up(&slot));
-    }
-
-    pub(super) fn held_member(&self) -> Option<HeldMember> {
-        let record = self.record_with_member()?;
-        Some(HeldMember {
-            name: record.member()?.clone(),
-            has_answered: has_callee(record),
-        })
-    }
-
-    /// Notes that a command has taken or released a member's slot, whichever command it was.
-    pub(super) fn follow_member(&mut self, before: Option<HeldMember>, command: &CallCommand) {
-        let record = self.record_with_member();
-        let after = record.and_then(CallRecord::member).cloned();
-        if before.as_ref().map(|held| &held.name) == after.as_ref() {
-            return;
-        }
-        let group = record
-            .and_then(|record| record.target()?.group())
-            .map(str::to_owned);
-        let mut members = MemberWriter::of(self.state);
-        if let Some(before) = before {
-            let release = match command {
-                _ if before.has_answered => Release::Answered,
-                CallCommand::Change(Change::End(end)) if end.by != HangupBy::Callee => {
-                    Release::Withdrawn
-                }
-                _ => Release::Missed,
-            };
-            members.note_release(&before.name, release);
-        }
-        if let Some(after) = after {
-            members.note_call(&after, group.as_deref());
-        }
-    }
-
-    fn record_with_member(&self) -> Option<&CallRecord> {
-        if !self.state.slots.has_member(self.call) {
-            return None;
-        }
-        self.state.call(self.call).map(|record| &**record)
-    }
+    step.state.call(step.call).map(|record| &**record)
 }
 
 /// The outcome of a grant, given the slots of the member that its target has chosen.

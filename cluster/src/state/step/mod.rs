@@ -38,14 +38,14 @@ impl CallStep<'_> {
         if !holds {
             return record::Outcome::Stale;
         }
-        let member = self.held_member();
+        let member = members::held_member(self);
         let outcome = match command {
             CallCommand::Admit(admit) => self.admit(epoch, admit),
             CallCommand::Refuse(refuse) => self.refuse(refuse),
             CallCommand::Change(change) => self.change(change),
             CallCommand::InShard(_) => record::Outcome::Stale,
         };
-        self.follow_member(member, command);
+        members::follow_member(self, member, command);
         outcome
     }
 
@@ -124,7 +124,7 @@ impl CallStep<'_> {
                 self.state.count_callee(&granted.party);
             }
         }
-        let member_slots = self.granted_member_slots(admit, target, None);
+        let member_slots = members::granted_member_slots(self, admit, target, None);
         let passed = PlacedChannel::passing_to(self.state, admit);
         let mut admitted = admit.clone();
         if let Some(passed) = &passed {
@@ -209,7 +209,7 @@ impl CallStep<'_> {
                 }
                 self.state.slots.release(self.call, &released);
                 if replacement.side == record::Side::Egress {
-                    self.release_agent();
+                    members::release_agent(self);
                 }
                 self.update(change, None);
                 record::Outcome::Done
@@ -335,7 +335,7 @@ impl CallStep<'_> {
             }
         }
         // One atomic step: no other call can take the slot in between, and none is held twice.
-        let member_slots = self.granted_member_slots(&admit, target, Some(record));
+        let member_slots = members::granted_member_slots(self, &admit, target, Some(record));
         let mut wanted = record::slots_for(&admit.plan, target);
         wanted.extend_from_slice(&member_slots);
         let mut released: Vec<Slot> = record

@@ -4,7 +4,7 @@ use record::{Admit, Attempt, CallCommand, Change, Epoch};
 use trunk::Target;
 
 use super::limits::Grants;
-use super::{CallStep, forwarders, rated};
+use super::{CallStep, forwarders, members, rated};
 use crate::model::shard::tokens_for;
 use crate::state::shards::Quotas;
 
@@ -27,7 +27,7 @@ impl CallStep<'_> {
                 let chosen = admit.plan.targets.get(usize::from(target));
                 let forwarders = forwarders(admit, target);
                 let mut slots = record::slots_for(&admit.plan, target);
-                slots.extend(self.granted_member_slots(admit, target, None));
+                slots.extend(members::granted_member_slots(self, admit, target, None));
                 let tokens = tokens_for(&slots, admit.plan.windows.iter().chain(&forwarders));
                 let forwarder_is_short =
                     chosen.is_some_and(|chosen| self.recall_money_for(admit, chosen));
@@ -67,7 +67,12 @@ impl CallStep<'_> {
             .ok()?;
         let target = admit.plan.targets.get(usize::from(at))?;
         let mut wanted = record::slots_for(&admit.plan, at);
-        wanted.extend(self.granted_member_slots(&admit, at, Some(&record)));
+        wanted.extend(members::granted_member_slots(
+            self,
+            &admit,
+            at,
+            Some(&record),
+        ));
         let mut tokens = tokens_for(
             wanted.iter().filter(|slot| !record.slots.contains(slot)),
             record.uncounted(target),

@@ -5,8 +5,6 @@ use std::time::Duration;
 use machine::museum::planted;
 
 use crate::declare::{TextKind, settings};
-use crate::model::resource::{Kind, Trunk};
-use crate::model::resources::Resources;
 use crate::model::target::TargetSpec;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
@@ -115,79 +113,5 @@ impl Slot {
             Scope::Member(name) => Some(name),
             _ => None,
         }
-    }
-}
-
-impl Resources {
-    /// The members of a group or of a trunk, by name.
-    pub fn members_of<'a>(
-        &'a self,
-        kind: Kind,
-        name: &Name,
-    ) -> impl Iterator<Item = &'a Member> + use<'a> {
-        let names = self.index.links.naming((kind, name.clone()), Kind::Member);
-        names.filter_map(|name| self.members.get(name).map(|member| &**member))
-    }
-
-    /// Whether a group has other members than this trunk's SIP targets with a host name or an IPv4 address.
-    pub fn has_members_beyond(&self, group: &str, trunk: &Name) -> bool {
-        let Some(group) = self.groups.get(group) else {
-            return false;
-        };
-        let from = self
-            .index
-            .targets
-            .group_trunks
-            .range((group.name.clone(), None::<Name>)..);
-        from.take_while(|((of, _), _)| *of == group.name)
-            .any(|((_, on), _)| on.as_ref() != Some(trunk))
-    }
-
-    /// The members of a trunk that a URI with this user may lead to: those whose target has that user, or none.
-    pub fn members_for_user(&self, trunk: &Name, user: &str) -> Vec<&Member> {
-        let index = &self.index.targets.members_by_user;
-        let mut members = Vec::new();
-        if index.is_empty() {
-            return members;
-        }
-        let user = crate::numbering::number::unescape(user);
-        for user in [&*user, ""] {
-            let from = index.range((trunk.clone(), user.to_owned(), Name::least())..);
-            for ((_, _, name), _) in
-                from.take_while(|((of, known, _), _)| of == trunk && known == user)
-            {
-                members.extend(self.members.get(name).map(|member| &**member));
-            }
-        }
-        members
-    }
-
-    /// The tenant of a member's trunk.
-    pub fn tenant_of_member(&self, member: &Member) -> Option<&Name> {
-        self.trunks.get(&member.trunk)?.tenant.as_ref()
-    }
-
-    /// The tenant that owns a limit.
-    pub fn tenant_of_scope(&self, scope: &Scope) -> Option<&Name> {
-        match scope {
-            Scope::Trunk(name) | Scope::PaidLegs(name) => self.trunks.get(name)?.tenant.as_ref(),
-            Scope::Gateway(name) => self.gateways.get(name)?.tenant.as_ref(),
-            Scope::Member(name) => self.tenant_of_member(self.members.get(name)?),
-            Scope::Group(name) => self.groups.get(name)?.tenant.as_ref(),
-        }
-    }
-
-    /// Whether a group exists and takes the calls of a trunk.
-    pub(crate) fn group_serves(&self, group: &Name, owner: &Trunk) -> bool {
-        self.groups
-            .get(group)
-            .is_some_and(|group| group.tenant == owner.tenant)
-    }
-
-    /// A member that takes the calls of `owner`, with its own trunk.
-    pub(crate) fn member_serving(&self, name: &Name, owner: &Trunk) -> Option<(&Member, &Trunk)> {
-        let member: &Member = self.members.get(name)?;
-        let trunk: &Trunk = self.trunks.get(&member.trunk)?;
-        (trunk.tenant == owner.tenant).then_some((member, trunk))
     }
 }
