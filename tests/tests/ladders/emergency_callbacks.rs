@@ -64,6 +64,26 @@ fn two_callbacks_exceed_the_limits_of_a_trunk_that_has_made_an_emergency_call() 
 }
 
 #[test]
+fn two_callbacks_exceed_the_limit_of_a_pbx_in_a_group() {
+    let ladder = cluster("concurrent", APPLY_VERSION);
+    ladder.add("group = [{ name = 'all' }]
+         member = [{ name = 'pbx', trunk = 'shop', target = 'sip:192.0.2.1', groups = ['all'], concurrent = 1 }]");
+    ladder.set(
+        "trunk shop",
+        "limits.concurrent = 9\ndelivery.targets = ['group:all']",
+    );
+    let [shop, carrier] = ["192.0.2.1", "198.51.100.1"].map(|address| ladder.udp(address));
+    shop.answers(carrier.calls(SHOP));
+    call_back(carrier).receives(486);
+
+    let emergency = shop.calls("112");
+    carrier.answers(emergency).hangs_up_on(emergency);
+    shop.answers(call_back(carrier));
+    shop.answers(call_back(carrier));
+    call_back(carrier).receives(486);
+}
+
+#[test]
 fn a_callback_is_an_ordinary_call_until_every_node_has_version_16() {
     let ladder = cluster("concurrent", 15);
     let [shop, carrier] = ["192.0.2.1", "198.51.100.1"].map(|address| ladder.udp(address));

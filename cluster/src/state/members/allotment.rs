@@ -82,6 +82,41 @@ impl<'a> Allotment<'a> {
         }
     }
 
+    /// The slots of a PBX that takes an emergency service's callback to its trunk, although it has no room.
+    pub(in crate::state) fn for_callback(
+        state: &State,
+        wanted: &Scope,
+        trunk: Scope,
+        tried: &[&Name],
+    ) -> Option<Vec<Slot>> {
+        if !is_usable(state, trunk.name(), wanted) {
+            return None;
+        }
+        let is_wanted = |member: &Member| match wanted {
+            Scope::Group(group) => member.groups.contains(group),
+            _ => member.name == *wanted.name(),
+        };
+        let is_in_service = |member: &Member| {
+            matches!(
+                state.members.free.availability(&member.name),
+                Some(Availability::Free | Availability::Busy)
+            )
+        };
+        let pbx = state
+            .resources
+            .members_of(Kind::Trunk, trunk.name())
+            .filter(|member| !member.agent && !tried.contains(&&member.name))
+            .filter(|member| is_wanted(member) && is_in_service(member))
+            .min_by_key(|member| member.priority)?;
+        Some(vec![
+            pbx.slot(),
+            Slot {
+                scope: trunk,
+                side: Side::Egress,
+            },
+        ])
+    }
+
     /// Serves the callers before a rank, or all, of the groups and members that `competes` accepts.
     fn new(
         state: &'a State,

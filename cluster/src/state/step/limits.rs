@@ -91,7 +91,10 @@ impl CallStep<'_> {
                     continue;
                 }
             }
-            wanted.retain(|slot| callback_scope.as_ref() != Some(&slot.scope));
+            // A member's limit has just been checked, with its exception for callbacks.
+            wanted.retain(|slot| {
+                callback_scope.as_ref() != Some(&slot.scope) && slot.member().is_none()
+            });
             let full = self
                 .state
                 .slots
@@ -304,11 +307,14 @@ impl CallStep<'_> {
         if planted("limit-passed-by-one") {
             return;
         }
-        let exempt = self.callback_scope(&record.admit).or(passed);
+        let callback_scope = self.callback_scope(&record.admit);
+        let is_callback = callback_scope.is_some();
+        let exempt = callback_scope.or(passed);
         for slot in record
             .slots
             .iter()
             .filter(|slot| exempt.as_ref() != Some(&slot.scope))
+            .filter(|slot| !is_callback || slot.member().is_none())
         {
             let used = self.state.slots.used(&slot.scope);
             let limit = self.state.resources.concurrent(&slot.scope);

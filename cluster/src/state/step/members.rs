@@ -37,7 +37,12 @@ pub(super) fn member_slots(
         held: &assured_slots(step, admit, record),
         tried: &tried,
     };
-    let mut slots = Allotment::claim(step.state, &wanted, &claimant)?;
+    let mut slots = Allotment::claim(step.state, &wanted, &claimant).or_else(|limited| {
+        let exempt = step.callback_scope(admit);
+        exempt
+            .and_then(|trunk| Allotment::for_callback(step.state, &wanted, trunk, &tried))
+            .ok_or(limited)
+    })?;
     if target.member().is_some() {
         return Ok(Vec::new());
     }
