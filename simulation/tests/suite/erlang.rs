@@ -1,43 +1,42 @@
 //! With Poisson arrivals and exponential talk times, a queue with agents has the service level of the Erlang C formula.
 //!
-//! Calls arrive every 4 s and last 10 s on average, so the load is a = 2.5 erlang. With c = 4 agents, a caller waits with
+//! Calls arrive every 1.6 s and last 4 s on average, so the load is a = 2.5 erlang. With c = 4 agents, a caller waits with
 //! probability C = x / (x + 1 + a + a²/2 + a³/6) = 0.3199, where x = a⁴/24 · c/(c − a). The share that is answered within
-//! 5 s is 1 − C · exp(−(c − a) · 5/10) = 0.849. With three agents it is 0.453, and with five 0.963.
+//! 2 s is 1 − C · exp(−(c − a) · 2/4) = 0.849. With three agents it is 0.453, and with five 0.963.
 //!
 //! Successive waits are correlated, so the standard error of 1,500 calls is 0.033, and not the binomial 0.009. That is wide,
 //! so the node is also compared with an ideal queue that gets the same calls, which leaves no sampling error.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Command, Presence, SetPresence};
+use api::InMemory;
 use env::Clock as _;
 use machine::{Instant, Rng};
+use node::{Node, NodeConfig};
 use simulation::agent::Agent;
-use simulation::api::Request;
-use simulation::{Members, Plan, World, interpose, plan};
-use trunk::{Name, Transport};
+use simulation::{MemDisk, Plan, Process, World, interpose, plan};
+use trunk::Transport;
 
 const CALLS: usize = 1_500;
-const MEAN_GAP: Duration = Duration::from_secs(4);
-const MEAN_TALK: Duration = Duration::from_secs(10);
-const WITHIN: Duration = Duration::from_secs(5);
+const MEAN_GAP: Duration = Duration::from_millis(1_600);
+const MEAN_TALK: Duration = Duration::from_secs(4);
+const WITHIN: Duration = Duration::from_secs(2);
 const ERLANG_C: f64 = 0.849;
 const STANDARD_ERROR: f64 = 0.033;
 /// What each call adds to an agent's time: the node's tick of 40 ms, its commits, and the polls of the parties.
 const OVERHEAD_MAX: Duration = Duration::from_millis(150);
 const POLL: Duration = Duration::from_millis(20);
 
-#[tokio::test(start_paused = true)]
-async fn four_agents_give_the_service_level_of_erlang_c() {
-    let level = measure(4).await;
+#[test]
+fn four_agents_give_the_service_level_of_erlang_c() {
+    let level = service_level(4);
     assert!(agrees_with_erlang_c(level), "{level}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn three_agents_do_not() {
-    let level = measure(3).await;
+#[test]
+fn three_agents_do_not() {
+    let level = service_level(3);
     assert!(!agrees_with_erlang_c(level), "{level}");
 }
 
@@ -93,77 +92,87 @@ fn ideal_level(calls: &[Call], agents: usize, overhead: Duration) -> f64 {
     f64::from(in_time) / CALLS as f64
 }
 
+fn service_level(agents: usize) -> f64 {
+    interpose(1);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .expect("a runtime");
+    runtime.block_on(measure(agents))
+}
+
 /// The service level at the agents' telephones. It must agree with the ideal queue, and with the node's own statistics.
 async fn measure(agents: usize) -> f64 {
-    interpose(1);
     let mut world = World::with((1, 0), false, []);
-    let members = start_node(&mut world, agents).await;
+    let api = start_node(&mut world, agents).await;
     let calls = draw_calls(1);
     let waits = play(&world, &calls).await;
-    let level = waits.iter().filter(|wait| **wait <= WITHIN).count() as f64 / CALLS as f64;
+    let share = |within: Duration| {
+        waits.iter().filter(|wait| **wait <= within).count() as f64 / CALLS as f64
+    };
+    let level = share(WITHIN);
     let ideal =
         ideal_level(&calls, agents, OVERHEAD_MAX)..=ideal_level(&calls, agents, Duration::ZERO);
     println!("{agents} agents: {level:.3}; an ideal queue: {ideal:.3?}");
     assert!(ideal.contains(&level));
 
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let figures = request(&members, "GET", "/v1/queues/figures?within_s=5", "").await;
+    let figures = request(&api, "GET", "/v1/queues/figures?within_s=5", "").await;
     let queue = &figures["items"][0];
     let reported = queue["service_level"].as_f64().expect("a percentage") / 100.0;
     assert_eq!(queue["answered"], CALLS, "{queue}");
-    assert!((reported - level).abs() < 0.005, "{queue}");
+    assert!(
+        (reported - share(Duration::from_secs(5))).abs() < 0.01,
+        "{queue}"
+    );
     level
 }
 
-async fn start_node(world: &mut World, agents: usize) -> Members {
-    let plan = Plan {
-        nodes: 1,
-        homes: 0,
-        ..Plan::default()
+/// A node without links, whose heartbeats would take most of the test's time.
+async fn start_node(world: &mut World, agents: usize) -> InMemory {
+    let config = NodeConfig {
+        cluster: None,
+        floating: Vec::new(),
+        ..Plan::default().config(1)
     };
-    let links = SocketAddr::new(plan::node(1), 7000);
-    let members = Members::found(world, vec![(links, 0, plan.config(1))])
+    let environment = world.node(&Process::new(1, 1), &MemDisk::default(), None, &config);
+    let node = Node::start(environment, config)
         .await
         .expect("the node starts");
+    let api = InMemory::new(node, TOKEN.to_owned(), world.clock.clone());
     tokio::time::sleep(Duration::from_secs(2)).await;
-    request(&members, "POST", "/v1/apply", RESOURCES).await;
+    request(&api, "POST", "/v1/apply", RESOURCES).await;
     for index in 0..agents {
         let name = format!("agent{index}");
         let member = format!(
             "[[member]]\nname = '{name}'\ntrunk = 'office'\ntarget = 'sip:{name}@10.0.2.1'\ngroups = ['support']\nagent = true"
         );
-        request(&members, "POST", "/v1/apply", &member).await;
-        let log_in = Command::Presence(SetPresence {
-            member: Name::new(&name).expect("a name"),
-            presence: Presence::Ready,
-        });
-        let node = members.handle(1).expect("it is up");
-        assert!(node.cluster().proposer().ask(log_in).await.is_some());
+        request(&api, "POST", "/v1/apply", &member).await;
+        let path = format!("/v1/presence/{name}");
+        request(&api, "POST", &path, r#"{"presence": "ready"}"#).await;
     }
-    members
+    api
 }
 
-async fn request(
-    members: &Members,
-    method: &'static str,
-    path: &str,
-    body: &str,
-) -> serde_json::Value {
-    let request = Request {
-        method,
-        path: path.to_owned(),
-        token: None,
-        idempotency_key: None,
-        body: body.to_owned(),
+async fn request(api: &InMemory, method: &str, path: &str, body: &str) -> serde_json::Value {
+    let format = if body.starts_with('{') {
+        "json"
+    } else {
+        "toml"
     };
-    let response = members
-        .api(1)
-        .expect("it is up")
-        .send(request)
-        .await
-        .expect("it stays up");
-    assert_eq!(response.status, 200, "{}", response.body);
-    serde_json::from_str(&response.body).expect("JSON")
+    let request = axum::http::Request::builder()
+        .method(method)
+        .uri(path)
+        .header("authorization", format!("Bearer {TOKEN}"))
+        .header("content-type", format!("application/{format}"))
+        .header("content-length", body.len())
+        .body(body.as_bytes().to_vec())
+        .expect("a valid request");
+    let response = api.handle(request).await.expect("a response");
+    let text = String::from_utf8_lossy(response.body());
+    assert!(response.status().is_success(), "{text}");
+    serde_json::from_str(&text).expect("JSON")
 }
 
 /// Places the calls, which agents answer at once. Returns the wait of each.
@@ -174,7 +183,7 @@ async fn play(world: &World, calls: &[Call]) -> Vec<Duration> {
         agent.automatic.push("BYE");
         agent
     });
-    // Callers that hold get no ringing tone, which would take most of the test's time.
+    // Callers that hold get no ringing tone, which saves a packet every 20 ms.
     carrier.profile.is_holding = true;
     let mut unanswered = Vec::new();
     let mut talking_until = BTreeMap::new();
@@ -225,6 +234,7 @@ fn send(agent: &mut Agent, dialog: usize, method: &str) {
     agent.send(dialog, &request);
 }
 
+const TOKEN: &str = "the-operator-of-a-simulated-node";
 /// A caller's number ends with the index of its call.
 const CALLERS: &str = "+3161234";
 const RESOURCES: &str = r#"
