@@ -23,6 +23,8 @@ pub(super) struct Operator {
     call: Option<ApiCall>,
     sent: usize,
     retry_at: Instant,
+    /// When resources were last applied.
+    applied_at: Instant,
     /// The requests that take the last change back.
     undo: Vec<Request>,
 }
@@ -68,6 +70,7 @@ impl Operator {
             call: None,
             sent: hosts.index,
             retry_at: Instant::ZERO,
+            applied_at: Instant::ZERO,
             undo: Vec::new(),
         }
     }
@@ -149,7 +152,10 @@ impl Operator {
             self.advance(now, is_calm);
             return None;
         };
-        if now < self.retry_at {
+        // The node that gets a log-in must know its agent.
+        let is_early =
+            next.path.starts_with("/v1/presence/") && now < self.applied_at + PROPAGATION;
+        if now < self.retry_at || is_early {
             return None;
         }
         // The secret of a token whose response was lost can't be had again, so each attempt makes another.
@@ -185,6 +191,9 @@ impl Operator {
             serde_json::from_str::<Value>(&response.body).unwrap_or_default()["secret"].as_str()
         {
             self.token = Some(secret.to_owned());
+        }
+        if next.path == "/v1/apply" {
+            self.applied_at = now;
         }
         self.requests.pop_front();
         if self.requests.is_empty() {

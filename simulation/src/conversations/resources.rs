@@ -198,16 +198,18 @@ impl<'a> Delivery<'a> {
             self.number,
             self.hosts.name()
         );
-        let agent = self.agent().map(|name| {
-let tenant = self.hosts.name();
-let target = self.addresses().pop().expect("the person is the last");
-            format!(
-                "[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
-                 [[member]]\nname = '{name}'\ntrunk = '{tenant}'\ntarget = '{target}'\ngroups = ['{name}']\n\
-                 agent = true\nretry = '1s'\n"
-            )
-});
-        number + &flow.unwrap_or_default() + &agent.unwrap_or_default()
+        number + &flow.unwrap_or_default() + &self.agent_toml().unwrap_or_default()
+    }
+
+    fn agent_toml(&self) -> Option<String> {
+        let name = self.agent()?;
+        let tenant = self.hosts.name();
+        let target = self.addresses().pop().expect("the person is the last");
+        Some(format!(
+            "[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
+             [[member]]\nname = '{name}'\ntrunk = '{tenant}'\ntarget = '{target}'\n\
+             groups = ['{name}']\nagent = true\nretry = '1s'\n"
+        ))
     }
 
     const fn number_of(&self, party: Party) -> Number {

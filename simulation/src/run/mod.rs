@@ -71,7 +71,7 @@ pub struct Figures {
     pub not_played: usize,
     /// How far those were judged.
     pub judged_conversations: JudgedCalls,
-    /// The calls of the contact centre, which no other figure but `survived` and `cdrs` counts.
+    /// The calls of the contact centre, which count as placed calls too.
     pub centre: Option<CentreFigures>,
     /// The number of steps: messages and other events.
     pub steps: u64,
@@ -373,13 +373,12 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
         waiting: &waiting,
         links,
     });
-    figures.placed = histories.calls.len() + figures.conversations.len();
+    let of_centre = figures.centre.iter().flat_map(|centre| &centre.placed);
+    let calls: Vec<u32> = histories.calls.keys().chain(of_centre).copied().collect();
+    figures.placed = calls.len() + figures.conversations.len();
     let conversations = figures.conversations.iter().map(|played| played.number);
     figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
-    figures.judged = JudgedCalls::count(
-        &effects,
-        histories.calls.keys().copied().chain(conversations),
-    );
+    figures.judged = JudgedCalls::count(&effects, calls.into_iter().chain(conversations));
     let answered = |history: &&crate::peers::CallHistory| {
         history.callees.iter().any(|end| end.answered.is_some())
     };

@@ -245,7 +245,11 @@ async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option
     if injector.plan.faults.is_empty()
         && injector.plan.variety.tcp == 0
         && injector.plan.tenants.is_empty()
-        && injector.plan.centre.is_none()
+        && injector
+            .plan
+            .centre
+            .as_ref()
+            .is_none_or(|centre| !centre.tcp)
         && now != before
     {
         return Some(format!("the nodes had {before:?} tasks, and have {now:?}"));

@@ -56,6 +56,15 @@ fn each_planted_bug_of_agents_is_caught_by_its_rule() {
     }
 }
 
+#[test]
+fn a_takeover_excuses_no_call_of_a_centre() {
+    let (report, good) = sim(&["run", "--digest", "--plan", "agents-in-a-takeover"]);
+    assert!(
+        good && report.contains("centre placed 4 answered 4 judged_in_full 4"),
+        "{report}"
+    );
+}
+
 /// A fault that meets nothing proves nothing: each kind must have taken effect, on some of the seeds.
 #[test]
 fn a_hundred_seeds_with_all_faults_break_no_invariant() {

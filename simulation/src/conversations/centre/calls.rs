@@ -7,11 +7,11 @@ use std::time::Duration;
 use machine::Instant;
 use trunk::Transport;
 
-use super::resources::{carrier_address, member_address, number};
+use super::resources::{carrier_address, member_address, number, uri};
 use super::script::{CallScript, CentreScript};
 use crate::agent::{Agent, Message};
 use crate::conversations::numbers::{Party, call_number};
-use crate::conversations::parties::{Device, Phone};
+use crate::conversations::parties::{Device, Ending, Phone};
 use crate::conversations::script::Features;
 use crate::conversations::tone::Tone;
 use crate::plan::{self, DOMAIN};
@@ -156,7 +156,17 @@ impl Calls {
         };
         let behaviour = &script.members[member];
         let mut phone = silent_phone(now, Device::Pbx, dialog);
-        phone.ring(agent, message, now + behaviour.rings, behaviour.status);
+        if let Some(other) = behaviour.forwards_to {
+            let mut response = agent.response(dialog, 302);
+            response.set(&format!(
+                "Contact: <{}>",
+                uri(script, member_address(other))
+            ));
+            agent.send(dialog, &response);
+            phone.ended = Some((now, Ending::Left));
+        } else {
+            phone.ring(agent, message, now + behaviour.rings, behaviour.status);
+        }
         call.legs.push(Leg {
             member,
             phone,
@@ -181,7 +191,8 @@ impl Call {
 
     /// Whether the caller needs a member, and none rings for it.
     pub fn is_waiting(&self) -> bool {
-        self.caller.is_live() && !self.has_live_leg() && !self.has_talked()
+        let is_in_menu = !self.script.route.has_queue() && self.caller.answered.is_some();
+        self.caller.is_live() && !self.has_live_leg() && !is_in_menu && !self.has_talked()
     }
 
     fn poll(&mut self, now: Instant, carrier: &mut Agent, members: &mut [Agent]) {

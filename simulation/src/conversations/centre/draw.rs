@@ -6,9 +6,10 @@ use cluster::Presence;
 use machine::{Instant, Rng};
 use trunk::{Strategy, Word as _};
 
-use super::script::{CallScript, CentreScript, MemberScript, Order};
+use super::script::{CallScript, CentreScript, MemberScript, Order, Route};
 use crate::conversations::resources::RING;
 use crate::conversations::script::{Feature, Script};
+use crate::fault::storm_start;
 use crate::plan::{FIRST, Plan};
 
 /// Adds them to a quarter of the plans, and to half of those with shards.
@@ -52,6 +53,7 @@ fn centre(rng: &mut Rng, plan: &Plan) -> CentreScript {
     let mut script = CentreScript {
         tcp: plan.deployment.tcp && rng.below(4) == 0,
         channels: pick(rng, &[None, None, Some(2), Some(3), Some(50)]),
+        tenant_channels: pick(rng, &[None, None, None, Some(2)]),
         groups: (0..groups).map(|_| pick(rng, Strategy::ALL)).collect(),
         members: (0..members)
             .map(|index| member(rng, index, groups))
@@ -59,12 +61,17 @@ fn centre(rng: &mut Rng, plan: &Plan) -> CentreScript {
         ..CentreScript::default()
     };
 
+    let recovery_s = if storm_start(&plan.faults).is_some() {
+        12
+    } else {
+        3
+    };
     // Callers come in bursts, so that they compete. Those of the last show that the members serve after all faults.
     for start in [
         FIRST,
         before_fault(rng, plan),
         before_fault(rng, plan),
-        plan.calm + AFTER_RECOVERY,
+        plan.calm + Duration::from_secs(recovery_s),
     ] {
         let spread_ms = pick(rng, &[5, 500, 2_000]);
         for _ in 0..2 + rng.below(3) {
@@ -121,6 +128,7 @@ fn member(rng: &mut Rng, index: usize, groups: usize) -> MemberScript {
             // Its answer crosses the CANCEL.
             1 => member.rings = RING - Duration::from_millis(10) + millis(rng, 20),
             2 => member.status = pick(rng, &[480, 486, 503]),
+            3 => member.forwards_to = Some(rng.below(index as u64) as usize),
             _ => {}
         }
     }
@@ -135,13 +143,20 @@ fn call(rng: &mut Rng, plan: &Plan, at: Instant, groups: usize) -> CallScript {
         at,
         server: plan.variety.called(rng, home, plan.nodes),
         group: rng.below(groups as u64) as usize,
-        queue: rng.below(4) > 0,
+        route: match rng.below(8) {
+            0 => Route::Members,
+            1 => Route::Connect,
+            2 | 3 => Route::Direct,
+            _ => Route::Queue,
+        },
         talks: Duration::from_millis(100) + millis(rng, 2_500),
         member_hangs_up: rng.below(2) == 0,
         ..CallScript::default()
     };
     if rng.below(5) == 0 {
         call.patience = millis(rng, 3_000);
+    } else if call.route == Route::Connect {
+        call.patience = RING * 3;
     }
     call
 }
@@ -162,6 +177,5 @@ fn millis(rng: &mut Rng, below: u64) -> Duration {
     Duration::from_millis(rng.below(below))
 }
 
-const AFTER_RECOVERY: Duration = Duration::from_secs(6);
 /// Separates this random stream from all others.
 const SALT: u64 = 0xA6E2_7500_0000_0090;

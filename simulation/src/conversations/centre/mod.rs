@@ -31,9 +31,10 @@ pub(super) struct Centre {
 }
 
 /// What became of a centre's calls.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CentreFigures {
-    placed: usize,
+    /// The number of each call.
+    pub(crate) placed: Vec<u32>,
     answered: usize,
     judged_in_full: usize,
 }
@@ -86,9 +87,9 @@ impl Centre {
     pub fn figures(&self) -> CentreFigures {
         let calls = &self.calls.all;
         CentreFigures {
-            placed: calls.len(),
+            placed: calls.iter().map(|call| call.number).collect(),
             answered: calls.iter().filter(|call| call.has_talked()).count(),
-            judged_in_full: calls.len() - self.oracle.excused.len(),
+            judged_in_full: calls.len() - self.oracle.excused_calls(),
         }
     }
 
@@ -116,7 +117,9 @@ impl fmt::Display for CentreFigures {
         write!(
             f,
             "placed {} answered {} judged_in_full {}",
-            self.placed, self.answered, self.judged_in_full
+            self.placed.len(),
+            self.answered,
+            self.judged_in_full
         )
     }
 }

@@ -1,9 +1,10 @@
 //! Judges a contact centre by what its telephones and its supervisor have observed: I-90 to I-93, I-65, I-44 and I-8.
 //!
-//! The telephones know what the cluster knows only while the world is *settled*: it is calm, and no call is left that has
-//! met a storm or lost a message. Only the number of a member's answered calls is judged at other times too.
+//! The telephones know what the cluster knows only while the world is *settled*: it is calm, and no call is left that a
+//! storm or a lost message may still affect. Only the number of a member's answered calls is judged at other times too.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use cluster::{Activity, Presence};
@@ -11,16 +12,19 @@ use machine::Instant;
 
 use super::calls::{Call, Calls, Leg};
 use super::resources::{RETRY, carrier_address, member_address, member_name};
-use super::script::{CentreScript, MemberScript};
+use super::script::{CentreScript, MemberScript, Route};
 use crate::conversations::Tick;
-use crate::conversations::oracle::{BUSY, Deadlines, ENDS, Expectation, SURVIVES, Verdict};
+use crate::conversations::oracle::{
+    BUSY, Deadlines, ENDS, Expectation, RETRANSMISSION, SURVIVES, Verdict,
+};
 use crate::conversations::parties::{Ending, Phone};
-use crate::invariants::live_number;
+use crate::invariants::{Exception, live_number};
+use crate::plan::node_at;
 
 pub(super) struct CentreOracle {
     pub verdict: Verdict,
     /// The calls that have met a storm or lost a message.
-    pub excused: BTreeSet<u32>,
+    excused: BTreeSet<u32>,
     /// The calls whose caller's end has been judged.
     judged: BTreeSet<u32>,
     members: Vec<MemberView>,
@@ -63,6 +67,10 @@ impl CentreOracle {
         self.deadlines.are_met() || !self.verdict.violations.is_empty()
     }
 
+    pub fn excused_calls(&self) -> usize {
+        self.excused.len()
+    }
+
     /// Takes the presence of each member. An order can be shorter than the time between two checks.
     pub fn observe(&mut self, now: Instant, presence: &[Option<Presence>]) {
         self.verdict.now = now;
@@ -81,8 +89,20 @@ impl CentreOracle {
 
     pub fn check(&mut self, tick: &Tick<'_>, script: &CentreScript, calls: &Calls) {
         let now = tick.now;
-        let has_excused_call = self.note_excuses(tick, calls);
-        let is_settled = tick.conditions.is_calm(now) && !has_excused_call;
+        let (doubtful, certain): (Vec<&Call>, Vec<&Call>) = calls
+            .all
+            .iter()
+            .partition(|call| is_doubtful(tick, script, call));
+        let in_cluster = calls_in_cluster(tick);
+        let mut is_settled = tick.conditions.is_calm(now);
+        for call in doubtful {
+            let may_have_member = call.has_live_leg() || in_cluster.contains(&call.number);
+            is_settled &= !may_have_member;
+            if may_have_member || !self.judged.contains(&call.number) {
+                self.excused.insert(call.number);
+                tick.effects.excuses(call.number, excuse(tick, call));
+            }
+        }
         if !is_settled {
             self.unsettled_at = now;
         }
@@ -91,11 +111,13 @@ impl CentreOracle {
         let mut unmet = Vec::new();
         for (index, member) in script.members.iter().enumerate() {
             self.check_answered_calls(tick, index, member, calls);
-            self.check_new_legs(index, member, calls);
+            self.check_new_legs(script, index, calls);
             unmet.extend(self.expected_count(tick, index, member, calls));
         }
         for call in &calls.all {
             self.check_end(now, script, call);
+        }
+        for call in certain {
             unmet.extend(self.expected_turn(now, script, call));
             unmet.extend(expected_release(call));
             unmet.extend(self.expected_order(script, call, calls));
@@ -106,29 +128,11 @@ impl CentreOracle {
         self.checked_at = now;
     }
 
-    /// Returns whether a telephone or the cluster still has an excused call.
-    fn note_excuses(&mut self, tick: &Tick<'_>, calls: &Calls) -> bool {
-        let mut in_cluster = BTreeSet::new();
-        if let Some(node) = tick.most_current_node() {
-            let live = node.cluster().read(cluster::State::live);
-            in_cluster.extend(live.iter().filter_map(live_number));
-        }
-        let mut is_any_left = false;
-        for call in &calls.all {
-            let is_left = call.is_live() || in_cluster.contains(&call.number);
-            if (is_left || !self.judged.contains(&call.number)) && has_excuse(tick, call) {
-                self.excused.insert(call.number);
-                is_any_left = true;
-            }
-        }
-        is_any_left
-    }
-
     fn note_availability(&mut self, now: Instant, script: &CentreScript, calls: &Calls) {
         if calls
             .all
             .iter()
-            .any(|call| call.script.queue && call.is_waiting())
+            .any(|call| call.script.route.has_queue() && call.is_waiting())
         {
             self.queued_at = now;
         }
@@ -140,7 +144,8 @@ impl CentreOracle {
                 .count()
         };
         let used: usize = (0..script.members.len()).map(count).sum();
-        let is_trunk_full = script.channels.is_some_and(|channels| used >= channels);
+        let mut limits = script.channels.into_iter().chain(script.tenant_channels);
+        let is_trunk_full = limits.any(|channels| used >= channels);
         for (index, member) in script.members.iter().enumerate() {
             let longest_rest = member.wrap_up.max(RETRY);
             let mut rests_until = self.unsettled_at + longest_rest;
@@ -189,31 +194,34 @@ impl CentreOracle {
     }
 
     /// I-93 for the INVITEs since the last check.
-    fn check_new_legs(&mut self, index: usize, member: &MemberScript, calls: &Calls) {
+    fn check_new_legs(&mut self, script: &CentreScript, index: usize, calls: &Calls) {
+        let member = &script.members[index];
         let view = &self.members[index];
         for (call, leg) in calls.legs_of(index) {
             let at = leg.phone.began;
-            if at <= self.checked_at || at <= self.unsettled_at + IN_TRANSIT {
+            if at <= self.checked_at
+                || self.excused.contains(&call.number)
+                || at <= self.unsettled_at + IN_TRANSIT
+            {
                 continue;
             }
-            let is_wrapping_up = |(earlier, earlier_leg): (&Call, &Leg)| {
-                let ends = [&earlier.caller, &earlier_leg.phone]
-                    .into_iter()
-                    .filter_map(ended_at);
-                // An order to be ready ends the wrap-up.
-                earlier_leg.has_talked
-                    && !self.excused.contains(&earlier.number)
-                    && ends.min().is_some_and(|end| {
-                        view.ordered_at < end
-                            && end <= at
-                            && at + CLOCK_ERROR < end + member.wrap_up
-                    })
-            };
+            // An order to be ready ends a rest.
+            let is_resting = calls
+                .legs_of(index)
+                .filter(|(earlier, _)| !self.excused.contains(&earlier.number))
+                .filter_map(|(earlier, leg)| rest_after(member, earlier, leg))
+                .any(|rest| {
+                    view.ordered_at < rest.start && rest.start < at && at + CLOCK_ERROR < rest.end
+                });
+            let is_forwarded = call
+                .legs
+                .iter()
+                .any(|leg| script.members[leg.member].forwards_to == Some(index));
             let state = if at > view.ready_at + IN_TRANSIT {
                 "is paused or logged out"
-            } else if calls.legs_of(index).any(is_wrapping_up) {
-                "is in its wrap-up"
-            } else if !member.groups.contains(&call.script.group) {
+            } else if is_resting {
+                "rests after its last call"
+            } else if !is_forwarded && !member.groups.contains(&call.script.group) {
                 "is not in its group"
             } else {
                 continue;
@@ -329,7 +337,7 @@ impl CentreOracle {
         match ending {
             Ending::Left => {}
             Ending::Released if call.legs.iter().any(has_hung_up) => {}
-            Ending::Refused(status, _) if !call.script.queue => {
+            Ending::Refused(status, _) if call.script.route == Route::Direct => {
                 // A free member, and a free channel, are kept for a caller in a queue.
                 let since = call.caller.began - IN_TRANSIT;
                 if call.legs.is_empty()
@@ -364,14 +372,51 @@ fn expected_release(call: &Call) -> Option<Expectation> {
     })
 }
 
-fn has_excuse(tick: &Tick<'_>, call: &Call) -> bool {
+/// The time after a leg in which its agent certainly rests.
+fn rest_after(member: &MemberScript, call: &Call, leg: &Leg) -> Option<Range<Instant>> {
+    let (end, ending) = leg.phone.ended.as_ref()?;
+    if leg.has_talked {
+        let first = ended_at(&call.caller).unwrap_or(*end).min(*end);
+        return Some(first..first + member.wrap_up);
+    }
+    // A refusal that crosses the caller's hang-up is no miss.
+    let has_refused = member.status >= 400 && *ending == Ending::Left && call.caller.is_live();
+    (member.agent && has_refused).then(|| *end..*end + RETRY)
+}
+
+fn calls_in_cluster(tick: &Tick<'_>) -> BTreeSet<u32> {
+    let Some(node) = tick.most_current_node() else {
+        return BTreeSet::new();
+    };
+    let live = node.cluster().read(cluster::State::live);
+    live.iter().filter_map(live_number).collect()
+}
+
+/// Whether a call's telephones and the cluster may disagree. One that has lost nothing in a storm recovers from it.
+fn is_doubtful(tick: &Tick<'_>, script: &CentreScript, call: &Call) -> bool {
+    let mut phones = call.legs.iter().map(|leg| &leg.phone).chain([&call.caller]);
+    // The SYNs of a connection back off for longer than a datagram's retransmissions.
+    let has_lost = script.tcp
+        || tick.effects.is_affected(call.number)
+        || phones.any(|phone| phone.timed_out.is_some());
+    let is_recent = tick
+        .effects
+        .storm(tick.now - RETRANSMISSION, tick.now)
+        .is_some();
+    (has_lost || is_recent) && excuse(tick, call).is_some()
+}
+
+fn excuse(tick: &Tick<'_>, call: &Call) -> Option<Exception> {
     let began = call.caller.began;
+    if let Some(exception) = tick.effects.exception(call.number, began, tick.now) {
+        return Some(exception);
+    }
+    // Only a node's own address refuses connections.
+    node_at(call.script.server)?;
     let members = call.legs.iter().map(|leg| member_address(leg.member));
     let mut devices = members.chain([carrier_address()]);
-    tick.effects
-        .exception(call.number, began, tick.now)
-        .is_some()
-        || devices.any(|device| tick.effects.was_refused(device.ip(), began, tick.now))
+    let was_refused = devices.any(|device| tick.effects.was_refused(device.ip(), began, tick.now));
+    was_refused.then_some(Exception::FixedHomeLost)
 }
 
 fn ended_at(phone: &Phone) -> Option<Instant> {

@@ -3,45 +3,45 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::script::CentreScript;
+use super::script::{CentreScript, Route};
 use crate::conversations::numbers::{Number, Party};
 use crate::conversations::resources::RING;
 use crate::deployment::{Network, host_of};
 
 pub(super) fn file(script: &CentreScript) -> String {
-    let transport = if script.tcp { "tcp" } else { "udp" };
     let carrier = carrier_address();
     let networks: Vec<String> = (0..script.members.len())
         .map(|index| member_address(index).ip().to_string())
         .collect();
+    let mut text = format!("[[tenant]]\nname = '{NAME}'\n");
+    if let Some(channels) = script.tenant_channels {
+        text += &format!("concurrent = {channels}\n");
+    }
     // Nobody dials the gateway's prefix. The short session interval finds a party whose BYE was lost.
-    let mut text = format!(
-        "[[tenant]]\nname = '{NAME}'\n\
-         [[gateway]]\nname = '{NAME}-carrier'\ntenant = '{NAME}'\nprefixes = ['+3199']\nnetworks = ['{}']\n\
-         targets = ['sip:{carrier};transport={transport}']\nprobe.interval = '0s'\ntimers.session_expires = 90\n\
-         [[trunk]]\nname = '{NAME}'\ntenant = '{NAME}'\naccess.networks = {networks:?}\ntimers.session_expires = 90\n",
-        carrier.ip()
+    text += &format!(
+        "[[gateway]]\nname = '{NAME}-carrier'\ntenant = '{NAME}'\nprefixes = ['+3199']\nnetworks = ['{}']\n\
+         targets = ['{}']\nprobe.interval = '0s'\ntimers.session_expires = 90\n\
+         [[trunk]]\nname = '{NAME}'\ntenant = '{NAME}'\naccess.networks = {networks:?}\ntimers.session_expires = 90\n\
+         redirect = {{ follow = true, trusted = {networks:?} }}\n",
+        carrier.ip(),
+        uri(script, carrier)
     );
     if let Some(channels) = script.channels {
         text += &format!("limits.concurrent = {channels}\n");
     }
     for (index, strategy) in script.groups.iter().enumerate() {
         let name = group_name(index);
-        text += &format!(
-            "[[group]]\nname = '{name}'\ntenant = '{NAME}'\nstrategy = '{strategy}'\n\
-             [[flow]]\nname = '{name}'\ntenant = '{NAME}'\n\
-             steps = [{{ queue = {{ targets = ['group:{name}'], ring = '{}s', retry = '{}s' }} }}]\n",
-            RING.as_secs(),
-            RETRY.as_secs()
-        );
+        text +=
+            &format!("[[group]]\nname = '{name}'\ntenant = '{NAME}'\nstrategy = '{strategy}'\n");
+        text += &flows(script, index);
     }
     for (index, member) in script.members.iter().enumerate() {
         let groups: Vec<String> = member.groups.iter().copied().map(group_name).collect();
         text += &format!(
-            "[[member]]\nname = '{}'\ntrunk = '{NAME}'\ntarget = 'sip:{};transport={transport}'\n\
+            "[[member]]\nname = '{}'\ntrunk = '{NAME}'\ntarget = '{}'\n\
              groups = {groups:?}\nweight = {}\npriority = {}\n",
             member_name(index),
-            member_address(index),
+            uri(script, member_address(index)),
             member.weight,
             member.priority
         );
@@ -57,14 +57,56 @@ pub(super) fn file(script: &CentreScript) -> String {
         }
     }
     for (index, call) in script.calls.iter().enumerate() {
+        let group = group_name(call.group);
+        let target = match call.route {
+            Route::Queue => format!("flow:{group}-queue"),
+            Route::Members => format!("flow:{group}-list"),
+            Route::Connect => format!("flow:{group}-connect"),
+            Route::Direct => format!("group:{group}"),
+        };
         text += &format!(
-            "[[number]]\ne164 = '{}'\ntrunk = '{NAME}'\ndelivery = ['{}:{}']\n",
-            number(index, Party::Staff),
-            if call.queue { "flow" } else { "group" },
-            group_name(call.group)
+            "[[number]]\ne164 = '{}'\ntrunk = '{NAME}'\ndelivery = ['{target}']\n",
+            number(index, Party::Staff)
         );
     }
     text
+}
+
+/// The flow of each route to a group.
+fn flows(script: &CentreScript, group: usize) -> String {
+    let name = group_name(group);
+    let mut listed = Vec::new();
+    let mut calls_only_agents = true;
+    for (index, member) in script.members.iter().enumerate() {
+        if member.groups.contains(&group) {
+            listed.push(format!("member:{}", member_name(index)));
+            calls_only_agents &= member.agent && member.forwards_to.is_none();
+        }
+    }
+    // A caller whom only agents have missed must not pause, so a long `retry` would show.
+    let retry_s = if calls_only_agents {
+        5
+    } else {
+        RETRY.as_secs()
+    };
+    let hunt = |targets: &[String]| format!("targets = {targets:?}, ring = '{}s'", RING.as_secs());
+    let queue = |hunt: &str| format!("{{ queue = {{ {hunt}, retry = '{retry_s}s' }} }}");
+    let flow = |kind: &str, steps: &str| {
+        format!("[[flow]]\nname = '{name}-{kind}'\ntenant = '{NAME}'\nsteps = [{steps}]\n")
+    };
+    let whole = hunt(&[format!("group:{name}")]);
+    let menu = "{ gather = { timeout = '60s', '1' = 'next' } }";
+    let mut text = flow("queue", &queue(&whole));
+    text += &flow("connect", &format!("{{ connect = {{ {whole} }} }}, {menu}"));
+    if !listed.is_empty() {
+        text += &flow("list", &queue(&hunt(&listed)));
+    }
+    text
+}
+
+pub(super) fn uri(script: &CentreScript, address: SocketAddr) -> String {
+    let transport = if script.tcp { "tcp" } else { "udp" };
+    format!("sip:{address};transport={transport}")
 }
 
 /// A number of the call with this index. It has the form of a conversation's, so the checks of plain calls leave it out.

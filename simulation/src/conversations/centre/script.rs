@@ -21,6 +21,8 @@ pub struct CentreScript {
     pub(crate) tcp: bool,
     /// The trunk's `limits.concurrent`.
     pub(super) channels: Option<usize>,
+    /// The tenant's `concurrent`.
+    pub(super) tenant_channels: Option<usize>,
     #[serde(with = "crate::stored::lines")]
     pub(super) groups: Vec<Strategy>,
     pub(super) members: Vec<MemberScript>,
@@ -45,6 +47,8 @@ pub(super) struct MemberScript {
     #[serde(with = "crate::stored::text")]
     pub rings: Duration,
     pub status: u16,
+    /// The member that it names in a 302, instead of ringing.
+    pub forwards_to: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,14 +58,27 @@ pub(super) struct CallScript {
     pub at: Instant,
     pub server: IpAddr,
     pub group: usize,
-    /// Whether its number is delivered to the group's queue, or to the group itself.
-    pub queue: bool,
+    pub route: Route,
     /// The caller hangs up if no member has answered in this time.
     #[serde(with = "crate::stored::text")]
     pub patience: Duration,
     #[serde(with = "crate::stored::text")]
     pub talks: Duration,
     pub member_hangs_up: bool,
+}
+
+/// How a call's number leads to the members of its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Route {
+    /// A queue for the group.
+    Queue,
+    /// A queue that lists each member.
+    Members,
+    /// No flow.
+    Direct,
+    /// A flow that hunts the group once, and then keeps the caller in a menu.
+    Connect,
 }
 
 /// A change of a member's presence.
@@ -115,9 +132,10 @@ impl CentreScript {
                 return Err(CentreError::Status(index));
             }
         }
-        for order in &self.orders {
-            if order.member >= self.members.len() {
-                return Err(CentreError::UnknownMember(order.member));
+        let forwards = self.members.iter().filter_map(|member| member.forwards_to);
+        for member in forwards.chain(self.orders.iter().map(|order| order.member)) {
+            if member >= self.members.len() {
+                return Err(CentreError::UnknownMember(member));
             }
         }
         let homes = (0..plan.homes).map(plan::home);
@@ -165,6 +183,12 @@ impl fmt::Display for CentreScript {
     }
 }
 
+impl Route {
+    pub const fn has_queue(self) -> bool {
+        matches!(self, Route::Queue | Route::Members)
+    }
+}
+
 impl MemberScript {
     pub fn limit(&self) -> usize {
         if self.agent {
@@ -186,6 +210,7 @@ impl Default for MemberScript {
             wrap_up: Duration::ZERO,
             rings: Duration::from_millis(300),
             status: 200,
+            forwards_to: None,
         }
     }
 }
@@ -196,7 +221,7 @@ impl Default for CallScript {
             at: FIRST,
             server: plan::home(0),
             group: 0,
-            queue: true,
+            route: Route::Queue,
             patience: Duration::from_secs(20),
             talks: Duration::from_secs(1),
             member_hangs_up: false,

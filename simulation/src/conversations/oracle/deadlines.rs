@@ -89,7 +89,7 @@ impl Deadlines {
 }
 
 /// T2, which is also the longest wait after glare (RFC 3261 §14.1).
-const RETRANSMISSION: Duration = Duration::from_secs(4);
+pub(crate) const RETRANSMISSION: Duration = Duration::from_secs(4);
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use machine::Instant;
 
 pub(super) use copies::{Copies, CopyKind, Recording};
-pub(super) use deadlines::{Deadlines, Expectation};
+pub(super) use deadlines::{Deadlines, Expectation, RETRANSMISSION};
 pub(super) use digits::{Digits, Endpoint, MENU_KEY, SECRET_KEY};
 pub(super) use prices::{CarrierLeg, Rate, judge_prices, millionths};
 
