@@ -406,18 +406,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
     if let Some(check) = outages::OutageCounts::new(plan) {
         all.push(Box::new(check));
     }
-    if plan.limits != crate::limits::Limits::default() {
-        all.push(Box::new(rates::Rates::new(plan, effects.clone())));
-    }
-    if plan.limits.tenant_channels.is_some() {
-        all.push(Box::new(tenant_limit::TenantLimit));
-        all.push(Box::new(NoFalseRefusal::for_tenant(effects.clone())));
-    }
-    if plan.limits.paid_legs.is_some()
-        || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())
-    {
-        all.push(Box::new(paid_legs::PaidLegs));
-    }
+    all.extend(limit_invariants(plan, world));
     if plan.variety.decks {
         all.push(Box::new(decks::DeckIsWhole));
     }
@@ -451,6 +440,25 @@ fn channel_invariants() -> Vec<Box<dyn Invariant>> {
         Box::new(Slots::default()),
         Box::new(queues::InOrder::default()),
     ]
+}
+
+/// The invariants about the limits that only some plans have.
+fn limit_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
+    let effects = &world.effects;
+    let mut all: Vec<Box<dyn Invariant>> = Vec::new();
+    if plan.limits != crate::limits::Limits::default() {
+        all.push(Box::new(rates::Rates::new(plan, effects.clone())));
+    }
+    if plan.limits.tenant_channels.is_some() {
+        all.push(Box::new(tenant_limit::TenantLimit));
+        all.push(Box::new(NoFalseRefusal::for_tenant(effects.clone())));
+    }
+    if plan.limits.paid_legs.is_some()
+        || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())
+    {
+        all.push(Box::new(paid_legs::PaidLegs));
+    }
+    all
 }
 
 /// The observer of lost messages, and I-9 for the legs of calls with parties of their own.
