@@ -165,7 +165,7 @@ async function changeMenuAndClose(customer) {
 async function meetWarnings(staff, customer) {
   await customer.menu("Flows");
   await customer.click("Delete");
-  await customer.sees("flow reception: steps[1].play: there is no prompt");
+  await customer.sees("flow reception, step 2: there is no prompt");
   await examine(customer, "deleting a prompt");
   await customer.click("Cancel");
 

@@ -2,7 +2,7 @@
 
 import { ApiError, find, isProvider } from "../lib/api.js";
 import { el, fill, link, notice, prose, toast } from "../lib/dom.js";
-import { label } from "../lib/format.js";
+import { label, withStepNumbers } from "../lib/format.js";
 import { describeTarget } from "../lib/targets.js";
 import { ask } from "../parts/dialog.js";
 import { flowDrawing } from "../parts/flow-drawing.js";
@@ -124,6 +124,7 @@ function inWords(key, written, resource) {
   if (written === "[]") return key === "delivery" ? "Those of its trunk" : "None";
   if (key in TARGET_LISTS) return (value ?? written.match(/[^"[\], ][^"]*(?=")/g) ?? [written]).map(describeTarget).join(", ");
   if (key === "account" && value) return value.map((/** @type {Resource} */ it) => it.username + (it.auth_username ? ` (${it.auth_username})` : "")).join(", ");
+  if (key.startsWith("rates.")) return written.replace(/^\{ | \}$|"/g, "").replace(/(\w+) = /g, (_, name) => `${label(name)}: `);
   if (written === "true" || written === "false") return written === "true" ? "Yes" : "No";
   return /^\[?"[^\\]*$/.test(written) ? written.replace(/^\[|\]$|"/g, "") : written;
 }
@@ -143,11 +144,11 @@ function confirmed({ results, warnings }, old, value, paths, labels) {
   const picture = (caption, flow) => el("figure", { class: "picture stack" }, el("figcaption", {}, el("b", {}, caption)), flowDrawing(flow.steps ?? [], flow.fallout));
   const pictures = others.length < differences.length && el("div", { class: "pictures" }, old && picture("Now", old), picture("New", value));
   const list = (others.length > 0 || !pictures) && table("Changes", others, [
-    ["Setting", ({ key }) => [labels[key] ?? key.split(".").map(label).join(": "), isProvider() && el("div", { class: "quiet" }, el("code", {}, key))], "text"],
+    ["Setting", ({ key }) => [labels[key] ?? key.replace(/T00:00:00\.000Z|\.000(?=Z)/, "").split(".").map(label).join(": "), isProvider() && el("div", { class: "quiet key" }, el("code", {}, key))], "text"],
     !!old && ["Now", (it) => it.old && el("del", {}, inWords(it.key, it.old, old)), "text"],
     ["New", (it) => it.new && el("ins", {}, inWords(it.key, it.new, value)), "text"],
   ]);
   // A warning may be about another resource, so it keeps its place unless that is a line of the request.
-  const notes = warnings.map((it) => notice("note", prose(it.startsWith("body.json") ? located(it, paths).text : it)));
+  const notes = warnings.map((it) => notice("note", prose(it.startsWith("body.json") ? located(it, paths).text : withStepNumbers(it))));
   return ask({ title: created ? "Create this?" : "Apply these changes?", text: [notes, list, pictures], verb: "Apply", submit: async () => true });
 }

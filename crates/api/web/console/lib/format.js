@@ -61,6 +61,13 @@ export const isoMinute = (at) => new Date(at.getTime() - at.getTimezoneOffset() 
 export const isoDate = (at) => isoMinute(at).slice(0, 10);
 
 /**
+ * A warning of the API, with the steps of a flow counted as its form counts them.
+ * @param {string} warning
+ */
+export const withStepNumbers = (warning) =>
+  warning.replace(/: steps\[(\d+)\](?:\.gather\.(\S+)|\S*):/, (_, at, key) => `, step ${Number(at) + 1}${key ? `, key ${key}` : ""}:`);
+
+/**
  * A setting's key as a label.
  * @param {string} key
  */

@@ -2,6 +2,7 @@
 
 import { ApiError } from "../lib/api.js";
 import { button, el, fill, newId, notice, prose, redraw, toast } from "../lib/dom.js";
+import { withStepNumbers } from "../lib/format.js";
 import { input } from "./input.js";
 import { failure } from "./section.js";
 
@@ -69,12 +70,16 @@ export function expectedWarnings(dryRun) {
   const node = el("div", { class: "stack", "aria-live": "polite" }, el("p", { class: "quiet" }, "Checking which calls need it…"));
   const disable = (/** @type {boolean} */ isDisabled) => node.closest("form")?.querySelector("button.danger")?.toggleAttribute("disabled", isDisabled);
   queueMicrotask(() => disable(true));
-  const unchecked = (/** @type {ApiError} */ error) => ({ warnings: [error.status === 409 ? error.message : `It is not known which calls need it: ${error.message}`] });
-  dryRun.catch(unchecked).then(({ warnings = [] }) => {
+  /** @type {(lead: string, texts?: string[]) => void} */
+  function show(lead, texts = []) {
     disable(false);
-    if (warnings.length) fill(node, warnings.map((text) => notice("note", prose(text))));
+    if (texts.length) fill(node, el("p", {}, lead), texts.map((text) => notice("note", prose(withStepNumbers(text)))));
     else node.remove();
-  });
+  }
+  dryRun.then(
+    ({ warnings }) => show("Once it is deleted:", warnings),
+    (error) => show(error.status === 409 ? "It is in use:" : "It is not known which calls need it:", [error.message]),
+  );
   return node;
 }
 
@@ -82,7 +87,7 @@ export function expectedWarnings(dryRun) {
  * Reports that a change is made, with the warnings of its response.
  * @type {(done: string, response: any) => void}
  */
-export const reportDone = (done, response) => toast([done, ...(response?.warnings ?? []).map((/** @type {string} */ text) => `Warning: ${text.replace(/^\S+ warning: |`/g, "")}.`)].join(" "));
+export const reportDone = (done, response) => toast([done, ...(response?.warnings ?? []).map((/** @type {string} */ text) => `Warning: ${withStepNumbers(text).replace(/^\S+ warning: |`/g, "")}.`)].join(" "));
 
 /**
  * A button that asks, sends, and then draws the view again.
