@@ -19,6 +19,7 @@ use crate::dialogs::Dialogs;
 use crate::dialogs::any_transaction::Client;
 use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::leg::{Fallback, Leg, Role};
+use crate::dialogs::lost_connection::is_lost;
 use crate::media::Media;
 use crate::wire::next_hop::PeerSource;
 
@@ -167,6 +168,15 @@ impl Dialogs {
     /// Requests along `flow` could not be sent. Where only their peer can open a connection, they wait for one, as long as
     /// their transactions last.
     pub(super) fn await_connection(&mut self, cx: &mut CallContext, flow: Flow) {
+        for side in Side::BOTH {
+            // A peer that had no binding when it lost its connection may have registered since.
+            if let Some(leg) = self.legs.get_mut(side)
+                && leg.binding.is_none()
+                && is_lost(cx, leg.flow, flow)
+            {
+                let _taken_by_follow_bindings = leg.find_binding(cx, cx.party_of(side), true);
+            }
+        }
         self.hold_responses(cx, flow);
         for sent in self.exchanges.all_sent() {
             let is_registered = self

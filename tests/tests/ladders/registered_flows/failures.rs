@@ -148,6 +148,34 @@ fn a_pbx_behind_nat_gets_its_audio_back_by_a_request_to_its_restarted_node() {
     callee.talks_with(caller);
 }
 
+#[test]
+fn a_pbx_that_had_no_binding_at_a_takeover_is_reached_through_its_next_one() {
+    let ladder = Homes::Fixed.cluster();
+    let lost = 3;
+    let address = (node_sip(lost), 5060);
+    let pbx = ladder.tcp("192.0.2.1").account("office", PASSWORD);
+    pbx.behind_nat().to(address).registered();
+    let caller = desk(&ladder).to(address).calls(PBX_NUMBER);
+    let callee = pbx.answers(caller);
+    pbx.register(0).send().receives(200);
+    ladder.wait(seconds(1));
+    ladder.kill(lost);
+    caller
+        .within(5)
+        .receives("INVITE")
+        .responds(200)
+        .receives("ACK");
+    ladder.restart(lost);
+    callee.receives_nothing(3);
+    pbx.registered();
+    callee
+        .within(10)
+        .receives("INVITE")
+        .responds(200)
+        .receives("ACK");
+    callee.talks_with(caller);
+}
+
 /// Its BYE may have gone into a connection that was too young to be recorded, and so was never reset.
 #[test]
 fn a_peer_on_a_stream_is_probed_when_its_audio_stops_long_after_a_takeover() {
