@@ -24,7 +24,17 @@ pub struct KnownFailure {
 }
 
 /// Every known failure.
-pub const ALL: &[KnownFailure] = &[];
+pub const ALL: &[KnownFailure] = &[
+    // A successor resets only recorded connections, so it finds this hang-up only when it misses the peer's audio.
+    KnownFailure {
+        name: "bye-into-unrecorded-connection",
+        plans: &["bye-into-unrecorded-connection"],
+        invariant: "I-44",
+        texts: &["is not released"],
+        circumstances: &["unrecorded-connection"],
+        faults: &[],
+    },
+];
 
 impl KnownFailure {
     /// Whether a violation has its invariant, texts and circumstances.

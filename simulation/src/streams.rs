@@ -45,6 +45,9 @@ pub(crate) struct Connection {
     state: State,
     /// Which of its ends know that it is over.
     broken: [bool; 2],
+    opened_at: Instant,
+    /// When its node's end vanished, if that was before the node had to record it.
+    orphaned_young_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -203,7 +206,8 @@ impl Wire {
                 remote,
                 is_inbound,
             };
-            let connection = lock(&self.connections).add([from, to], node, at_node);
+            let connection =
+                lock(&self.connections).add(self.clock.now(), [from, to], node, at_node);
             let near = MemoryStream {
                 connection: connection.clone(),
                 side: 0,
@@ -339,6 +343,7 @@ impl Wire {
 impl Connections {
     fn add(
         &mut self,
+        now: Instant,
         ends: [SocketAddr; 2],
         node: u64,
         at_node: LostConnection,
@@ -355,6 +360,8 @@ impl Connections {
             pipes,
             state,
             broken,
+            opened_at: now,
+            orphaned_young_at: None,
         };
         let connection = Arc::new(Mutex::new(connection));
         self.all.push(Arc::downgrade(&connection));
@@ -463,6 +470,11 @@ impl MemoryStream {
             && let Some(number) = number
         {
             self.wire.effects.lose_bye(number);
+            if let Some(at) = connection.orphaned_young_at
+                && self.wire.clock.now().since(at) > PROBED_WITHIN
+            {
+                self.wire.effects.lose_bye_unnoticed(number);
+            }
         }
         if connection.state == State::Orphaned {
             self.wire
@@ -521,6 +533,10 @@ impl Drop for MemoryStream {
             && self.process.node() != 0
         {
             connection.state = State::Orphaned;
+            let now = self.wire.clock.now();
+            if now.since(connection.opened_at) < RECORDED_WITHIN {
+                connection.orphaned_young_at = Some(now);
+            }
             return;
         }
         self.launch(&mut connection, None);
@@ -664,6 +680,10 @@ const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRANSMISSION: Duration = Duration::from_millis(400);
 /// Within this time a node that closes the connections of a home has given up its address.
 const RELEASE_WITHIN: Duration = Duration::from_secs(1);
+/// A node records its connections every 250 ms, and needs a commit for that.
+const RECORDED_WITHIN: Duration = Duration::from_millis(350);
+/// A successor's probes find a BYE that is lost in this time after a node's failure.
+const PROBED_WITHIN: Duration = Duration::from_secs(2);
 /// As in production: unacknowledged bytes end a connection after this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 

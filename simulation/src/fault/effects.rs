@@ -34,6 +34,8 @@ struct State {
     recovered: Option<Instant>,
     /// Calls of which a peer's BYE was lost with its connection.
     lost_byes: BTreeSet<u32>,
+    /// Those of them whose connection no successor knew.
+    unnoticed_byes: BTreeSet<u32>,
     /// The times at which a peer could not open a connection, with its address.
     refusals: Vec<(Instant, IpAddr)>,
     /// Calls that are placed to a node's own address, or have had a message from or to one.
@@ -253,6 +255,16 @@ impl Effects {
     /// Records that a peer's BYE was lost with its connection.
     pub fn lose_bye(&self, number: u32) {
         self.lock().lost_byes.insert(number);
+    }
+
+    /// Records that a peer's BYE went into a connection that its failed node had not recorded yet.
+    pub fn lose_bye_unnoticed(&self, number: u32) {
+        self.lock().unnoticed_byes.insert(number);
+    }
+
+    /// Whether a BYE of a call went into such a connection.
+    pub fn has_unnoticed_bye(&self, number: u32) -> bool {
+        self.lock().unnoticed_byes.contains(&number)
     }
 
     /// Whether a peer's BYE was lost with its connection, and nothing keeps the cluster from finding that out.

@@ -408,6 +408,10 @@ impl Conversation {
         let tags = [
             (self.verdict.features.has(Feature::Play), "played"),
             (self.is_joined(), "joined"),
+            (
+                cx.effects.has_unnoticed_bye(self.call_number()),
+                "unrecorded-connection",
+            ),
             (self.hold != Hold::Off, "api-hold"),
             (
                 self.transferred_at
