@@ -92,7 +92,8 @@ impl Invariant for InOrder {
             let has_skipped = self.applied_indexes.has_skipped(id, cluster.applied());
             let before = self.last.entry(id).or_default();
             let found = now.iter().find_map(|(scope, callers)| {
-                let free = if has_skipped {
+                // A caller that lists several members may have got another one. The centre's telephones judge that order.
+                let free = if has_skipped || matches!(scope, Scope::Member(_)) {
                     usize::MAX
                 } else {
                     cluster.read(|state| free_channels(state, scope))

@@ -545,7 +545,10 @@ fn check_record(record: &CallRecord) -> Option<String> {
         ));
     }
     let wanted = record.admit.plan.slots.iter().chain(&before.slots);
-    let mut lost = wanted.filter(|slot| !record.slots.contains(slot));
+    // A Contact that leads to another member takes that one's slot instead.
+    let is_exchanged =
+        |scope: &Scope| matches!(scope, Scope::Member(_)) && record.member().is_some();
+    let mut lost = wanted.filter(|slot| !record.slots.contains(slot) && !is_exchanged(&slot.scope));
     lost.next().map(|slot| {
         format!(
             "it was sent on, and has lost its slot of {}",

@@ -189,10 +189,13 @@ impl Call {
         self.legs.iter().any(|leg| leg.has_talked)
     }
 
+    pub fn is_in_menu(&self) -> bool {
+        !self.script.route.has_queue() && self.caller.is_up() && !self.has_live_leg()
+    }
+
     /// Whether the caller needs a member, and none rings for it.
     pub fn is_waiting(&self) -> bool {
-        let is_in_menu = !self.script.route.has_queue() && self.caller.answered.is_some();
-        self.caller.is_live() && !self.has_live_leg() && !is_in_menu && !self.has_talked()
+        self.caller.is_live() && !self.has_live_leg() && !self.is_in_menu() && !self.has_talked()
     }
 
     fn poll(&mut self, now: Instant, carrier: &mut Agent, members: &mut [Agent]) {

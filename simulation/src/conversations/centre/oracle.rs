@@ -143,7 +143,10 @@ impl CentreOracle {
             legs.filter(|(_, leg)| ended_at(&leg.phone).is_none_or(|at| at >= since))
                 .count()
         };
-        let used: usize = (0..script.members.len()).map(count).sum();
+        let at_members: usize = (0..script.members.len()).map(count).sum();
+        // A flow without a queue takes a channel of its own.
+        let in_menus = calls.all.iter().filter(|call| call.is_in_menu()).count();
+        let used = at_members + in_menus;
         let mut limits = script.channels.into_iter().chain(script.tenant_channels);
         let is_trunk_full = limits.any(|channels| used >= channels);
         for (index, member) in script.members.iter().enumerate() {
@@ -312,9 +315,16 @@ impl CentreOracle {
                 .groups
                 .contains(&call.script.group)
         };
+        // A call keeps its channel for its further attempts, so on a full trunk those may pass a caller that has none.
+        let attempts = if script.limits_channels() {
+            1
+        } else {
+            usize::MAX
+        };
         let mut all = calls.all.iter();
-        let later =
-            all.find(|other| other.caller.began > joined && other.legs.iter().any(is_wanted))?;
+        let later = all.find(|other| {
+            other.caller.began > joined && other.legs.iter().take(attempts).any(is_wanted)
+        })?;
         Some(Expectation {
             clause: ORDER,
             text: format!("call #{} is passed by #{}", call.number, later.number),
@@ -334,10 +344,15 @@ impl CentreOracle {
         let has_hung_up = |leg: &Leg| {
             leg.phone.is_confirmed && matches!(leg.phone.ended, Some((_, Ending::Left)))
         };
+        let may_be_refused = match call.script.route {
+            Route::Direct => true,
+            Route::Connect => script.limits_channels() && call.legs.is_empty(),
+            Route::Queue | Route::Members => false,
+        };
         match ending {
             Ending::Left => {}
             Ending::Released if call.legs.iter().any(has_hung_up) => {}
-            Ending::Refused(status, _) if call.script.route == Route::Direct => {
+            Ending::Refused(status, _) if may_be_refused => {
                 // A free member, and a free channel, are kept for a caller in a queue.
                 let since = call.caller.began - IN_TRANSIT;
                 if call.legs.is_empty()

@@ -150,6 +150,10 @@ impl CentreScript {
         }
     }
 
+    pub(super) const fn limits_channels(&self) -> bool {
+        self.channels.is_some() || self.tenant_channels.is_some()
+    }
+
     /// Keeps the calls and orders for which `keep_next` is true. Returns whether a call is left.
     pub(crate) fn retain(&mut self, mut keep_next: impl FnMut() -> bool) -> bool {
         self.calls.retain(|_| keep_next());
