@@ -92,7 +92,11 @@ impl Restriction {
                 (&[402], "tenant.cap_per_day:"),
                 (&[480], "can't be forwarded"),
             ],
-            Restriction::Channel => &[(&[486, 503], "limits.concurrent:")],
+            Restriction::Channel => &[
+                (&[486, 503], "limits.concurrent:"),
+                // A member counts as busy while its trunk is full.
+                (&[486], "member.concurrent:"),
+            ],
             Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
             Restriction::Pause => &[(&[403, 409], "pause or resume")],
             Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
