@@ -122,6 +122,17 @@ async fn a_list_without_a_reachable_target_is_a_dead_end() {
 }
 
 #[tokio::test]
+async fn a_tenant_without_channels_is_a_dead_end() {
+    let api = start().await;
+    let file = "tenant = [{ name = 'house', concurrent = 0 }]";
+    let warning = "calls of tenant `house` are refused by its `concurrent = 0`";
+    let body = dry_run(&api, file).await.body;
+    assert!(body.contains(warning), "{body}");
+    let body = dry_run(&api, &file.replace('0', "1")).await.body;
+    assert!(!body.contains(warning), "{body}");
+}
+
+#[tokio::test]
 async fn a_closed_step_is_a_dead_end_only_if_the_flow_then_ends() {
     let api = start().await;
     api.applied(&number("'flow:menu'")).await;

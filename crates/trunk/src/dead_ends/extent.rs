@@ -17,6 +17,8 @@ pub struct Extent {
     /// Each is examined with all its numbers.
     pub(super) trunks: BTreeSet<Name>,
     pub(super) numbers: BTreeSet<Name>,
+    /// Trunks whose members are examined, also if their numbers are not.
+    pub(super) member_trunks: BTreeSet<Name>,
     /// Prefixes of calls to carriers, each with the tenant that dials it.
     pub(super) prefixes: BTreeSet<(Option<Name>, String)>,
     pub(super) has_emergency_calls: bool,
@@ -182,6 +184,7 @@ impl Extent {
                     self.add_route(route);
                 }
                 Kind::Member if let Some(member) = resources.members.get(&name) => {
+                    self.member_trunks.insert(member.trunk.clone());
                     let groups = member.groups.iter();
                     pending.extend(groups.map(|group| (Kind::Group, group.clone())));
                 }

@@ -91,6 +91,10 @@ pub enum Calls {
         /// The number. None: all that have no targets of their own.
         number: Option<Name>,
     },
+    /// Calls of the trunks of this tenant.
+    OfTenant(Name),
+    /// Calls to this member.
+    ToMember(Name),
     /// Calls at a step of a flow.
     InFlow {
         /// The flow.
@@ -109,6 +113,10 @@ pub enum Missing {
     Target,
     /// A member that is neither paused nor logged out.
     ReadyMember,
+    /// A `concurrent` above 0.
+    Channel,
+    /// A target that differs from that of this other agent.
+    OwnTarget(Name),
     /// The prompt of this name.
     Prompt(String),
     /// A step without this mistake, which an earlier release has stored.

@@ -26,6 +26,8 @@ pub(super) struct Planner<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
     NoTarget,
+    /// Members with `concurrent = 0`.
+    NoChannel,
     /// Members that are paused or logged out.
     AbsentMembers,
     Reachable,
@@ -190,6 +192,7 @@ impl<'a> Planner<'a> {
             return self.of_group(&group.name);
         }
         match target.member().and_then(|name| resources.members.get(name)) {
+            Some(member) if member.limit() == Some(0) => Reach::NoChannel,
             Some(member) if !self.snapshot.availability.is_ready(member) => Reach::AbsentMembers,
             _ => Reach::Reachable,
         }

@@ -9,7 +9,7 @@ use super::calendar::{self, Moments};
 use super::reach::{Planner, Reach};
 use super::{Calls, DeadEnd, DeadEnds, Extent, Missing, Snapshot, flow_lists};
 use crate::routing::carriers::{self, Prefixes, Routed};
-use crate::{DialPlan, Flow, Name, Rated, TargetSpec, Trunk};
+use crate::{DialPlan, Flow, Kind, Member, Name, Rated, TargetSpec, Trunk};
 
 /// One search for dead ends.
 pub(super) struct Search<'a> {
@@ -55,6 +55,7 @@ impl Search<'_> {
             .filter_map(|name| resources.trunks.get(name));
         let trunks: Vec<_> = named.filter(|trunk| is_examined(snapshot, trunk)).collect();
         for trunk in &trunks {
+            search.tenant_calls(trunk);
             search.incoming_calls(trunk, None, trunk.delivery.targets.iter());
         }
         let of_trunks = trunks
@@ -70,10 +71,61 @@ impl Search<'_> {
                 search.incoming_calls(trunk, Some(name), number.targets(trunk));
             }
         }
+        for name in extent.trunks.union(&extent.member_trunks) {
+            if let Some(trunk) = resources.trunks.get(name)
+                && is_examined(snapshot, trunk)
+            {
+                search.members(trunk);
+            }
+        }
         DeadEnds {
             found: search.found,
             is_partial: extent.is_partial || budget.is_spent(),
         }
+    }
+
+    fn tenant_calls(&mut self, trunk: &Trunk) {
+        if let Some(name) = &trunk.tenant
+            && let Some(tenant) = self.snapshot.resources.tenants.get(name)
+            && tenant.concurrent == Some(0)
+        {
+            let calls = Calls::OfTenant(name.clone());
+            self.found
+                .insert(always(self.snapshot, calls, Missing::Channel));
+        }
+    }
+
+    /// Examines each member of a trunk, because a group hides a faulty one while another works.
+    fn members(&mut self, trunk: &Trunk) {
+        let snapshot = self.snapshot;
+        let mut agents: BTreeMap<&TargetSpec, &Name> = BTreeMap::new();
+        for member in snapshot.resources.members_of(Kind::Trunk, &trunk.name) {
+            if member.agent {
+                let first = *agents.entry(&member.target).or_insert(&member.name);
+                if *first != member.name {
+                    let calls = Calls::ToMember(member.name.clone());
+                    let missing = Missing::OwnTarget(first.clone());
+                    self.found.insert(always(snapshot, calls, missing));
+                }
+            }
+            if matches!(member.target, TargetSpec::Number(_)) && !self.budget.is_spent() {
+                self.member_calls(trunk, member);
+            }
+        }
+    }
+
+    fn member_calls(&mut self, trunk: &Trunk, member: &Member) {
+        let planner = self.planner;
+        let dependencies = planner.dependencies(trunk, &member.target);
+        let entry = TargetSpec::Member(member.name.clone());
+        let calls = Calls::ToMember(member.name.clone());
+        self.record_gaps(&calls, dependencies.schedules.clone(), |at| {
+            match planner.reach(trunk, &entry, &dependencies, at) {
+                Reach::NoTarget => Reach::NoTarget,
+                // A single member is taken out of service on purpose.
+                Reach::NoChannel | Reach::AbsentMembers | Reach::Reachable => Reach::Reachable,
+            }
+        });
     }
 
     fn emergency_calls(&mut self, trunk: &Trunk) {
@@ -210,6 +262,7 @@ impl Search<'_> {
         for (states, at) in moments.iter().take_while(|_| !budget.is_spent()) {
             let missing = match reach_at(*at) {
                 Reach::NoTarget => Missing::Target,
+                Reach::NoChannel => Missing::Channel,
                 Reach::AbsentMembers => Missing::ReadyMember,
                 Reach::Reachable => continue,
             };

@@ -1,8 +1,8 @@
-//! The times and the extent of a search. The tests of the API have the kinds of dead ends.
+//! The times and the extent of a search, and members. The tests of the API have the other kinds of dead ends.
 
 use super::*;
-use crate::fixture::{name, number, spec, trunk};
-use crate::{Holiday, Hours, Resource, Schedule, Zone};
+use crate::fixture::{gateway, name, number, spec, trunk};
+use crate::{Group, Holiday, Hours, Resource, Schedule, Zone};
 
 /// Monday, 4 January 2027, at 00:00 UTC.
 const MONDAY: WallTime = WallTime(1_799_020_800_000);
@@ -103,6 +103,66 @@ fn a_change_examines_only_the_numbers_that_depend_on_it() {
         Vec::from_iter(extent.numbers),
         ["+31201110001", "+31202221500"].map(name)
     );
+}
+
+#[test]
+fn members_need_a_channel_and_a_target_of_their_own_that_can_be_called() {
+    let pbx = |target: &str, concurrent: u32| Member {
+        trunk: name("pbx"),
+        target: spec(target),
+        groups: vec![name("all")],
+        concurrent: Some(concurrent),
+        ..Member::default()
+    };
+    let agent = |target: &str| Member {
+        agent: true,
+        ..pbx(target, 1)
+    };
+    let (east, west) = ("sip:192.0.2.1", "sip:192.0.2.2");
+    for (first, second, expected) in [
+        (pbx(east, 0), pbx(west, 0), Some(Missing::Channel)),
+        (pbx(east, 0), pbx(west, 1), None),
+        (
+            agent(east),
+            agent("number:+31201110001"),
+            Some(Missing::Target),
+        ),
+        (
+            agent(east),
+            agent("number:+4930123456"),
+            Some(Missing::Target),
+        ),
+        (agent(east), agent("number:+31612345678"), None),
+        (
+            agent(east),
+            agent(east),
+            Some(Missing::OwnTarget(name("a"))),
+        ),
+        (agent(east), pbx(east, 1), None),
+    ] {
+        let group = Group {
+            name: name("all"),
+            ..Group::default()
+        };
+        let first = Member {
+            name: name("a"),
+            ..first
+        };
+        let second = Member {
+            name: name("b"),
+            ..second
+        };
+        let resources = with_trunk(vec![
+            Resource::Gateway(Box::new(gateway("carrier", "sip:192.0.2.9", &["+31"]))),
+            Resource::Group(group),
+            Resource::Member(Box::new(first)),
+            Resource::Member(Box::new(second)),
+            delivered("+31201110001", &["group:all"]),
+        ]);
+        let found = search(&resources).found.into_iter();
+        let missing: Vec<Missing> = found.map(|dead_end| dead_end.missing).collect();
+        assert_eq!(missing, Vec::from_iter(expected));
+    }
 }
 
 #[test]

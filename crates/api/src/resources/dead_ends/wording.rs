@@ -101,6 +101,8 @@ fn describe(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String
             };
             (sentence, subjects)
         }
+        Calls::OfTenant(tenant) => (without_channels(), vec![format!("`{tenant}`")]),
+        Calls::ToMember(member) => (to_member(dead_end, &when), vec![format!("`{member}`")]),
         Calls::InFlow { flow, field, trunk } => {
             let owner = snapshot
                 .resources
@@ -124,6 +126,29 @@ fn describe(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String
     }
 }
 
+fn without_channels() -> Sentence {
+    Sentence {
+        start: "calls of tenant ".to_owned(),
+        end: " are refused by its `concurrent = 0`".to_owned(),
+        advice: RAISE_LIMIT,
+    }
+}
+
+fn to_member(dead_end: &DeadEnd, when: &str) -> Sentence {
+    match &dead_end.missing {
+        Missing::OwnTarget(other) => Sentence {
+            start: "calls to agent ".to_owned(),
+            end: format!(" go to the same target as those to `{other}`"),
+            advice: "give each its own `target`, or log in only one at a time",
+        },
+        _ => Sentence {
+            start: "calls to member ".to_owned(),
+            end: format!(" reach nobody{when}"),
+            advice: "give it a number outside the cluster that has a route and that its trunk may call",
+        },
+    }
+}
+
 fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) -> Sentence {
     match &dead_end.missing {
         Missing::Prompt(name) => {
@@ -142,7 +167,7 @@ fn in_flow(dead_end: &DeadEnd, place: &str, trunk: Option<&Name>, when: &str) ->
             end: String::new(),
             advice: "correct that step",
         },
-        Missing::Target | Missing::ReadyMember => {
+        Missing::Target | Missing::ReadyMember | Missing::Channel | Missing::OwnTarget(_) => {
             let (outcome, advice) = outcome(dead_end);
             Sentence {
                 start: format!("{place}: callers of trunk "),
@@ -173,6 +198,7 @@ fn outcome(dead_end: &DeadEnd) -> (&'static str, &'static str) {
             "find every member paused or logged out",
             "make one ready, or add another target",
         ),
+        Missing::Channel => ("find only members with `concurrent = 0`", RAISE_LIMIT),
         _ if dead_end.states.is_empty() => (
             "reach nobody",
             "add a target, or the account, member or route that one needs",
@@ -220,4 +246,5 @@ fn listed(subjects: &BTreeSet<String>) -> String {
 }
 
 const CHECK: &str = "dead-end";
+const RAISE_LIMIT: &str = "raise `concurrent`, or remove it for no limit";
 const SUBJECTS_MAX: usize = 3;
