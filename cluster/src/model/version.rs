@@ -164,6 +164,8 @@ gates! {
         carries_tenant_ids,
         /// Whether the state of a flow can have a note.
         records_flow_notes,
+        /// Whether a flow's target that rings at the end of its call has 487 in the CDR.
+        cancels_open_attempts,
         /// Whether `Change::Foreign` can be proposed.
         records_foreign_streams,
         /// Whether CDRs name the sources of dropped media, which an older node would show to tenants.

@@ -330,6 +330,12 @@ impl State {
         record: Option<&CallRecord>,
         deltas: &mut Vec<Delta>,
     ) {
+        if self.version().cancels_open_attempts()
+            && cdr.ends_while_flow_rings()
+            && let Some(last) = Arc::make_mut(&mut cdr).attempts.last_mut()
+        {
+            last.status = Some(487);
+        }
         if record.is_none() {
             self.former_owners.note_cdr(&cdr, &self.resources);
         }

@@ -226,6 +226,26 @@ impl Cdr {
         }
     }
 
+    /// Whether the last attempt has the 200 of a flow or a bot, because its own target was still ringing.
+    pub fn ends_while_flow_rings(&self) -> bool {
+        let Some((last, earlier)) = self.attempts.split_last() else {
+            return false;
+        };
+        if last.ended_at != Some(self.ended_at) || last.status != Some(200) {
+            return false;
+        }
+        let Some(answered_at) = self.answered_at else {
+            return self.is_forward();
+        };
+        let is_application = |attempt: &CdrAttempt| {
+            matches!(attempt.target.split(':').next(), Some("flow" | "stream"))
+        };
+        answered_at < self.ended_at
+            && !is_application(last)
+            && !last.target.starts_with("call:")
+            && earlier.iter().any(is_application)
+    }
+
     /// The gateway that charges for the call. A forwarded leg is charged in its own record.
     pub fn carrier(&self) -> Option<&Name> {
         let is_forwarded = self

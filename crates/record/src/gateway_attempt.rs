@@ -147,13 +147,14 @@ impl Cdr {
         if attempt.status == Some(503) && self.node_start != self.node_end {
             return true;
         }
-        // An attempt that is open at the end of the call has the call's status.
+        // An attempt that is open at the end of the call has the call's status, or 487 if a flow has answered.
         let is_open = self
             .attempts
             .last()
             .is_some_and(|last| std::ptr::eq(last, attempt))
             && attempt.ended_at == Some(self.ended_at)
-            && attempt.status == Some(self.sip_status);
+            && (attempt.status == Some(self.sip_status)
+                || (attempt.status == Some(487) && self.answered_at.is_some()));
         match self.answered_at {
             // A flow answered before this attempt began.
             Some(answered_at) => is_open && answered_at < self.ended_at,
@@ -269,11 +270,13 @@ mod tests {
         };
         assert_eq!(results(&taken_over), "cancelled answered");
         // The caller hangs up in a flow, while the gateway rings.
-        let in_flow = Cdr {
+        let mut in_flow = Cdr {
             answered_at: Some(WallTime(0)),
             ended_at: WallTime(3_000),
             ..call("a 180 200", HangupBy::Caller)
         };
+        assert_eq!(results(&in_flow), "cancelled");
+        in_flow.attempts[0].status = Some(487);
         assert_eq!(results(&in_flow), "cancelled");
     }
 

@@ -11,6 +11,7 @@ use crate::state::placed_channel::PlacedChannel;
 pub(super) struct HeldMember {
     name: Name,
     has_answered: bool,
+    is_cancelled: bool,
 }
 
 /// The slots of the member that the target with the index `at` chooses, beyond those in the plan; none unless it is
@@ -99,7 +100,14 @@ pub(super) fn held_member(step: &CallStep<'_>) -> Option<HeldMember> {
     Some(HeldMember {
         name: record.member()?.clone(),
         has_answered: has_callee(record),
+        is_cancelled: is_cancelled(record),
     })
+}
+
+/// Whether an order or `max_wait` has ended the last attempt. A callee that refuses with 487 is owed no CANCEL.
+fn is_cancelled(record: &CallRecord) -> bool {
+    let ended = record.attempts.last().and_then(|tried| tried.ended);
+    ended.is_some_and(|end| end.status == 487) && !record.dismissals.is_empty()
 }
 
 /// Notes that a command has taken or released a member's slot, whichever command it was.
@@ -120,6 +128,7 @@ pub(super) fn follow_member(
     if let Some(before) = before {
         let release = match command {
             _ if before.has_answered => Release::Answered,
+            _ if before.is_cancelled => Release::Withdrawn,
             CallCommand::Change(Change::End(end)) if end.by != HangupBy::Callee => {
                 Release::Withdrawn
             }

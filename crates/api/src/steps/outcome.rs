@@ -40,6 +40,10 @@ impl CallOutcome {
         // Targets that were full or not registered have no attempts.
         let lacked_target = source.has_event(CdrEvent::FlowLimited)
             || source.has_event(CdrEvent::FlowWithoutTarget);
+        let has_left_ringing = source.is_ended_by_caller()
+            && source.attempts.last().is_some_and(|last| {
+                last.kind() == Some(StepKind::Ring) && last.ended_at == source.ended_at
+            });
         // The last try to reach somebody decides, also if an announcement has followed it.
         for (later_steps, step) in steps.iter().rev().enumerate() {
             return match (step.kind, step.result) {
@@ -54,7 +58,7 @@ impl CallOutcome {
                     CallOutcome::Answered
                 }
                 (StepKind::Queue, Some(StepResult::Answered)) => CallOutcome::Flow,
-                (StepKind::Ring, Some(StepResult::Cancelled)) if source.is_ended_by_caller() => {
+                (StepKind::Ring, Some(StepResult::Cancelled)) if has_left_ringing => {
                     CallOutcome::Cancelled
                 }
                 (StepKind::Ring | StepKind::Queue, _) => CallOutcome::Unanswered,

@@ -1,4 +1,4 @@
-//! Records as release 0.5 writes them. The outcomes are those of docs/calls/call-steps.md.
+//! Records as releases 0.5 and 0.6 write them. The outcomes are those of docs/calls/call-steps.md.
 
 use serde_json::json;
 
@@ -34,6 +34,7 @@ fn each_way_of_ending_has_its_outcome() {
         (200, "caller", "flow:f 302 0 0, sip:a 200 0 1", "answered"),
         (200, "caller", "flow:f 200 0 9, sip:a 200 9 12", "answered"),
         (200, "caller", "flow:f 200 0 9, sip:a 200 9 50", "cancelled"),
+        (200, "caller", "flow:f 200 0 9, sip:a 487 9 50", "cancelled"),
         (200, "system", "flow:f 200 0 9, sip:a 200 9 50", "unanswered"),
         (200, "system", "flow:f 302 0 0, sip:a 200 0 1", "unanswered"),
         (200, "caller", "flow:f 200 0 9, sip:a 408 9 20, flow:g 200 20 50", "unanswered"),

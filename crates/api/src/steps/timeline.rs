@@ -53,16 +53,19 @@ fn answer_of_target(source: &Source) -> Option<Time> {
     if precedes_answer && !has_application {
         return Some(answered_at);
     }
+    if planted("ringing-counts-as-answered")
+        && last.kind() == Some(StepKind::Ring)
+        && is_cut_short(source, last)
+    {
+        return last.ended_at;
+    }
     if last.kind() != Some(StepKind::Ring)
         || last.status? >= 300
         || source.reason == call::reason::FLOW_IS_OVER
     {
         return None;
     }
-    if planted("ringing-counts-as-answered") {
-        return last.ended_at;
-    }
-    // An attempt that still rings at the end of the call has the call's status and end.
+    // Before version 17, an attempt that still rings at the end of the call has the call's status and end.
     let is_first_answer = precedes_answer && last.ended_at == source.answered_at;
     if last.ended_at == source.ended_at && !is_first_answer {
         return None;
@@ -83,6 +86,10 @@ fn of_attempts(source: &Source, answered_at: Option<Time>) -> Vec<CallStep> {
         }
         let Some(kind) = attempt.kind() else { continue };
         let mut step = of_attempt(attempt, kind, at);
+        if kind == StepKind::Ring && is_cancelled_by_queue(source, attempt) {
+            step.result = Some(StepResult::Cancelled);
+            step.status = None;
+        }
         if attempts.peek().is_none() {
             if answered_at.is_some() {
                 step.duration_ms = Time::between(at, answered_at);
@@ -123,9 +130,20 @@ fn of_attempt(attempt: &Attempt, kind: StepKind, at: Option<Time>) -> CallStep {
     step
 }
 
+/// Whether an order or `max_wait` has taken the caller from the queue that made this attempt.
+fn is_cancelled_by_queue(source: &Source, attempt: &Attempt) -> bool {
+    attempt.status == Some(487)
+        && source
+            .queues
+            .iter()
+            .rfind(|visit| Some(visit.joined_at) <= attempt.started_at)
+            .is_some_and(|visit| visit.outcome == Some(StepResult::Overflowed))
+}
+
 /// Whether the call has ended before its last attempt had a result.
 fn is_cut_short(source: &Source, last: &Attempt) -> bool {
     match last.status {
+        Some(487) if source.sip_status < 300 => last.ended_at == source.ended_at,
         Some(487) => source.sip_status == 487 && source.hangup_by != Some(HangupBy::Callee),
         Some(..300) => {
             last.ended_at == source.ended_at && source.reason != call::reason::FLOW_IS_OVER

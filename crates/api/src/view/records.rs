@@ -417,7 +417,15 @@ impl Ownership {
             match visible.last_mut() {
                 _ if *is_own => visible.push(attempt.clone()),
                 Some(run) if follows_foreign => {
-                    run["status"] = attempt["status"].clone();
+                    // A flow has answered, and its target rang until the end.
+                    let is_answered = attempt["status"] == 487
+                        && attempt["ended_at"] == text(record, "ended_at")
+                        && !text(record, "answered_at").is_empty();
+                    run["status"] = if is_answered {
+                        json!(200)
+                    } else {
+                        attempt["status"].clone()
+                    };
                     run["ended_at"] = attempt["ended_at"].clone();
                     if run["ringing_at"].is_null() {
                         run["ringing_at"] = attempt["ringing_at"].clone();

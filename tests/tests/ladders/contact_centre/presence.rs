@@ -95,6 +95,40 @@ fn callers_who_wait_for_nobody_are_listed_and_raise_an_alert_for_their_tenant() 
 }
 
 #[test]
+fn an_agent_whose_caller_leaves_the_queue_has_missed_nothing() {
+    for cause in ["hang-up", "transfer", "max_wait"] {
+        let ladder = with_agents();
+        ladder.add("flow = [{ name = 'short', tenant = 'centre', steps = [{ queue = { targets = ['group:support'], max_wait = '3s', overflow = 'sip:192.0.2.3' } }] }]");
+        deliver_to(&ladder, &["flow:short"]);
+        let [carrier, desk] = peers(&ladder);
+        let phone = ladder.udp("192.0.2.3");
+        let api = ladder.api();
+        api.post("/v1/presence/anna", &json!({"presence": "ready"}));
+        let caller = carrier.calls(NUMBER).receives(200).sends("ACK");
+        let agent = desk.is_called().responds(180);
+        if cause == "hang-up" {
+            caller.sends("BYE").receives(200);
+        } else if cause == "transfer" {
+            api.order(
+                &api.only_call(),
+                "transfer",
+                &json!({"to": "sip:expert@192.0.2.3"}),
+            );
+        }
+        agent.within(4).receives("CANCEL");
+        if cause != "hang-up" {
+            caller.hangs_up_on(phone.is_called().responds(200).receives("ACK"));
+        }
+        ladder.wait(seconds(1));
+        assert_eq!(api.get("/v1/presence/anna")["activity"], "idle", "{cause}");
+        let page = api.get("/v1/cdrs");
+        let record = &page["items"][0];
+        assert_eq!(record["attempts"][2]["status"], 487, "{record}");
+        assert_eq!(record["steps"][2]["result"], "cancelled", "{record}");
+    }
+}
+
+#[test]
 fn a_tenant_lists_and_pauses_only_its_own_members() {
     let ladder = with_agents();
     let [centre, shop] = ["centre", "shop"].map(|name| ladder.api().for_tenant(name));

@@ -169,4 +169,5 @@ fn a_cluster_at_version_16_has_steps_without_keys() {
         "flow line, queue line abandoned, ring cancelled"
     );
     assert_eq!(record["outcome"], "abandoned");
+    assert_eq!(record["attempts"][1]["status"], 200);
 }

@@ -37,7 +37,13 @@ impl Dialer {
         }
         let attempt = self.attempt.as_mut()?;
         if attempt.ring_until.take_if(|at| *at <= cx.now()).is_some() {
-            return Some(DialerEvent::Failed(408));
+            // A member whose ringing is cut short by `max_wait` has not missed the call.
+            let is_cancelled = attempt.has_response
+                && self.hunt.is_some_and(|hunt| hunt.is_over(cx.now()))
+                && self
+                    .target()
+                    .is_some_and(|target| target.member().is_some());
+            return Some(DialerEvent::Failed(if is_cancelled { 487 } else { 408 }));
         }
         attempt.respond_by.take_if(|at| *at <= cx.now())?;
         if attempt.is_tcp_for_size() && !attempt.has_response {
