@@ -68,8 +68,14 @@ pub(in crate::conversations) fn exchange_audio(
     let mut exchanged = Vec::new();
     if let (Phase::Running, Some(customer)) = (conversation.phase, conversation.customer()) {
         let received_tone = tone_at(conversation, cx, Endpoint::Leg(customer));
-        transfer::follow_transfer(conversation, cx, received_tone);
-        route::follow_route(conversation, cx, customer, received_tone);
+        // The last of a hold's music is not that of a queue.
+        let is_of_hold = received_tone == Some(Tone::Music)
+            && conversation
+                .hold_ended_at
+                .is_some_and(|at| cx.now.since(at) < SILENCE_WITHIN);
+        let route_tone = if is_of_hold { None } else { received_tone };
+        transfer::follow_transfer(conversation, cx, route_tone);
+        route::follow_route(conversation, cx, customer, route_tone);
         if let Some((far, _)) = conversation.steady
             && !conversation.orders.may_be_paused()
         {

@@ -108,6 +108,8 @@ pub(super) struct Conversation {
     steady: Option<(Endpoint, Instant)>,
     orders: Orders,
     hold: Hold,
+    /// When the API last ended a hold.
+    hold_ended_at: Option<Instant>,
     digits: Digits,
     copies: Copies,
     deadlines: Deadlines,
@@ -152,6 +154,7 @@ impl Conversation {
             steady: None,
             orders: Orders::default(),
             hold: Hold::Off,
+            hold_ended_at: None,
             digits: Digits::default(),
             copies: Copies::default(),
             deadlines: Deadlines::default(),

@@ -376,7 +376,10 @@ fn handle_success(
             conversation.hold = Hold::On(cx.now);
             conversation.note(Feature::ApiHold);
         }
-        Order::StopHold => conversation.hold = Hold::Off,
+        Order::StopHold => {
+            conversation.hold = Hold::Off;
+            conversation.hold_ended_at = Some(cx.now);
+        }
         Order::Transfer => transfer::accept_transfer(conversation, cx),
         Order::Play(listener) => {
             conversation.orders.prompt = Some((cx.now, listener));
