@@ -5,7 +5,7 @@ use std::time::Duration;
 use machine::Instant;
 
 use super::legs::Role;
-use super::restrictions::{Failure, Restriction, judge_failure};
+use super::restrictions::{Failure, Restriction, add_earlier_failures, judge_failure};
 use super::route::Stage;
 use super::{BANS, Context, Conversation, Phase, flows, transfer};
 use crate::conversations::oracle::{ENDS, Expectation, SURVIVES};
@@ -161,6 +161,9 @@ impl Conversation {
             restrictions.retain(|restriction| {
                 !matches!(restriction, Restriction::Block | Restriction::Cap)
             });
+        }
+        if let Some(route) = &self.route {
+            add_earlier_failures(&mut restrictions, route);
         }
         if needs_two_channels {
             restrictions.insert(Restriction::Channel);

@@ -6,6 +6,7 @@ use std::fmt;
 use machine::Instant;
 use serde_json::Value;
 
+use super::route::Route;
 use super::{Context, Conversation};
 use crate::conversations::numbers::Number;
 use crate::conversations::script::Feature;
@@ -23,8 +24,8 @@ pub(super) enum Restriction {
     EndedConsultation,
     /// The destination is on a block list.
     Block,
-    /// So is the number that a failover forwards to, and the caller gets the failure of the target before it.
-    BlockedFailover,
+    /// Another rule has left out the last target, and the caller gets this status of the target before it.
+    EarlierFailure(u16),
     /// The trunk and its numbers are deleted.
     Deletion,
     /// A trunk that is applied again has lost the registrations of its devices.
@@ -79,7 +80,7 @@ impl Restriction {
                 (&[409], "may not call this target"),
                 (&[409, 480], "delivery: no target"),
             ],
-            Restriction::BlockedFailover => &[(&[500], "")],
+            Restriction::EarlierFailure(expected) => return status == expected,
             Restriction::Deletion => &[
                 (&[404, 409], "is none of ours"),
                 (&[404], "there is no trunk"),
@@ -172,6 +173,25 @@ impl Context<'_> {
             .filter(|(_, applies)| *applies)
             .map(|(restriction, _)| restriction)
             .collect()
+    }
+}
+
+/// Adds the status with which a route ends if one of `restrictions` leaves out its person.
+pub(super) fn add_earlier_failures(restrictions: &mut BTreeSet<Restriction>, route: &Route) {
+    let has = |feature| route.features.has(feature);
+    if !has(Feature::Forward) || !restrictions.contains(&Restriction::Block) {
+        return;
+    }
+    let is_offered = route.offered.is_some();
+    for (status, is_possible) in [
+        (500, is_offered && has(Feature::Failover)),
+        (480, is_offered && has(Feature::Absent)),
+        (502, !is_offered && has(Feature::LookupFails)),
+        (404, !is_offered && has(Feature::Lookup)),
+    ] {
+        if is_possible {
+            restrictions.insert(Restriction::EarlierFailure(status));
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::hold::Hold;
 use super::legs::Role;
 use super::orders::Order;
-use super::restrictions::{Failure, Restriction, judge_failure};
+use super::restrictions::{Failure, Restriction, add_earlier_failures, judge_failure};
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, audio, hand_over, orders, route};
 use crate::conversations::numbers::Party;
@@ -449,13 +449,7 @@ fn transfer_restrictions(
         || action != Feature::Replaces && !route.features.has(Feature::External);
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
-    if restrictions.contains(&Restriction::Block)
-        && route.offered.is_some()
-        && route.features.has(Feature::Failover)
-        && route.features.has(Feature::Forward)
-    {
-        restrictions.insert(Restriction::BlockedFailover);
-    }
+    add_earlier_failures(&mut restrictions, route);
     if restrictions.contains(&Restriction::SuspensionHangUp)
         && let Some(leg) = transfer.consultation
         && matches!(
