@@ -22,6 +22,8 @@ pub(super) enum Restriction {
     SuspensionHangUp,
     /// It has ended the consultation that a REFER names (RFC 3891 §3).
     EndedConsultation,
+    /// A fault has let a later request of the transferor overtake its REFER (RFC 3261 §12.2.2).
+    OvertakenRefer,
     /// The destination is on a block list.
     Block,
     /// Another rule has left out the last target, and the caller gets this status of the target before it.
@@ -75,6 +77,7 @@ impl Restriction {
             ],
             Restriction::SuspensionHangUp => &[(&[200, 487, 503], "suspended")],
             Restriction::EndedConsultation => &[(&[481], "")],
+            Restriction::OvertakenRefer => &[(&[500], "")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),

@@ -459,6 +459,13 @@ fn transfer_restrictions(
     {
         restrictions.insert(Restriction::EndedConsultation);
     }
+    if let (Some(refer), Some(leg)) = (transfer.refer, transfer.transferor)
+        && !transfer.is_accepted
+        && refer < cx.devices[Device::Pbx].dialogs[conversation.legs[leg].phone.dialog].cseq()
+        && conversation.verdict.disturbed_at >= Some(transfer.began)
+    {
+        restrictions.insert(Restriction::OvertakenRefer);
+    }
     let awaits_response =
         action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;
     if awaits_response && restrictions.contains(&Restriction::Deletion) {
