@@ -39,6 +39,8 @@ pub(crate) struct Receiver {
     pub unknown_format: Option<u8>,
     /// The decoder of the present source and codec.
     decoder: Option<((u32, AudioCodec), Decoder)>,
+    /// Present once that decoder's stream has lost a packet: the packets in a row that it has decoded without a tone.
+    toneless_packets: Option<u32>,
     /// The newest sequence number of each source.
     sequences: BTreeMap<u32, u16>,
     /// The source and the timestamp of each telephone event.
@@ -110,6 +112,9 @@ impl Receiver {
             if newest.is_some_and(|newest| newest.wrapping_sub(packet.sequence) < MISORDER_MAX) {
                 continue;
             }
+            if newest.is_some_and(|newest| packet.sequence.wrapping_sub(*newest) > 1) {
+                self.toneless_packets.get_or_insert(0);
+            }
             self.sequences.insert(packet.ssrc, packet.sequence);
             self.unknown_format = None;
             match audio.received_format(packet.format) {
@@ -132,7 +137,16 @@ impl Receiver {
     fn decode(&mut self, now: Instant, codec: AudioCodec, packet: &Packet) {
         // With the state of another source, an Opus decoder distorts a pure tone for seconds.
         let stream = (packet.ssrc, codec);
-        self.decoder.take_if(|(known, _)| *known != stream);
+        if self
+            .decoder
+            .take_if(|(known, _)| *known != stream)
+            .is_some()
+        {
+            self.toneless_packets = None;
+        }
+        if codec == AudioCodec::Opus {
+            self.drop_diverged_decoder(now);
+        }
         let (_, decoder) = self
             .decoder
             .get_or_insert_with(|| (stream, Decoder::new(codec, Rate::of(codec, None))));
@@ -149,6 +163,21 @@ impl Receiver {
                 .drain(..)
                 .map(|key| (key, DigitMode::Inband)),
         );
+    }
+
+    /// After a loss, an Opus decoder can amplify a tone without pauses to full scale for seconds. libopus does too.
+    fn drop_diverged_decoder(&mut self, now: Instant) {
+        let Some(packets) = &mut self.toneless_packets else {
+            return;
+        };
+        if self.detector.current(now).is_some() {
+            *packets = 0;
+        } else if *packets < TONELESS_PACKETS_MAX {
+            *packets += 1;
+        } else {
+            self.toneless_packets = None;
+            self.decoder = None;
+        }
     }
 }
 
@@ -175,5 +204,7 @@ pub(crate) fn events_type(audio: &Audio) -> Option<u8> {
 const KEY_PACKETS: u32 = 5;
 /// The keys by their event codes (RFC 4733 §3.2).
 const EVENTS: &str = "0123456789*#ABCD";
+/// Half a second.
+const TONELESS_PACKETS_MAX: u32 = 25;
 /// RFC 3550 A.1.
 const MISORDER_MAX: u16 = 100;
