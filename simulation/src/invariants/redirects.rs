@@ -19,7 +19,7 @@ use crate::accounts::is_for_desk;
 use crate::fault::Effects;
 use crate::plan::{self, Plan, is_callee, is_caller};
 use crate::redirects::{self, ContactClass, classify};
-use crate::sip_text::{SipText, Start, head, header, headers};
+use crate::sip_text::{SipText, Start, head, header, headers, number_in};
 
 /// I-25 on the wire, and in the records.
 #[derive(Debug)]
@@ -467,7 +467,7 @@ impl Redirected {
             if let Some(found) = check_record(record) {
                 return Some(format!(
                     "call #{}: {found}",
-                    number_of(record).unwrap_or_default()
+                    number_in(record.admit.facts.to.as_bytes()).unwrap_or_default()
                 ));
             }
         }
@@ -545,10 +545,11 @@ fn check_record(record: &CallRecord) -> Option<String> {
         ));
     }
     let wanted = record.admit.plan.slots.iter().chain(&before.slots);
-    // A Contact that leads to another member takes that one's slot instead.
-    let is_exchanged =
-        |scope: &Scope| matches!(scope, Scope::Member(_)) && record.member().is_some();
-    let mut lost = wanted.filter(|slot| !record.slots.contains(slot) && !is_exchanged(&slot.scope));
+    // A Contact that leads to another member takes that one's slot instead. A step that calls nobody keeps no member.
+    let has_left_member =
+        record.member().is_some() || record.ivr.as_ref().is_some_and(|ivr| !ivr.connecting);
+    let is_freed = |scope: &Scope| matches!(scope, Scope::Member(_)) && has_left_member;
+    let mut lost = wanted.filter(|slot| !record.slots.contains(slot) && !is_freed(&slot.scope));
     lost.next().map(|slot| {
         format!(
             "it was sent on, and has lost its slot of {}",
