@@ -257,6 +257,29 @@ fn a_bye_waits_for_a_pbx_behind_nat_that_registers_again_after_a_minute() {
 }
 
 #[test]
+fn a_reinvite_that_waits_for_a_pbx_is_not_sent_after_the_end_of_its_call() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret");
+    let carrier = ladder.udp("198.51.100.1");
+    let contact = "Contact: <sip:office@10.0.0.9;transport=tcp>";
+    pbx.register(600).with(contact).send().receives(200);
+    let a = carrier.calls(OURS);
+    let b = pbx
+        .is_called()
+        .response(200)
+        .with(contact)
+        .send()
+        .is_acknowledged_by(a);
+    ladder.take_over();
+    a.request("INVITE").media(HOLD).send();
+    b.receives_nothing(1);
+    a.sends("BYE").receives(200).receives(487);
+    pbx.register(600).with(contact).send().receives(200);
+    b.within(1).receives("BYE").responds(200);
+    b.receives_nothing(5);
+}
+
+#[test]
 fn a_request_in_one_call_makes_a_pbx_behind_nat_reachable_for_all() {
     let ladder = Ladder::new(1, REGISTERING);
     let pbx = ladder.tcp("192.0.2.1").account("office", "a long secret");

@@ -280,6 +280,11 @@ impl SentRequest {
         self.side == side && !self.client.is_final()
     }
 
+    /// Whether it is a re-INVITE of a call that has ended. It is not sent again: after BYE, it gets 481 at best.
+    pub(super) fn is_abandoned(&self, cx: &CallContext) -> bool {
+        cx.has_ended() && matches!(self.client, Client::Invite(_))
+    }
+
     /// Whether it goes to the host of a flow. The port is ignored: a peer without a connection is dialled at another.
     pub(super) fn goes_to(&self, flow: Flow) -> bool {
         self.flow.remote.ip() == flow.remote.ip() && self.flow.transport == flow.transport

@@ -358,11 +358,7 @@ impl Exchanges {
                     Tx::Send(bytes) if planted("reinvite-repeated-after-bye") => {
                         cx.send(sent.flow, bytes)
                     }
-                    // After BYE, a peer answers a retransmitted re-INVITE with 481 at best.
-                    Tx::Send(bytes)
-                        if cx.has_ended()
-                            && exchange.kind == Kind::Invite
-                            && bytes == sent.bytes => {}
+                    Tx::Send(bytes) if sent.is_abandoned(cx) && bytes == sent.bytes => {}
                     Tx::Send(bytes) => cx.send(sent.flow, bytes),
                     Tx::TimedOut(_) | Tx::TransportFailed => {
                         timeouts.unanswered.push(exchange.number)

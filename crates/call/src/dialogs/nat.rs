@@ -299,7 +299,7 @@ impl SentRequest {
         if !self.fails_with(cx, flow) || self.client.is_final() {
             return;
         }
-        if self.waits_since.is_none() {
+        if self.waits_since.is_none() && !self.is_abandoned(cx) {
             try_contact(cx, self);
         }
         self.again_at.get_or_insert(cx.now() + RECONNECT);
@@ -315,7 +315,9 @@ impl SentRequest {
     pub(super) fn reconnect(&mut self, cx: &mut CallContext, flow: Flow) {
         if self.again_at.take_if(|at| *at <= cx.now()).is_some() && !self.client.is_final() {
             self.flow = flow;
-            cx.send(flow, self.bytes.clone());
+            if !self.is_abandoned(cx) {
+                cx.send(flow, self.bytes.clone());
+            }
         }
     }
 }

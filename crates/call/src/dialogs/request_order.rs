@@ -9,7 +9,6 @@ use sip::{Framing, Message};
 
 use super::exchange::SentRequest;
 use crate::base::call_context::CallContext;
-use crate::dialogs::any_transaction::Client;
 
 /// Puts the earlier requests without a response before each request among the call's outputs.
 pub(crate) fn repeat_earlier<'a>(
@@ -42,9 +41,8 @@ pub(crate) fn repeat_earlier<'a>(
 
 /// Whether a request that will be retransmitted has a lower CSeq than `later`, in the same dialog.
 fn must_precede(cx: &CallContext, sent: &SentRequest, later: &SentRequest) -> bool {
-    // A re-INVITE is not retransmitted after the end of its call.
-    let is_abandoned = cx.has_ended() && matches!(sent.client, Client::Invite(_));
-    let is_retransmitted = !is_abandoned && (!sent.flow.is_reliable() || sent.again_at.is_some());
+    let is_retransmitted =
+        !sent.is_abandoned(cx) && (!sent.flow.is_reliable() || sent.again_at.is_some());
     is_retransmitted
         && sent.side == later.side
         && sent.cseq < later.cseq
