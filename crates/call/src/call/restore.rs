@@ -96,7 +96,7 @@ impl Call {
             Phase::Answered { confirm, acked } => {
                 call.dialogs = Dialogs::restore(&mut call.cx, time, record, confirm);
                 call.dialogs.restore_dismissals(&mut call.cx, record);
-                if record.reinvite.is_some() || !acked {
+                if lost_acks::may_be_owed(&call.cx, record, time) {
                     // A 2xx may lack its ACK, also if the call ends before the next copy.
                     call.linger(Duration::ZERO);
                 }

@@ -114,6 +114,19 @@ pub(crate) fn resume(
     }
 }
 
+/// Whether the previous owner of a call may have died between a peer's 2xx and its ACK.
+pub(crate) fn may_be_owed(cx: &CallContext, record: &CallRecord, time: ClusterTime) -> bool {
+    let Phase::Answered { confirm, acked } = &record.phase else {
+        return false;
+    };
+    // These ACKs follow the last commit: that with a late answer, for a flow's target, and for our own re-INVITE.
+    let changed = record.moments.ingress.max(record.moments.egress);
+    let follows_commit = confirm.delayed_offer || changed != record.moments.answered;
+    !acked
+        || record.reinvite.is_some()
+        || (follows_commit && time.since(changed) < cx.times().give_up())
+}
+
 /// Sends the ACK of a previous owner's re-INVITE to a side.
 pub(crate) fn acknowledge(dialogs: &Dialogs, cx: &mut CallContext, side: Side) {
     if let Some(leg) = dialogs.legs.get(side)
