@@ -39,6 +39,7 @@ mod relay;
 pub mod rtp;
 mod run;
 pub mod runner;
+pub mod scale;
 pub mod services;
 pub mod sip_text;
 pub mod stored;

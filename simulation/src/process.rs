@@ -1,7 +1,7 @@
 //! One simulated process of a node, from its start until it is killed. Each simulated socket, task and handle
 //! belongs to a [`Process`] and stops working with it, so that a killed process has no further effects.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
@@ -14,6 +14,7 @@ pub struct Process {
     number: u64,
     dead: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
+    polls: AtomicU64,
     halted: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
 }
@@ -41,6 +42,15 @@ impl Process {
     /// Which of the node's processes, from 1; 0 for the peers.
     pub const fn number(&self) -> u64 {
         self.number
+    }
+
+    /// How often its tasks were polled.
+    pub(crate) fn polls(&self) -> u64 {
+        self.polls.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_poll(&self) {
+        self.polls.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether it has ended.

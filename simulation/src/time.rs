@@ -182,6 +182,7 @@ impl Future for Pausable {
         if self.process.must_wait(cx.waker()) {
             return Poll::Pending;
         }
+        self.process.count_poll();
         as_node(self.process.node(), || self.task.as_mut().poll(cx))
     }
 }

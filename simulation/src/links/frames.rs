@@ -24,6 +24,11 @@ impl Links {
             return false;
         };
         state.forwarded += u64::from(purpose == Purpose::Forward);
+        for node in [from, to] {
+            let traffic = state.traffic.entry(node).or_default();
+            traffic.frames += 1;
+            traffic.bytes += bytes.len() as u64;
+        }
         if let Some(frames) = state.slowed.get_mut(&key(from, to)) {
             *frames += 1;
         }

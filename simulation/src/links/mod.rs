@@ -40,6 +40,13 @@ pub struct MemoryFrames {
     incarnation: u64,
 }
 
+/// The frames that a node has sent or received.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Traffic {
+    pub frames: u64,
+    pub bytes: u64,
+}
+
 struct State {
     rng: Rng,
     /// Draws the delays of the spools' frames, so that recordings don't change the timing of the other frames.
@@ -52,6 +59,7 @@ struct State {
     held_up: u64,
     /// The number of frames with forwarded SIP messages.
     forwarded: u64,
+    traffic: BTreeMap<u64, Traffic>,
     /// The slowed pairs, each with the number of frames that were delayed.
     slowed: BTreeMap<Key, u64>,
     /// Blocked directions (from, to), each with its number of active cuts.
@@ -292,6 +300,7 @@ impl Links {
             pairs: BTreeMap::new(),
             held_up: 0,
             forwarded: 0,
+            traffic: BTreeMap::new(),
             slowed: BTreeMap::new(),
             cuts: BTreeMap::new(),
         };
@@ -437,6 +446,11 @@ impl Links {
     /// The number of SIP messages that nodes have passed to each other so far.
     pub fn forwarded(&self) -> u64 {
         self.lock().forwarded
+    }
+
+    /// The frames of a node so far.
+    pub(crate) fn traffic(&self, node: u64) -> Traffic {
+        self.lock().traffic.get(&node).copied().unwrap_or_default()
     }
 
     /// Whether the link between two nodes is open in both directions.

@@ -42,9 +42,9 @@ pub struct Arguments {
     /// The reductions and overrides of the plan.
     pub cut: Cut,
     /// Calls a second, for measurements.
-    pub rate: u32,
+    pub rate: Option<u32>,
     /// The duration of a measurement.
-    pub seconds: u64,
+    pub seconds: Option<u64>,
     /// The mutant to activate.
     pub plant: Option<String>,
     /// The mutants to search for, or the plans to play.
@@ -82,8 +82,8 @@ impl Arguments {
             stop: false,
             fields: false,
             cut: Cut::default(),
-            rate: 20,
-            seconds: 30,
+            rate: None,
+            seconds: None,
             plant: None,
             names: Vec::new(),
             seeds_max: 1_000,
@@ -148,10 +148,10 @@ impl Arguments {
             "--transport" => self.transport = Some(Transport::from_word(value)?),
             "--share" => self.share = Share::read(value)?,
             "--save" => self.save = Some(value.to_owned()),
-            "--rate" => self.rate = value.parse().ok().filter(|rate| *rate > 0)?,
+            "--rate" => self.rate = Some(value.parse().ok().filter(|rate| *rate > 0)?),
             "--plant" => self.plant = Some(value.to_owned()),
             "--seeds-max" => self.seeds_max = value.parse().ok().filter(|max| *max > 0)?,
-            "--seconds" => self.seconds = value.parse().ok()?,
+            "--seconds" => self.seconds = Some(value.parse().ok()?),
             _ => read_cut(&mut self.cut, option, value)?,
         }
         Some(())

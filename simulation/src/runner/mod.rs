@@ -13,6 +13,7 @@ mod pairs;
 mod plans;
 mod progress;
 mod report;
+mod scale;
 mod show;
 mod shrink;
 mod svg;
@@ -71,6 +72,9 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
                                        exits with 3 if none was missed but the time ran out
        banyan-sim speed [--rate N] [--seconds N]
                                        simulated seconds per second of CPU, without faults
+       banyan-sim scale [plain|queue|mix|members …] [NODES …] [--shard-size 0|3|5] [--rate N] [--seconds N]
+                                       log entries, frames and bytes for a call, by default at 3, 9, 15 and 30 nodes with
+                                       10 calls a second each, and the time from a free agent to its next INVITE
 
 --digest     faster: keeps only the digest of the trace, unless a file needs its lines, and prints no ladder
 --jobs N     the number of worlds that run at once; by default one for each core
@@ -97,7 +101,9 @@ pub fn main(words: &[String]) -> ExitCode {
     if let Err(code) = museum::plant(arguments.plant.as_deref()) {
         return code;
     }
-    if !arguments.names.is_empty() && !matches!(command.as_str(), "museum" | "plans" | "cuts") {
+    if !arguments.names.is_empty()
+        && !matches!(command.as_str(), "museum" | "plans" | "cuts" | "scale")
+    {
         return usage();
     }
     if command == "sweep" && arguments.save.is_some() && !arguments.keep_going {
@@ -145,6 +151,7 @@ pub fn main(words: &[String]) -> ExitCode {
         }
         ("plants", None, None) => museum::list(),
         ("museum", None, None) => museum::run(&arguments),
+        ("scale", None, None) => scale::run(&arguments).unwrap_or_else(|code| code),
         ("speed", None, None) => speed(&arguments),
         _ => usage(),
     }
@@ -238,8 +245,8 @@ fn picture(seed: u64, arguments: &Arguments, run: &Run) -> String {
 
 fn speed(arguments: &Arguments) -> ExitCode {
     interpose(1);
-    let lasting = std::time::Duration::from_secs(arguments.seconds);
-    let plan = Plan::steady(1, arguments.rate, lasting);
+    let lasting = std::time::Duration::from_secs(arguments.seconds.unwrap_or(30));
+    let plan = Plan::steady(1, arguments.rate.unwrap_or(20), lasting);
     let run = Run::of(&plan, false);
     let cpu = children::cpu_seconds();
     let lasted = run.figures.lasted_ms as f64 / 1_000.0;
