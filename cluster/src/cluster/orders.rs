@@ -9,7 +9,7 @@ use trunk::{Kind, Name, Resource, TenantId};
 use crate::cluster::Cluster;
 use crate::cluster::loader::{self, Loader};
 use crate::command::{Command, ForTenants, Outcome, Refused, TenantCommand};
-use crate::model::access::{AccessOrder, Attribution, Deed, Edit, Token};
+use crate::model::access::{AccessOrder, AccountChange, Attribution, Deed, Edit, Token};
 use crate::model::balance::{BalanceOrder, Payment};
 use crate::model::billing::BillingOrder;
 use crate::model::certificate::{CertificateNote, SharedCertificate};
@@ -177,6 +177,31 @@ impl Cluster {
         is_granted: bool,
     ) -> Option<Result<(), Refused>> {
         self.change_access(AccessOrder::SetRight(principal, right, is_granted))
+            .await
+    }
+
+    /// Makes the provider's change of a user or token. `None` if this process was fenced off meanwhile.
+    pub async fn change_account(&self, change: AccountChange) -> Option<Result<(), Refused>> {
+        match change {
+            AccountChange::Grant(token) => self.grant(token).await,
+            AccountChange::Withdraw(name) => self.withdraw(name).await,
+            AccountChange::SetRight(principal, right, is_granted) => {
+                self.set_right(principal, right, is_granted).await
+            }
+            AccountChange::User(order) => self.order_users(order).await,
+        }
+    }
+
+    /// Makes such a change for a tenant's administrator, if it may when the change is applied.
+    pub async fn change_account_by(
+        &self,
+        author: crate::Principal,
+        change: AccountChange,
+    ) -> Option<Result<(), Refused>> {
+        if !self.read(|state| state.version().has_self_service()) {
+            return Some(Err(Refused::Stale));
+        }
+        self.change_access(AccessOrder::ByTenant(author, Box::new(change)))
             .await
     }
 

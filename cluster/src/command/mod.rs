@@ -479,6 +479,15 @@ pub enum Refused {
     /// There are too many.
     #[error("the limit of {0} users is reached: delete some first")]
     TooManyUsers(usize),
+    /// A tenant's `self_service` does not allow a change.
+    #[error(transparent)]
+    SelfService(#[from] trunk::SelfServiceError),
+    /// The author of a change has been removed, or has another role or tenant.
+    #[error("only an administrator of the tenant can do this")]
+    NotAdministrator,
+    /// The author of a change would pass on or gain a right that it lacks.
+    #[error("this needs a right to recordings that you do not have: ask the provider")]
+    LacksRight,
     /// A tenant has its share of the tokens or users.
     #[error(
         "the tenant {tenant} has {held} {what}, which is its share while other tenants need some too: delete some first"

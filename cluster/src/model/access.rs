@@ -56,6 +56,11 @@ pub enum Right {
     DeleteRecordings,
 }
 
+impl Right {
+    /// Every right.
+    pub const ALL: [Right; 2] = [Right::PlayRecordings, Right::DeleteRecordings];
+}
+
 /// A user or a token, by its name and the time of its creation. Another one of the same name does not inherit its rights.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Principal {
@@ -144,6 +149,21 @@ pub enum AccessOrder {
     NoteFor(Vec<(Deed, Attribution)>),
     /// Changes the join tokens. Since version 17.
     Join(Box<super::join_token::JoinOrder>),
+    /// A change that this administrator of a tenant makes, if it may. Since version 17.
+    ByTenant(Principal, Box<AccountChange>),
+}
+
+/// A change of one user or token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountChange {
+    /// See [`AccessOrder::Grant`].
+    Grant(Token),
+    /// See [`AccessOrder::Withdraw`].
+    Withdraw(Name),
+    /// See [`AccessOrder::SetRight`].
+    SetRight(Principal, Right, bool),
+    /// Adds, changes or removes a user.
+    User(super::user::UserOrder),
 }
 
 /// A conditional change of resources: it applies only if their version is still the one that the client read.

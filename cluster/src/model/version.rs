@@ -176,6 +176,8 @@ gates! {
         unpins_failed_forwards,
         /// Whether trunks and numbers record which `number:` targets their tenant has set.
         records_tenant_numbers,
+        /// Whether tenants can manage their users and tokens, and resources record which keys their tenant has set.
+        has_self_service,
         /// Whether a gateway's rate limits spare a leg that a trunk of an unknown country forwards to 999 or the like.
         assumes_emergency_numbers,
         /// Whether peers without session timers are checked by OPTIONS.

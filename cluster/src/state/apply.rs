@@ -22,8 +22,9 @@ use super::tenant_ids;
 use super::third_release;
 use super::windows::AllWindows;
 use super::{CalendarReport, Delta, State};
+use super::{self_service, tenant_shares};
 use crate::command::{Batch, Command, ForTenants, Outcome, Refused, Stamped, Verdict};
-use crate::model::access::{AccessOrder, Edit};
+use crate::model::access::{AccessOrder, AccountChange, Edit};
 use crate::model::balance::BalanceOrder;
 use crate::model::sink::SinkReport;
 use crate::model::skipped::{Sequence, Skipped};
@@ -196,7 +197,9 @@ impl State {
         order: &ForTenants,
         deltas: &mut Vec<Delta>,
     ) -> Outcome {
-        match tenant_ids::check(self, order) {
+        let allowed = tenant_ids::check(self, order)
+            .and_then(|()| tenant_shares::check(self, &order.command));
+        match allowed {
             Ok(()) => self.command(batch, &order.command.clone().into(), deltas),
             Err(why) => Outcome::Refused(why),
         }
@@ -251,6 +254,10 @@ impl State {
                     &self.users,
                 )?;
             }
+            AccessOrder::ByTenant(author, change) => {
+                self_service::check(self, author, change)?;
+                self.change_account(node, change)?;
+            }
             AccessOrder::Note(deeds) => self.audit.note(deeds),
             AccessOrder::NoteBy(author, deeds) => {
                 self.audit.note_by(author.as_ref(), deeds, &self.resources)
@@ -263,6 +270,18 @@ impl State {
         }
         self.audit.trim(self.version(), &self.roster);
         Ok(())
+    }
+
+    fn change_account(&mut self, node: NodeId, change: &AccountChange) -> Result<(), Refused> {
+        let order = match change.clone() {
+            AccountChange::Grant(token) => AccessOrder::Grant(token),
+            AccountChange::Withdraw(name) => AccessOrder::Withdraw(name),
+            AccountChange::SetRight(principal, right, is_granted) => {
+                AccessOrder::SetRight(principal, right, is_granted)
+            }
+            AccountChange::User(order) => return self.order_users(&order),
+        };
+        self.order_access(node, &order)
     }
 
     fn order_users(&mut self, order: &UserOrder) -> Result<(), Refused> {

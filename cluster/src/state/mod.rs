@@ -43,6 +43,7 @@ mod queues;
 mod rights;
 mod roster;
 pub(crate) mod sections;
+mod self_service;
 mod shards;
 mod sinks;
 mod slots;

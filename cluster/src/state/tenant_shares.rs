@@ -1,10 +1,30 @@
-//! The tenants' shares of the tokens and users. The proposer checks them, not `apply`, so that a backup is restored whole.
+//! The tenants' shares of the tokens and users. The proposer checks them, and since version 17 `apply` does too. A backup
+//! is restored whole.
 
 use trunk::{Name, Share};
 
 use super::tokens::Tokens;
 use super::{State, users};
-use crate::command::Refused;
+use crate::command::{Refused, TenantCommand};
+use crate::model::access::AccessOrder;
+use crate::model::user::UserOrder;
+
+/// Refuses a command that adds a token or user beyond its tenant's share.
+pub(super) fn check(state: &State, command: &TenantCommand) -> Result<(), Refused> {
+    if let TenantCommand::Access(order) = command
+        && let AccessOrder::Grant(token) = &**order
+        && let Some(tenant) = &token.tenant
+    {
+        return check_token_share(state, tenant);
+    }
+    if let TenantCommand::User(order) = command
+        && let UserOrder::Create(user) = &**order
+        && let Some(tenant) = &user.tenant
+    {
+        return check_user_share(state, tenant);
+    }
+    Ok(())
+}
 
 /// Checks that one more token is within a tenant's share.
 pub(crate) fn check_token_share(state: &State, tenant: &Name) -> Result<(), Refused> {

@@ -1,8 +1,11 @@
 //! The tenants' shares of the 20,000 tokens and the 20,000 users.
 
-use cluster::{AccessOrder, Cluster, Command, PasswordHash, Refused, Role, Token, User, UserOrder};
+use cluster::{
+    AccessOrder, AccountChange, Cluster, Command, PasswordHash, Principal, Refused, Right, Role,
+    Token, User, UserOrder,
+};
 use machine::WallTime;
-use trunk::{Resource, Tenant};
+use trunk::{Managed, Resource, SelfServiceError, Tenant};
 
 use crate::nodes::Nodes;
 use crate::support::{name, pause, virtually};
@@ -96,5 +99,67 @@ fn a_tenant_leaves_a_quarter_of_the_tokens_and_users_unless_it_is_the_only_one()
             })
         };
         assert_eq!([15_001, 15_002].map(is_known), [true, false]);
+    });
+}
+
+#[test]
+fn an_administrators_limit_and_rights_are_checked_when_its_change_is_applied() {
+    virtually(|| async {
+        let nodes = Nodes::found(63, 3).await;
+        let node = nodes.node(1);
+        pause(2_000).await;
+        let mut shop = Tenant {
+            name: name("shop"),
+            ..Tenant::default()
+        };
+        shop.self_service.tokens = 2;
+        node.put(vec![Resource::Tenant(Box::new(shop)), tenant("cafe")])
+            .await
+            .unwrap()
+            .unwrap();
+        let admin = Token {
+            role: Role::Admin,
+            ..token("shop", 8)
+        };
+        let author = Principal::from(&admin);
+        node.grant(admin).await.unwrap().unwrap();
+        node.grant(token("cafe", 9)).await.unwrap().unwrap();
+        pause(1_000).await;
+        let grant = |number: u16| {
+            AccountChange::Grant(Token {
+                name: name(&format!("shop.{number}")),
+                ..token("shop", number)
+            })
+        };
+        let at_once = [(1, 1), (2, 2), (3, 3)].map(|(at, number)| {
+            nodes
+                .node(at)
+                .change_account_by(author.clone(), grant(number))
+        });
+        let outcomes = futures::future::join_all(at_once).await;
+        let refusals: Vec<_> = outcomes
+            .into_iter()
+            .flatten()
+            .filter_map(Result::err)
+            .collect();
+        let full = Refused::SelfService(SelfServiceError::LimitReached(Managed::Tokens, 2));
+        assert_eq!(refusals, [full.clone(), full]);
+        for (change, expected) in [
+            (
+                AccountChange::Withdraw(name("t9")),
+                Err(Refused::UnknownToken(name("t9"))),
+            ),
+            (
+                AccountChange::SetRight(author.clone(), Right::PlayRecordings, true),
+                Err(Refused::LacksRight),
+            ),
+            (AccountChange::Withdraw(name("t8")), Ok(())),
+            (grant(4), Err(Refused::NotAdministrator)),
+        ] {
+            assert_eq!(
+                node.change_account_by(author.clone(), change).await,
+                Some(expected)
+            );
+        }
     });
 }

@@ -22,6 +22,8 @@ mod omitted;
 mod pages;
 #[path = "http/precedence.rs"]
 mod precedence;
+#[path = "http/self_service.rs"]
+mod self_service;
 #[path = "http/shares.rs"]
 mod shares;
 #[path = "http/tenants.rs"]

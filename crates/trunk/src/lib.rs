@@ -71,6 +71,7 @@ pub use model::resources::{
 };
 pub use model::route::{Route, RouteOrder};
 pub use model::schedule::{Holiday, Hours, Opening, Schedule, ScheduleError, Scheduled, Zone};
+pub use model::self_service::{Managed, SelfService, SelfServiceError};
 pub use model::service::{RecorderUri, ServiceAddress, ServiceUrl};
 pub use model::sink::{BodyFormat, Destination, Sasl, Sink, SinkTls, Start};
 pub use model::target::{Host, SipTarget, TargetError, TargetSpec, is_dns_name, is_user};

@@ -15,7 +15,7 @@ use machine::Instant;
 use node::NodeHandle;
 use sha2::{Digest, Sha256};
 
-use crate::access::{AccessScope, Client, Credential};
+use crate::access::{AccessScope, Client, Credential, accounts};
 use crate::login::{cookie, sessions};
 use crate::problem::Problem;
 
@@ -221,7 +221,10 @@ pub(crate) async fn authenticate(
         Ok(known) => known,
         Err(problem) => return problem.into_response(),
     };
-    let allowed = client.authorize(needs);
+    let mut allowed = client.authorize(needs);
+    if allowed.is_ok() && needs.1 == AccessScope::SelfService {
+        allowed = accounts::require_any(&node, &client);
+    }
     let tenant = client.tenant_id();
     request.extensions_mut().insert(client);
     let admitted = match &quota {

@@ -1,5 +1,6 @@
 //! Authorization: what a client may see and change. Each route declares the role and scope that it needs.
 
+pub(crate) mod accounts;
 pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod rights;
@@ -11,7 +12,7 @@ use std::net::IpAddr;
 
 use cluster::{Cluster, Role};
 use node::NodeHandle;
-use trunk::{FormerTenants, Name, Resource, Resources, TenantId, Word};
+use trunk::{FormerTenants, Kind, Name, Resource, Resources, TenantId, Word};
 
 use crate::problem::Problem;
 
@@ -20,6 +21,8 @@ use crate::problem::Problem;
 pub(crate) enum AccessScope {
     /// The caller's own objects: a tenant's token reads and changes only the tenant's.
     Own,
+    /// The same, if the tenant has `self_service`.
+    SelfService,
     /// The whole cluster.
     Cluster,
 }
@@ -187,12 +190,13 @@ impl Client {
     }
 
     /// The reason why it may not replace `old` with `new`, if any. A tenant may change how its own resources work, but
-    /// not their permissions or prices.
+    /// not their permissions or prices. `added` has the resources that the same request adds.
     pub(crate) fn refusal_of_change(
         &self,
         old: Option<&Resource>,
         new: &Resource,
         all: &Resources,
+        added: &BTreeSet<(Kind, &str)>,
     ) -> Option<String> {
         let tenant = self.tenant.as_ref()?;
         let what = format!("{} {}", new.kind(), new.name());
@@ -246,7 +250,10 @@ impl Client {
                     .is_some_and(|named| owner(&named, all).is_none())
         };
         let may_name = |kind, name: &str| {
-            is_known(kind, name) || is_visible(kind, name) || was_given(kind, name)
+            is_known(kind, name)
+                || is_visible(kind, name)
+                || was_given(kind, name)
+                || added.contains(&(kind, name))
         };
         let named = new.references();
         let foreign = named

@@ -1,13 +1,12 @@
 //! The rights to play and to delete recordings. They belong to a user or token, and no role includes them.
 
-use cluster::{Principal, Right};
+use cluster::{AccountChange, Principal, Right};
 use node::NodeHandle;
 use serde::Serialize;
 use trunk::Name;
 use utoipa::ToSchema;
 
-use crate::access::{Client, Credential};
-use crate::commit::{await_commit, fenced};
+use crate::access::{Client, Credential, accounts};
 use crate::problem::Problem;
 
 /// The rights of a user or token.
@@ -30,39 +29,35 @@ impl Rights {
 
     /// The rights of a client at this node, whose file may name it in `recording.playback`.
     pub(crate) fn of(node: &NodeHandle, client: &Client) -> Rights {
-        let (kind, principal) = match &client.credential {
-            Credential::Local | Credential::File => {
-                return Rights {
-                    play_recordings: true,
-                    delete_recordings: true,
-                };
+        match accounts::principal(node, client) {
+            Some(principal) => Rights::at_node(node, &principal),
+            None => {
+                let has_all = matches!(client.credential, Credential::Local | Credential::File);
+                Rights {
+                    play_recordings: has_all,
+                    delete_recordings: has_all,
+                }
             }
-            Credential::Token(digest) => {
-                let find =
-                    |state: &cluster::State| state.token_with_secret(digest).map(Principal::from);
-                ("token", node.cluster().read(find))
-            }
-            Credential::Session(digest) => {
-                let find = |state: &cluster::State| {
-                    Some(Principal::from(state.users().session(digest)?.0))
-                };
-                ("user", node.cluster().read(find))
-            }
-        };
-        let Some(principal) = principal else {
-            return Rights {
-                play_recordings: false,
-                delete_recordings: false,
-            };
-        };
+        }
+    }
+
+    fn at_node(node: &NodeHandle, principal: &Principal) -> Rights {
+        let (kind, name) = kind_and_name(principal);
         let mut rights = node
             .cluster()
-            .read(|state| Rights::stored(state, &principal));
-        rights.play_recordings |= node
-            .config()
-            .playback
-            .contains(&format!("{kind}:{}", client.who));
+            .read(|state| Rights::stored(state, principal));
+        rights.play_recordings |= node.config().playback.contains(&format!("{kind}:{name}"));
         rights
+    }
+
+    /// The rights that a client can pass on. A tenant does not extend one from a node file to the whole cluster.
+    fn grantable(node: &NodeHandle, client: &Client) -> Rights {
+        match accounts::principal(node, client) {
+            Some(principal) if client.tenant.is_some() => node
+                .cluster()
+                .read(|state| Rights::stored(state, &principal)),
+            _ => Rights::of(node, client),
+        }
     }
 
     const fn has(self, right: Right) -> bool {
@@ -90,6 +85,24 @@ pub(crate) fn require(node: &NodeHandle, client: &Client, right: Right) -> Resul
     )))
 }
 
+/// Fails if a tenant would obtain the secret of a name to which `recording.playback` gives a right that it lacks.
+pub(crate) fn check_playback_name(
+    node: &NodeHandle,
+    client: &Client,
+    principal: &Principal,
+) -> Result<(), Problem> {
+    if client.tenant.is_some()
+        && Rights::at_node(node, principal).play_recordings
+        && !Rights::of(node, client).play_recordings
+    {
+        let (kind, name) = kind_and_name(principal);
+        return Err(Problem::forbidden(format!(
+            "the {kind} {name} may play recordings, and you may not: ask the provider"
+        )));
+    }
+    Ok(())
+}
+
 /// Fails if a user has a right that the client lacks, since the client could sign in with a password that it sets.
 pub(crate) fn check_password_change(
     node: &NodeHandle,
@@ -98,11 +111,11 @@ pub(crate) fn check_password_change(
 ) -> Result<(), Problem> {
     let own = Rights::of(node, client);
     let theirs = node.cluster().read(|state| Rights::stored(state, user));
-    match ALL
+    match Right::ALL
         .into_iter()
         .find(|right| theirs.has(*right) && !own.has(*right))
     {
-        None => Ok(()),
+        None => check_playback_name(node, client, user),
         Some(right) => Err(Problem::forbidden(format!(
             "the user has the right `{}`, and {} has not: withdraw it before you set the password",
             key(right),
@@ -123,9 +136,12 @@ impl RightsChange {
         play_recordings: Option<bool>,
         delete_recordings: Option<bool>,
     ) -> Result<RightsChange, Problem> {
-        let own = Rights::of(node, client);
+        let own = Rights::grantable(node, client);
         let mut changes = Vec::new();
-        for (right, wanted) in ALL.into_iter().zip([play_recordings, delete_recordings]) {
+        for (right, wanted) in Right::ALL
+            .into_iter()
+            .zip([play_recordings, delete_recordings])
+        {
             let has_it = principal.is_some_and(|principal| {
                 node.cluster()
                     .read(|state| state.has_right(principal, right))
@@ -160,20 +176,10 @@ impl RightsChange {
         principal: &Principal,
         tenant: Option<&Name>,
     ) -> Result<(), Problem> {
-        let (kind, name) = match principal {
-            Principal::User(name, _) => ("user", name.as_str()),
-            Principal::Token(name, _) => ("token", name.as_str()),
-        };
+        let (kind, name) = kind_and_name(principal);
         for (right, is_granted) in self.0 {
-            let outcome = await_commit(node.cluster().set_right(
-                principal.clone(),
-                right,
-                is_granted,
-            ))
-            .await?;
-            outcome
-                .ok_or_else(fenced)?
-                .map_err(|why| Problem::not_found(why.to_string()))?;
+            let change = AccountChange::SetRight(principal.clone(), right, is_granted);
+            accounts::commit(node, client, tenant, change).await?;
             let verb = if is_granted { "granted" } else { "withdrew" };
             client
                 .audit(node, &format!("{verb} {}", key(right)), kind, name, tenant)
@@ -191,4 +197,9 @@ const fn key(right: Right) -> &'static str {
     }
 }
 
-const ALL: [Right; 2] = [Right::PlayRecordings, Right::DeleteRecordings];
+fn kind_and_name(principal: &Principal) -> (&'static str, &str) {
+    match principal {
+        Principal::User(name, _) => ("user", name.as_str()),
+        Principal::Token(name, _) => ("token", name.as_str()),
+    }
+}

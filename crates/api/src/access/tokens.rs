@@ -5,17 +5,16 @@ use std::fmt::Write as _;
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use cluster::{Principal, Refused, Role, Token};
+use cluster::{AccountChange, Principal, Role, Token};
 use machine::WallTime;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Word};
+use trunk::{Managed, Name, Word};
 use utoipa::ToSchema;
 
-use crate::access::Client;
 use crate::access::auth::{TOKEN_PREFIX, digest};
-use crate::access::rights::{Rights, RightsChange};
-use crate::commit::{await_commit, fenced};
+use crate::access::rights::{self, Rights, RightsChange};
+use crate::access::{Client, accounts};
 use crate::http::{JsonBody, Paging, Query, time};
 use crate::problem::Problem;
 
@@ -27,7 +26,7 @@ pub(crate) struct NewToken {
     name: String,
     /// read, operate or admin
     role: String,
-    /// The tenant that it is restricted to; left out: all tenants
+    /// The tenant that it is restricted to; left out: the client's tenant, or else all tenants
     #[serde(default)]
     tenant: Option<String>,
     /// When it ends: a time, or a time span as 90d; left out: when it is withdrawn
@@ -94,11 +93,16 @@ fn row(state: &cluster::State, token: &Token, now: WallTime) -> TokenRow {
 /// GET /v1/tokens.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<TokenList>, Problem> {
+    accounts::require(&node, &client, Managed::Tokens)?;
     let now = node.wall();
     let (items, next) = node.cluster().read(|state| {
-        paging.page((1_u64..).zip(state.tokens().map(|token| row(state, token, now))))
+        let visible = state
+            .tokens()
+            .filter(|token| client.can_see(token.tenant.as_ref()));
+        paging.page((1_u64..).zip(visible.map(|token| row(state, token, now))))
     })?;
     Ok(Json(TokenList { items, next }))
 }
@@ -106,9 +110,10 @@ pub(crate) async fn list(
 /// GET /v1/tokens/{name}.
 pub(crate) async fn by_name(
     State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
-    Ok(Json(current_row(&node, &find(&node, &name)?)))
+    Ok(Json(current_row(&node, &find(&node, &client, &name)?)))
 }
 
 /// POST /v1/tokens.
@@ -117,6 +122,7 @@ pub(crate) async fn create(
     Extension(client): Extension<Client>,
     JsonBody(body): JsonBody<NewToken>,
 ) -> Result<Json<MadeToken>, Problem> {
+    accounts::require(&node, &client, Managed::Tokens)?;
     if !node.cluster().read(|state| state.version().has_tokens()) {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which does not support tokens: upgrade all nodes first",
@@ -124,6 +130,7 @@ pub(crate) async fn create(
     }
     let secret = generate_secret(&node);
     let token = read(&body, node.wall(), digest(secret.as_bytes()))?;
+    let token = restrict(&node, &client, token)?;
     let rights = RightsChange::check(
         &node,
         &client,
@@ -132,15 +139,8 @@ pub(crate) async fn create(
         body.delete_recordings,
     )
     .await?;
-    let cluster = client.cluster_for(&node, &token.tenant);
-    match await_commit(cluster.grant(token.clone())).await? {
-        Some(Ok(())) => {}
-        Some(Err(error @ Refused::UnknownTenant(_))) => {
-            return Err(Problem::not_found(error.to_string()));
-        }
-        Some(Err(error)) => return Err(Problem::conflict(error.to_string())),
-        None => return Err(fenced()),
-    }
+    let grant = AccountChange::Grant(token.clone());
+    accounts::commit(&node, &client, token.tenant.as_ref(), grant).await?;
     client
         .audit(
             &node,
@@ -174,7 +174,7 @@ pub(crate) async fn change(
         delete_recordings,
     }): JsonBody<TokenChange>,
 ) -> Result<Json<TokenRow>, Problem> {
-    let token = find(&node, &name)?;
+    let token = find(&node, &client, &name)?;
     let principal = Principal::from(&token);
     let rights = RightsChange::check(
         &node,
@@ -196,13 +196,9 @@ pub(crate) async fn revoke(
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<TokenRow>, Problem> {
-    let token = find(&node, &name)?;
-    let cluster = client.cluster_for(&node, &token.tenant);
-    match await_commit(cluster.withdraw(token.name.clone())).await? {
-        Some(Ok(())) => {}
-        Some(Err(_)) => return Err(unknown(&name)),
-        None => return Err(fenced()),
-    }
+    let token = find(&node, &client, &name)?;
+    let withdrawal = AccountChange::Withdraw(token.name.clone());
+    accounts::commit(&node, &client, token.tenant.as_ref(), withdrawal).await?;
     client
         .audit(
             &node,
@@ -215,11 +211,34 @@ pub(crate) async fn revoke(
     Ok(Json(current_row(&node, &token)))
 }
 
-fn find(node: &NodeHandle, name: &str) -> Result<Token, Problem> {
+/// Restricts a token that a tenant makes to that tenant, and to the lifetime of the client's own token.
+fn restrict(node: &NodeHandle, client: &Client, mut token: Token) -> Result<Token, Problem> {
+    let Some(tenant) = &client.tenant else {
+        return Ok(token);
+    };
+    token.tenant = accounts::owner_of_new(client, token.tenant.take())?;
+    Managed::Tokens.check_name(tenant, &token.name)?;
+    rights::check_playback_name(node, client, &Principal::from(&token))?;
+    if let Some(end) = accounts::expiry(node, client) {
+        if token.ends_at > Some(end) {
+            return Err(Problem::forbidden(format!(
+                "`expires`: your own token expires at {}: write an earlier time, or leave it out",
+                end.to_rfc3339()
+            )));
+        }
+        token.ends_at = token.ends_at.or(Some(end));
+    }
+    Ok(token)
+}
+
+fn find(node: &NodeHandle, client: &Client, name: &str) -> Result<Token, Problem> {
+    accounts::require(node, client, Managed::Tokens)?;
     let token = node
         .cluster()
         .read(|state| state.tokens().find(|token| *token.name == *name).cloned());
-    token.ok_or_else(|| unknown(name))
+    token
+        .filter(|token| client.can_see(token.tenant.as_ref()))
+        .ok_or_else(|| unknown(name))
 }
 
 fn current_row(node: &NodeHandle, token: &Token) -> TokenRow {

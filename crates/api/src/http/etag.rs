@@ -35,6 +35,8 @@ pub(crate) struct Condition {
     r#match: Option<String>,
     /// If-None-Match: none may match; `*`: the resource must not exist.
     none_match: Option<String>,
+    /// No value that a tenant has set may be overwritten.
+    pub(crate) protects_tenant_changes: bool,
 }
 
 impl Condition {
@@ -50,6 +52,7 @@ impl Condition {
         Condition {
             r#match: list(header::IF_MATCH),
             none_match: list(header::IF_NONE_MATCH),
+            protects_tenant_changes: false,
         }
     }
 
@@ -58,10 +61,11 @@ impl Condition {
         Condition {
             r#match: None,
             none_match: self.none_match.filter(|tags| tags.trim() == "*"),
+            protects_tenant_changes: self.protects_tenant_changes,
         }
     }
 
-    /// Whether the request has any precondition.
+    /// Whether the request has If-Match or If-None-Match.
     pub(crate) fn is_any(&self) -> bool {
         self.r#match.is_some() || self.none_match.is_some()
     }

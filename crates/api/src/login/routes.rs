@@ -3,7 +3,7 @@
 use cluster::Role::{Admin, Read};
 
 use super::{sessions, users};
-use crate::route::Access::{Anybody, Cluster, Own};
+use crate::route::Access::{Anybody, Own, SelfService};
 use crate::route::{Content, Route};
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -21,12 +21,15 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::put("/v1/session/password", Own(Read), sessions::change_password)
             .named("change_password", "changes the signed-in user's password")
             .takes(Content::json::<sessions::PasswordChange>()),
-        Route::get("/v1/users", Cluster(Admin), users::list).named("list_users", "who may sign in"),
-        Route::post("/v1/users", Cluster(Admin), users::create).named("create_user", "adds a user"),
-        Route::get("/v1/users/{name}", Cluster(Admin), users::get).named("get_user", "one user"),
-        Route::patch("/v1/users/{name}", Cluster(Admin), users::change)
+        Route::get("/v1/users", SelfService(Admin), users::list)
+            .named("list_users", "who may sign in"),
+        Route::post("/v1/users", SelfService(Admin), users::create)
+            .named("create_user", "adds a user"),
+        Route::get("/v1/users/{name}", SelfService(Admin), users::get)
+            .named("get_user", "one user"),
+        Route::patch("/v1/users/{name}", SelfService(Admin), users::change)
             .named("change_user", "sets a user's role, rights or password"),
-        Route::delete("/v1/users/{name}", Cluster(Admin), users::delete)
+        Route::delete("/v1/users/{name}", SelfService(Admin), users::delete)
             .named("delete_user", "removes a user, and ends its sessions"),
     ]
 }

@@ -1,5 +1,6 @@
 //! Signing in and out, and changing one's own password.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,6 +17,7 @@ use utoipa::ToSchema;
 
 use super::throttle::{Throttle, source_of};
 use super::{commit, cookie, normalize_name, passwords};
+use crate::access::accounts::{self, Allowance};
 use crate::access::auth::digest;
 use crate::access::rights::Rights;
 use crate::access::{Client, Credential};
@@ -50,6 +52,9 @@ pub(crate) struct Identity {
     csrf_token: Option<String>,
     #[serde(flatten)]
     rights: Rights,
+    /// Of a tenant's administrator: which of users, tokens, flows and schedules it may add
+    #[serde(skip_serializing_if = "Option::is_none")]
+    self_service: Option<BTreeMap<String, Allowance>>,
 }
 
 /// The sign-ins at this node.
@@ -103,7 +108,7 @@ impl Attempts {
     }
 
     /// One source leaves a part of the queue to the others.
-    fn join_queue(&self, from: Option<IpAddr>) -> Result<Permit<IpAddr>, Problem> {
+    pub(super) fn join_queue(&self, from: Option<IpAddr>) -> Result<Permit<IpAddr>, Problem> {
         let source = from.map(source_of);
         let free = self.waiting.free(passwords::WAITING_MAX);
         if source.is_some_and(|source| !self.waiting.allows(&source, 1, free)) {
@@ -265,6 +270,7 @@ fn identity(node: &NodeHandle, client: &Client, secret: Option<&str>) -> Identit
         Credential::Token(_) | Credential::File => ("token", None),
         Credential::Local => ("local", None),
     };
+    let allowances = accounts::allowances(node, client);
     Identity {
         name: client.who.clone(),
         kind,
@@ -272,6 +278,7 @@ fn identity(node: &NodeHandle, client: &Client, secret: Option<&str>) -> Identit
         tenant: client.tenant.as_ref().map(ToString::to_string),
         csrf_token: secret.map(cookie::csrf_token),
         rights: Rights::of(node, client),
+        self_service: (!allowances.is_empty()).then_some(allowances),
     }
 }
 

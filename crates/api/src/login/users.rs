@@ -3,16 +3,17 @@
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use cluster::{Principal, Refused, User, UserOrder};
+use cluster::{AccountChange, PasswordHash, Principal, Refused, User, UserOrder};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Name, Word};
+use trunk::{Managed, Name, Word};
 use utoipa::ToSchema;
 
-use super::{commit, normalize_name, passwords};
-use crate::access::Client;
+use super::sessions::Attempts;
+use super::{normalize_name, passwords, require_users};
 use crate::access::rights::{self, Rights, RightsChange};
 use crate::access::tokens::parse_role;
+use crate::access::{Client, accounts};
 use crate::http::{JsonBody, Query};
 use crate::problem::Problem;
 
@@ -24,7 +25,7 @@ pub(crate) struct NewUser {
     name: String,
     /// read, operate or admin
     role: String,
-    /// The tenant that the user is restricted to; left out: all tenants
+    /// The tenant that the user is restricted to; left out: the client's tenant, or else all tenants
     tenant: Option<String>,
     /// 12 to 256 characters; left out: one is generated, and shown once
     password: Option<String>,
@@ -85,8 +86,10 @@ pub(crate) struct UserList {
 /// GET /v1/users.
 pub(crate) async fn list(
     State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
     Query(query): Query<UserQuery>,
-) -> Json<UserList> {
+) -> Result<Json<UserList>, Problem> {
+    accounts::require(&node, &client, Managed::Users)?;
     let users = node.cluster().read(|state| state.users().clone());
     let search = normalize_name(query.search.as_deref().unwrap_or_default());
     let matches_search = |user: &User| {
@@ -98,6 +101,7 @@ pub(crate) async fn list(
     };
     let mut found = users
         .iter()
+        .filter(|user| client.can_see(user.tenant.as_ref()))
         .filter(|user| Some(&user.name) > query.after.as_ref() && matches_search(user));
     let items: Vec<UserRow> = found
         .by_ref()
@@ -105,41 +109,38 @@ pub(crate) async fn list(
         .map(|user| row(&node, user, None))
         .collect();
     let next = found.next().and(items.last()).map(|user| user.name.clone());
-    Json(UserList { items, next })
+    Ok(Json(UserList { items, next }))
 }
 
 /// GET /v1/users/{name}.
 pub(crate) async fn get(
     State(node): State<NodeHandle>,
+    Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<UserRow>, Problem> {
-    Ok(Json(row(&node, &find(&node, &name)?, None)))
+    Ok(Json(row(&node, &find(&node, &client, &name)?, None)))
 }
 
 /// POST /v1/users.
 pub(crate) async fn create(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
+    Extension(attempts): Extension<Attempts>,
     JsonBody(body): JsonBody<NewUser>,
 ) -> Result<Json<UserRow>, Problem> {
-    let name = normalize_name(&body.name);
-    let is_plain = name
-        .chars()
-        .all(|c| c.is_alphanumeric() || "@.+-_'".contains(c));
-    if !is_plain || name.len() > NAME_MAX || !name.starts_with(char::is_alphanumeric) {
-        return Err(Problem::field(
-            "name",
-            format!(
-                "name: write letters, digits and @ . + - _ ', at most {NAME_MAX}, a letter or digit first"
-            ),
-        ));
-    }
+    accounts::require(&node, &client, Managed::Users)?;
     let tenant = body
         .tenant
         .as_deref()
         .map(|name| Name::new(name.trim()))
         .transpose();
     let tenant = tenant.map_err(|why| Problem::field("tenant", format!("tenant: {why}")))?;
+    let tenant = accounts::owner_of_new(&client, tenant)?;
+    let name = normalize_name(&body.name);
+    if let Some(own) = &client.tenant {
+        Managed::Users.check_name(own, &name)?;
+    }
+    check_characters(&name, tenant.as_ref())?;
     let role = parse_role(&body.role)?;
     let generated = body.password.is_none().then(|| passwords::generate(&node));
     let rights = RightsChange::check(
@@ -150,8 +151,10 @@ pub(crate) async fn create(
         body.delete_recordings,
     )
     .await?;
-    let password = passwords::hash(
+    let password = hash_password(
         &node,
+        &client,
+        &attempts,
         &name,
         body.password.or(generated.clone()).unwrap_or_default(),
     )
@@ -163,8 +166,14 @@ pub(crate) async fn create(
         tenant,
         made_at: node.wall(),
     };
-    let cluster = client.cluster_for(&node, &user.tenant);
-    commit(&cluster, UserOrder::Create(user.clone())).await?;
+    rights::check_playback_name(&node, &client, &Principal::from(&user))?;
+    commit(
+        &node,
+        &client,
+        user.tenant.as_ref(),
+        UserOrder::Create(user.clone()),
+    )
+    .await?;
     client
         .audit(&node, "created", "user", &user.name, user.tenant.as_ref())
         .await;
@@ -183,13 +192,13 @@ pub(crate) async fn create(
 pub(crate) async fn change(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
+    Extension(attempts): Extension<Attempts>,
     Path(name): Path<String>,
     JsonBody(body): JsonBody<UserChange>,
 ) -> Result<Json<UserRow>, Problem> {
-    let user = find(&node, &name)?;
+    let user = find(&node, &client, &name)?;
     let principal = Principal::from(&user);
     let User { name, tenant, .. } = user;
-    let cluster = client.cluster_for(&node, &tenant);
     let rights = RightsChange::check(
         &node,
         &client,
@@ -203,9 +212,11 @@ pub(crate) async fn change(
         (body.reset_password && body.password.is_none()).then(|| passwords::generate(&node));
     if let Some(password) = body.password.or(generated.clone()) {
         rights::check_password_change(&node, &client, &principal)?;
-        let password = passwords::hash(&node, &name, password).await?;
+        let password = hash_password(&node, &client, &attempts, &name, password).await?;
         commit(
-            &cluster,
+            &node,
+            &client,
+            tenant.as_ref(),
             UserOrder::SetPassword(name.clone(), password, None),
         )
         .await?;
@@ -217,7 +228,13 @@ pub(crate) async fn change(
         .commit(&node, &client, &principal, tenant.as_ref())
         .await?;
     if let Some(role) = role {
-        commit(&cluster, UserOrder::SetRole(name.clone(), role)).await?;
+        commit(
+            &node,
+            &client,
+            tenant.as_ref(),
+            UserOrder::SetRole(name.clone(), role),
+        )
+        .await?;
         client
             .audit(
                 &node,
@@ -228,7 +245,7 @@ pub(crate) async fn change(
             )
             .await;
     }
-    Ok(Json(row(&node, &find(&node, &name)?, generated)))
+    Ok(Json(row(&node, &find(&node, &client, &name)?, generated)))
 }
 
 /// DELETE /v1/users/{name}.
@@ -237,20 +254,79 @@ pub(crate) async fn delete(
     Extension(client): Extension<Client>,
     Path(name): Path<String>,
 ) -> Result<Json<UserRow>, Problem> {
-    let user = find(&node, &name)?;
-    let cluster = client.cluster_for(&node, &user.tenant);
-    commit(&cluster, UserOrder::Delete(user.name.clone())).await?;
+    let user = find(&node, &client, &name)?;
+    commit(
+        &node,
+        &client,
+        user.tenant.as_ref(),
+        UserOrder::Delete(user.name.clone()),
+    )
+    .await?;
     client
         .audit(&node, "deleted", "user", &user.name, user.tenant.as_ref())
         .await;
     Ok(Json(row(&node, &user, None)))
 }
 
-fn find(node: &NodeHandle, name: &str) -> Result<User, Problem> {
+async fn commit(
+    node: &NodeHandle,
+    client: &Client,
+    owner: Option<&Name>,
+    order: UserOrder,
+) -> Result<(), Problem> {
+    require_users(node.cluster()).await?;
+    accounts::commit(node, client, owner, AccountChange::User(order)).await
+}
+
+/// Hashes a password that an administrator sets, if it may set one.
+async fn hash_password(
+    node: &NodeHandle,
+    client: &Client,
+    attempts: &Attempts,
+    name: &str,
+    password: String,
+) -> Result<PasswordHash, Problem> {
+    if accounts::expiry(node, client).is_some() {
+        return Err(Problem::forbidden(
+            "your token expires and a password does not: sign in as a user, or use a token without an expiry",
+        ));
+    }
+    // Sign-ins wait in the same queue, so a tenant must not fill it.
+    let _place = match client.tenant {
+        Some(_) => Some(attempts.join_queue(client.from)?),
+        None => None,
+    };
+    passwords::hash(node, name, password).await
+}
+
+/// Checks a new name, which may begin with the prefix of its tenant.
+fn check_characters(name: &str, tenant: Option<&Name>) -> Result<(), Problem> {
+    let prefix = tenant.map(|tenant| Managed::Users.prefix(tenant));
+    let rest = prefix
+        .and_then(|prefix| name.strip_prefix(prefix.as_str()))
+        .unwrap_or(name);
+    let is_plain = rest
+        .chars()
+        .all(|c| c.is_alphanumeric() || "@.+-_'".contains(c));
+    if !is_plain || name.len() > NAME_MAX || !rest.starts_with(char::is_alphanumeric) {
+        return Err(Problem::field(
+            "name",
+            format!(
+                "name: write letters, digits and @ . + - _ ', at most {NAME_MAX}, a letter or digit first"
+            ),
+        ));
+    }
+    Ok(())
+}
+
+fn find(node: &NodeHandle, client: &Client, name: &str) -> Result<User, Problem> {
+    accounts::require(node, client, Managed::Users)?;
     let found = node
         .cluster()
         .read(|state| state.users().get(&normalize_name(name)).cloned());
-    found.ok_or_else(|| Problem::not_found(Refused::UnknownUser(trunk::clipped(name)).to_string()))
+    found
+        .filter(|user| client.can_see(user.tenant.as_ref()))
+        .ok_or_else(|| Problem::not_found(Refused::UnknownUser(trunk::clipped(name)).to_string()))
 }
 
 fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
 use super::checks::{Stored, check_allowed, check_targets};
-use super::{dead_ends, flows, parse_kind, precedence};
+use super::{LISTED_MAX, dead_ends, flows, parse_kind, precedence, self_service, tenant_changes};
 use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
@@ -30,6 +30,16 @@ pub(crate) struct ApplyQuery {
     /// Report what would change, and change nothing
     #[serde(default)]
     dry_run: bool,
+    /// false: 409 if a value that a tenant has set would be overwritten; left out: a warning
+    overwrite: Option<bool>,
+}
+
+impl ApplyQuery {
+    fn condition(&self, headers: &HeaderMap) -> Condition {
+        let mut condition = Condition::read(headers);
+        condition.protects_tenant_changes = self.overwrite == Some(false);
+        condition
+    }
 }
 
 /// The results of applying resources.
@@ -93,7 +103,7 @@ pub(crate) async fn put(
         }
         other => other.as_ref().map(etag::of),
     };
-    let condition = Condition::read(&headers);
+    let condition = query.condition(&headers);
     let report = put_all(&node, &client, set, query.dry_run, &condition)
         .await
         .map_err(Problem::of_one_resource)?;
@@ -123,7 +133,7 @@ pub(crate) async fn apply(
         &client,
         set,
         query.dry_run,
-        &Condition::read(&headers).only_absence(),
+        &query.condition(&headers).only_absence(),
     )
     .await
 }
@@ -138,6 +148,7 @@ async fn keep_omitted(
     let (resources, version) = node
         .cluster()
         .read(|state| (state.resources().clone(), state.apply_version()));
+    self_service::fill_tenant(client, &mut set.resources, &resources);
     let rate_count = |resource: &Resource| match resource {
         Resource::Tariff(tariff) => tariff.rates.len(),
         _ => 0,
@@ -195,21 +206,26 @@ pub(crate) async fn put_all(
         flows::check_owners(&set.resources, &resources)?;
         let mixed_currencies = crate::billing::currencies::check(&set.resources, &resources)?;
         // A tenant changes neither sources nor owners, and does not learn those of others.
-        let conflicts = match client.tenant {
-            Some(_) => {
-                check_targets(node, &before, &set.resources, &resources)?;
+        let conflicts = match &client.tenant {
+            Some(tenant) => {
+                check_targets(node, tenant, &before, &set.resources, &resources)?;
                 Vec::new()
             }
             None => config::conflicts(&set.resources, &resources),
         };
         let mut stored = client.prepare_to_store(set.resources.clone(), &resources);
-        record_authors(node, client, &mut stored, &before, &resources);
+        let overwritten = record_authors(node, client, &mut stored, &before, &resources);
+        check_overwritten(&overwritten, condition)?;
         let outcome = if dry_run {
             node.cluster().dry_run(stored)
         } else {
             // If the previous state matters, a concurrent change forces the checks to run again.
-            let depends =
-                condition.is_any() || client.tenant.is_some() || keeps_stored || changes_hands;
+            let depends = condition.is_any()
+                || client.tenant.is_some()
+                || keeps_stored
+                || changes_hands
+                || condition.protects_tenant_changes
+                || tenant_changes::are_in(&before);
             let seen = depends.then_some(resources.version);
             let cluster = client.cluster_for(
                 node,
@@ -237,6 +253,7 @@ pub(crate) async fn put_all(
         report.warnings.extend(mixed_currencies);
         report.warnings.extend(reused_names);
         report.warnings.extend(handover_warnings);
+        report.warnings.extend(overwritten);
         let effects = effect_warnings(node, client, resources, &set.resources, dry_run).await;
         report.warnings.extend(effects);
         report.warnings.extend(set.kept_key_warnings(version));
@@ -287,14 +304,26 @@ fn former_tenants(before: &[Stored], set: &[Resource], all: &Resources) -> BTree
         .collect()
 }
 
-/// Records who has set the targets of each resource, as far as every node can store that.
+/// Refuses a set that overwrites changes of tenants, if its request protects them.
+fn check_overwritten(overwritten: &[String], condition: &Condition) -> Result<(), Problem> {
+    if overwritten.is_empty() || !condition.protects_tenant_changes {
+        return Ok(());
+    }
+    Err(Problem::conflict(format!(
+        "{}\nnothing was changed: copy these values into the file (`banyan get KIND NAME -o toml`), or allow overwriting",
+        overwritten[..overwritten.len().min(LISTED_MAX)].join("\n")
+    )))
+}
+
+/// Records who has set the targets and keys of each resource, as far as every node can store that. Returns warnings about the
+/// changes of tenants that are overwritten.
 fn record_authors(
     node: &NodeHandle,
     client: &Client,
     set: &mut [Resource],
     before: &[Stored],
     all: &Resources,
-) {
+) -> Vec<String> {
     let version = node.cluster().read(cluster::State::version);
     let is_by_tenant = client.tenant.is_some();
     let owners_before = Owners::after(all, &[]);
@@ -313,6 +342,10 @@ fn record_authors(
             }
         }
     }
+    if !version.has_self_service() {
+        return Vec::new();
+    }
+    tenant_changes::record(client, set, before, all)
 }
 
 /// Adds each resource that has changed to the audit log, with the keys that differ.

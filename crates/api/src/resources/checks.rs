@@ -6,7 +6,7 @@ use config::Severity;
 use node::NodeHandle;
 use trunk::{Name, Resource, Resources};
 
-use super::{LISTED_MAX, flows, reserved};
+use super::{LISTED_MAX, flows, reserved, self_service};
 use crate::access::Client;
 use crate::http::etag::Condition;
 use crate::problem::Problem;
@@ -23,6 +23,7 @@ pub(super) fn check_allowed(
     resources: &Resources,
     condition: &Condition,
 ) -> Result<(Vec<Stored>, Vec<String>), Problem> {
+    let added = self_service::check_additions(client, &set.resources, resources)?;
     let before: Vec<Stored> = set
         .resources
         .iter()
@@ -34,7 +35,10 @@ pub(super) fn check_allowed(
         .collect();
     let pairs = || before.iter().map(Option::as_deref).zip(&set.resources);
     let forbidden: Vec<String> = pairs()
-        .filter_map(|(old, new)| client.refusal_of_change(old, new, resources))
+        .filter_map(|(old, new)| {
+            let blank = self_service::blank(new, client.tenant.as_ref());
+            client.refusal_of_change(old.or(blank.as_ref()), new, resources, &added)
+        })
         .take(LISTED_MAX)
         .collect();
     if !forbidden.is_empty() {
@@ -64,6 +68,7 @@ pub(super) fn check_allowed(
 /// Refuses a tenant's targets at addresses that it may not name.
 pub(super) fn check_targets(
     node: &NodeHandle,
+    tenant: &Name,
     before: &[Stored],
     set: &[Resource],
     all: &Resources,
@@ -71,7 +76,8 @@ pub(super) fn check_targets(
     let own = OwnAddresses::of(node);
     let mut refused = Vec::new();
     for (old, new) in before.iter().zip(set) {
-        match (old.as_deref(), new) {
+        let blank = self_service::blank(new, Some(tenant));
+        match (old.as_deref().or(blank.as_ref()), new) {
             (Some(Resource::Flow(old)), Resource::Flow(new)) => {
                 refused.extend(flows::refused(node, old, new, all, &own))
             }

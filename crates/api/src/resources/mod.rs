@@ -16,8 +16,10 @@ pub(crate) mod precedence;
 pub(crate) mod prompts;
 pub(crate) mod reserved;
 pub(crate) mod routes;
+mod self_service;
 pub(crate) mod sinks;
 pub(crate) mod suspension;
+mod tenant_changes;
 
 use std::sync::Arc;
 
@@ -112,6 +114,7 @@ pub(crate) async fn delete(
     let condition = Condition::read(&headers);
     for _ in 0..TRIES {
         let resources = node.cluster().read(|state| state.resources().clone());
+        self_service::check_deletion(&client, kind, &name, &resources)?;
         let old = resources.get(kind, &name);
         condition.check(old.as_ref(), kind, &name)?;
         let warnings = flows::check_unnamed(kind, &name, &resources)?;
@@ -120,7 +123,7 @@ pub(crate) async fn delete(
             .and_then(|old| access::owner(old, &resources))
             .cloned();
         let cluster = client.cluster_for(&node, &tenant);
-        let seen = condition.is_any().then_some(resources.version);
+        let seen = (condition.is_any() || client.tenant.is_some()).then_some(resources.version);
         let order = cluster.delete_at(seen, kind, name.clone());
         let is_gone = |state: &cluster::State| state.resources().get(kind, &name).is_none();
         let outcome = match await_commit(order).await?.ok_or_else(fenced)? {
@@ -152,6 +155,7 @@ pub(crate) async fn preview_deletion(
 ) -> Result<Json<Application>, Problem> {
     let kind = parse_kind(&kind)?;
     let resources = node.cluster().read(|state| state.resources().clone());
+    self_service::check_deletion(&client, kind, &name, &resources)?;
     let warnings = flows::check_unnamed(kind, &name, &resources)?;
     Resources::clone(&resources)
         .delete(kind, &name)

@@ -3,7 +3,7 @@
 use cluster::Role::{Admin, Operate, Read};
 
 use super::{apply, blocklists, forms, imports, lists, numbers, prompts, suspension};
-use crate::route::Access::{Cluster, Own};
+use crate::route::Access::{Cluster, Own, SelfService};
 use crate::route::{Content, Header, Route, any_object};
 
 pub(crate) fn routes() -> Vec<Route> {
@@ -11,8 +11,8 @@ pub(crate) fn routes() -> Vec<Route> {
 Route::get("/v1/{kind}", Own(Read), lists::list).named("list_{kinds}", "every resource of a kind: {items, next}").gives(Content::ResourceList),
 Route::get("/v1/{kind}/{name}", Own(Read), super::get).named("get_{kind}", "one resource, with every key; `ETag` names its present state").gives(Content::Resource),
 Route::put("/v1/{kind}/{name}", Own(Admin), apply::put).named("put_{kind}", "creates or replaces one resource, TOML or JSON").header(IF_MATCH).header(IF_NONE_MATCH).takes_large(Content::Resource).gives(Content::json::<apply::Applications>()),
-Route::delete("/v1/{kind}/{name}", Cluster(Admin), super::delete).named("delete_{kind}", "removes a resource, unless others name it").header(IF_MATCH),
-Route::get("/v1/deletions/{kind}/{name}", Cluster(Admin), super::preview_deletion).named("preview_deletion", "the response that deleting a resource would get, with its warnings"),
+Route::delete("/v1/{kind}/{name}", SelfService(Admin), super::delete).named("delete_{kind}", "removes a resource, unless others name it").header(IF_MATCH),
+Route::get("/v1/deletions/{kind}/{name}", SelfService(Admin), super::preview_deletion).named("preview_deletion", "the response that deleting a resource would get, with its warnings"),
 Route::post("/v1/apply", Own(Admin), apply::apply).named("apply", "applies a file of resources, all or nothing; with `If-None-Match: *` only if all are new").header(IF_NONE_MATCH).takes_large(Content::Json(any_object)),
 Route::get("/v1/forms/{kind}", Own(Read), forms::get).named("get_form", "the settings that the caller may change, with help and defaults"),
 Route::post("/v1/import/rates", Cluster(Admin), imports::rates::post).named("import_rates", "imports a rate deck (CSV, XLSX or zip) into a tariff, and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::rates::RateImport>()),

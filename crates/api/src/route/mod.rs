@@ -61,6 +61,8 @@ pub(crate) struct Route {
 pub(crate) enum Access {
     /// This role. A tenant may ask too, so the handler must show and change only what is the tenant's.
     Own(Role),
+    /// As [`Access::Own`], for a tenant that has `self_service`. The handler checks the kind.
+    SelfService(Role),
     /// This role, without a tenant.
     Cluster(Role),
     /// A trunk's stream key, or else as [`Access::Own`].

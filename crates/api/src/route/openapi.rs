@@ -125,6 +125,13 @@ fn describe(route: &Route, path: &str, kind: Option<Kind>, schemas: &mut Schemas
             object["x-role"] = role.word().into();
             object["x-tenants"] = (route.access != Access::Cluster(role)).into();
         }
+        Access::SelfService(role) => {
+            object["x-role"] = role.word().into();
+            object["x-tenants"] = false.into();
+            if kind.is_none_or(|kind| trunk::Managed::of(kind).is_some()) {
+                object["x-self-service"] = true.into();
+            }
+        }
         Access::Anybody | Access::Probe => object["security"] = json!([{}]),
     }
     if let Access::StreamKeyOr(_) = route.access {

@@ -90,6 +90,10 @@ fn serve(
             auth_state((role, AccessScope::Own)),
             auth::authenticate,
         )),
+        Access::SelfService(role) => checked(handler).route_layer(from_fn_with_state(
+            auth_state((role, AccessScope::SelfService)),
+            auth::authenticate,
+        )),
         Access::Cluster(role) => checked(handler).route_layer(from_fn_with_state(
             auth_state((role, AccessScope::Cluster)),
             auth::authenticate,

@@ -21,6 +21,9 @@ pub struct ApplyArgs {
     /// Print what would change, and change nothing
     #[arg(long)]
     pub dry_run: bool,
+    /// Change nothing, and fail, if a value that a tenant has set would be overwritten
+    #[arg(long)]
+    pub no_overwrite: bool,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub output: Format,
@@ -62,10 +65,11 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         eprintln!("{warning}");
     }
     let body = set.to_wire_json();
-    let path = if args.dry_run {
-        "/v1/apply?dry_run=true"
-    } else {
-        "/v1/apply"
+    let path = match (args.dry_run, args.no_overwrite) {
+        (false, false) => "/v1/apply",
+        (true, false) => "/v1/apply?dry_run=true",
+        (false, true) => "/v1/apply?overwrite=false",
+        (true, true) => "/v1/apply?dry_run=true&overwrite=false",
     };
     let response = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
     let response = response.map_err(|failure| locate(&set, failure))?;

@@ -41,6 +41,7 @@ impl Consistent for Settings {}
 impl Consistent for Stir {}
 impl Consistent for Tariff {}
 impl Consistent for Tenant {}
+impl Consistent for trunk::SelfService {}
 
 impl Consistent for Trunk {
     fn validate(&self, v: &mut impl Visit) {

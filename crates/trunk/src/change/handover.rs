@@ -283,6 +283,7 @@ impl<'a> Handover<'a> {
 
     fn clean_number(&mut self, old: &Number, new: &mut Number, new_owner: Option<&Name>) {
         new.tenant_numbers = None;
+        new.tenant_keys = Box::default();
         new.removed_by_tenant = Box::default();
         // A forward is the customer's, wherever it leads.
         for target in new

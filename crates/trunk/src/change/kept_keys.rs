@@ -172,6 +172,31 @@ impl Resource {
         }
     }
 
+    /// The keys whose values its tenant has set.
+    pub fn tenant_keys(&self) -> &[String] {
+        match self {
+            Resource::Trunk(trunk) => &trunk.tenant_keys,
+            Resource::Gateway(gateway) => &gateway.tenant_keys,
+            Resource::Number(number) => &number.tenant_keys,
+            Resource::Flow(flow) => &flow.tenant_keys,
+            Resource::Schedule(schedule) => &schedule.tenant_keys,
+            _ => &[],
+        }
+    }
+
+    /// Records the keys whose values its tenant has set.
+    pub fn set_tenant_keys(&mut self, keys: Box<[String]>) {
+        match self {
+            Resource::Trunk(trunk) => trunk.tenant_keys = keys,
+            Resource::Gateway(gateway) => gateway.tenant_keys = keys,
+            Resource::Number(number) => number.tenant_keys = keys,
+            Resource::Flow(flow) => flow.tenant_keys = keys,
+            Resource::Schedule(schedule) => schedule.tenant_keys = keys,
+            _ => {}
+        }
+        self.shrink();
+    }
+
     pub(crate) fn tenant_numbers(&self) -> Option<&[String]> {
         match self {
             Resource::Trunk(trunk) => trunk.tenant_numbers.as_deref(),

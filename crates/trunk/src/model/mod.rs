@@ -12,6 +12,7 @@ pub(crate) mod resource;
 pub(crate) mod resources;
 pub(crate) mod route;
 pub(crate) mod schedule;
+pub(crate) mod self_service;
 pub(crate) mod service;
 pub(crate) mod sink;
 pub(crate) mod target;

@@ -409,6 +409,8 @@ settings! {
         8 country: Option<String> = None, Text(TextKind::Country), since 15;
         /// Channels at once, over all its trunks. See [Limits](../billing/limits.md#tenants).
         9 concurrent: Option<u32> = None, Any, since 17;
+        /// `[tenant.self_service]`.
+        50 self_service: crate::SelfService = crate::SelfService::default(), Table, since 17;
     }
 }
 
@@ -467,6 +469,8 @@ settings! {
         50 quality: Quality = Quality::default(), Apart, since 14;
         /// `[gateway.portability]`.
         60 portability: Box<crate::settings::Portability> = Box::default(), Table;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -555,6 +559,8 @@ settings! {
         72 credentials: Option<Box<Account>> = None, Apart, since 17;
         /// The `number:` targets that its tenant has set. None: no change of its targets by the tenant is recorded.
         73 tenant_numbers: Option<Box<[String]>> = None, Apart, since 17;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -651,6 +657,8 @@ settings! {
         71 removed_by_tenant: Box<[ResourceRef]> = Box::default(), Apart, since 16, rare true;
         /// The `number:` targets that its tenant has set. None: no change of its targets by the tenant is recorded.
         73 tenant_numbers: Option<Box<[String]>> = None, Apart, since 17, rare true;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17, rare true;
     }
 }
 
@@ -720,6 +728,8 @@ settings! {
         4 steps: Vec<FlowValue> = Vec::new(), Steps;
         /// The SIP targets and URLs of its steps that a tenant has written.
         70 tenant_addresses: Vec<TargetSpec> = Vec::new(), Apart, since 16;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
     }
 }
 

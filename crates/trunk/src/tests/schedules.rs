@@ -10,6 +10,7 @@ fn schedule(zone: &str, hours: &[&str], holidays: &[&str]) -> Schedule {
     Schedule {
         name: name("office"),
         tenant: None,
+        tenant_keys: Box::default(),
         time_zone: Zone::parse(zone).expect("a zone"),
         hours: hours
             .iter()

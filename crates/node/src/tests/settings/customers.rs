@@ -1,6 +1,6 @@
 //! Names and notes, suspension, and numbers that stand for several.
 
-use trunk::{Kind, Name};
+use trunk::{Kind, Managed, Name, Word as _};
 
 use super::Table;
 use super::ladder::World;
@@ -11,6 +11,7 @@ pub(super) fn tables() -> Vec<Table> {
     let trunk =
         |setting: &str| format!("{setting}name = 'it'\ncaller_ids = ['+31201234567']\n{CARRIERS}");
     vec![
+        self_service(),
         suspension(labels("[[tenant]]", Kind::Tenant, "name = 'it'\n"), tenant),
         suspension(labels("[[trunk]]", Kind::Trunk, "name = 'it'\n"), trunk),
         labels(
@@ -24,6 +25,23 @@ pub(super) fn tables() -> Vec<Table> {
             "e164 = '+31301111111'\n",
         )),
     ]
+}
+
+/// Whether the tenant may add a third of each kind.
+fn self_service() -> Table {
+    let mut table = Table::new("[tenant.self_service]");
+    for &kind in Managed::ALL {
+        table = table.key(
+            kind.word(),
+            [("2", "false"), ("3", "true")],
+            move |setting| {
+                let all = resources(&format!("[[tenant]]\nname = 'acme'\n{setting}"));
+                let tenant = Name::new("acme").expect("a name");
+                kind.check_count(&all, &tenant, 3).is_ok().to_string()
+            },
+        );
+    }
+    table
 }
 
 /// The effect of free text is that it is shown again.

@@ -36,6 +36,8 @@ settings! {
         /// Days on which it is closed: `2027-05-05`, `2026-12-28..2026-12-31`, and every year `25 dec`, `easter+1` or
         /// `last mon of may`.
         5 holidays: Vec<Holiday> = Vec::new(), Any;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
     }
 }
 
