@@ -11,7 +11,8 @@ interface Page { params: Record<string, string>; query: Record<string, string>; 
 declare namespace Api {
   interface List<T> { items: T[]; next?: Maybe<string | number> }
   interface Rights { play_recordings: boolean; delete_recordings: boolean }
-  interface Identity extends Rights { name: string; kind: string; role: Role; tenant: Maybe<string>; csrf_token: Maybe<string> }
+  interface Identity extends Rights { name: string; kind: string; role: Role; tenant: Maybe<string>; csrf_token: Maybe<string>; self_service?: Record<string, Allowance | undefined> }
+  interface Allowance { limit: number; prefix: string }
   interface Problem {
     status?: number; title?: string; detail?: string; error_code?: string; fields?: { path: string; detail: string }[];
     problems?: string[]; file?: Reading;

@@ -1,6 +1,6 @@
 // The address of each view, who may open it, and its place in the menu.
 
-import { client, isProvider, providerMay } from "../lib/api.js";
+import { client, isProvider, manages, providerMay } from "../lib/api.js";
 
 /**
  * @typedef {object} Route
@@ -13,7 +13,7 @@ import { client, isProvider, providerMay } from "../lib/api.js";
 /** @returns {Route[]} */
 export function routes() {
   const [provider, admin] = [isProvider(), providerMay("admin")];
-  const [calls, customers, routing, system] = ["Calls", provider ? "Customers" : "Service", "Routing", "System"];
+  const [calls, customers, routing, system] = ["Calls", provider ? "Customers" : "Service", "Routing", provider ? "System" : "Access"];
   const recordings = client.me.play_recordings || client.me.delete_recordings;
   return [
     { address: "overview", view: "overview", menu: ["", "Overview"] },
@@ -52,10 +52,10 @@ export function routes() {
     { address: "import/:what", view: "import", isAllowed: admin },
     { address: "nodes", view: "nodes", menu: [system, "Nodes"], isAllowed: provider },
     { address: "refused", view: "refused", menu: [system, "Refused sources"], isAllowed: provider },
-    { address: "users", view: "users", menu: [system, "Users"], isAllowed: admin },
-    { address: "tokens", view: "tokens", menu: [system, "Tokens"], isAllowed: admin },
+    { address: "users", view: "users", menu: [system, "Users"], isAllowed: manages("users") },
+    { address: "tokens", view: "tokens", menu: [system, "Tokens"], isAllowed: manages("tokens") },
     { address: "audit", view: "audit", menu: [system, "Changes"], isAllowed: admin },
-    { address: "new/:kind", view: "edit", isAllowed: admin },
+    { address: "new/:kind", view: "edit", isAllowed: manages("flows") || manages("schedules") },
     { address: ":kind/:name/edit", view: "edit" },
   ];
 }

@@ -107,6 +107,7 @@ export class Form {
     const { catalogue } = this.#options;
     let node;
     let help = `${HELP[whole] ?? field.help.replace("None:", "Empty:")} ${advice(field, usual)}`;
+    if (whole === "name" && !isProvider()) help = field.help;
     if (whole === "steps") {
       node = stepsControl(table, catalogue, set);
       help = "";

@@ -39,6 +39,10 @@ export const isProvider = () => client.me.tenant === null;
 export const may = (role) => ROLES.indexOf(client.me.role) >= ROLES.indexOf(role);
 /** @param {Role} role */
 export const providerMay = (role) => isProvider() && may(role);
+/** @param {string} kind What a customer's administrator may add of this kind. */
+export const allowance = (kind) => client.me.self_service?.[kind];
+/** @param {string} kind Whether the client may add and remove those of this kind. */
+export const manages = (kind) => providerMay("admin") || !!allowance(kind);
 
 /**
  * Sends a request once.

@@ -1,21 +1,36 @@
 // What the views of users and tokens share.
 
-import { send } from "../lib/api.js";
+import { allowance, isProvider, send } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { copyable } from "../lib/files.js";
 import { time } from "../lib/format.js";
 import { action, ask } from "./dialog.js";
 import { named } from "./resources.js";
 
-/** @type {import("./input.js").Input} */
-export const ROLE = {
+/** @type {(kind: string, help?: string) => import("./input.js").Input} */
+export function nameInput(kind, help = "") {
+  const prefix = allowance(kind)?.prefix;
+  return { key: "name", label: "Name", required: true, value: prefix, help: prefix ? `Keep \`${prefix}\` and add a name. ${help}` : help };
+}
+
+/** @type {(value?: string) => import("./input.js").Input} */
+export const roleInput = (value) => ({
   key: "role",
   label: "Role",
-  choices: [["read", "read: looks at everything"], ["operate", "operate: also ends calls, suspends, takes payments"], ["admin", "admin: also changes settings"]],
-};
+  value,
+  choices: [
+    ["read", "read: looks at everything"],
+    ["operate", isProvider() ? "operate: also ends calls, suspends, takes payments" : "operate: also places, transfers and ends calls"],
+    ["admin", "admin: also changes settings"],
+  ],
+});
 
-/** @type {import("./input.js").Input} */
-export const TENANT = { key: "tenant", label: "Customer", names: "tenants", help: "Limits it to this customer's own things. Empty: the provider's staff." };
+/** @returns {import("./input.js").Input | false} */
+export const tenantInput = () =>
+  isProvider() && { key: "tenant", label: "Customer", names: "tenants", help: "Limits it to this customer's own things. Empty: the provider's staff." };
+
+/** @returns {import("./input.js").Input} */
+export const searchInput = () => ({ key: "search", label: isProvider() ? "Name or customer" : "Name", type: "search" });
 
 /** @type {(account?: Api.Rights) => import("./input.js").Input[]} */
 export const rightInputs = (account) => [
@@ -44,11 +59,11 @@ export const rightsButton = (account, address) =>
     submit: (values) => send("PATCH", address, { body: { play_recordings: !!values.play_recordings, delete_recordings: !!values.delete_recordings } }),
   }));
 
-/** @type {import("./table.js").Column<Api.Account>[]} */
-export const ACCOUNT_COLUMNS = [
+/** @returns {(import("./table.js").Column<Api.Account> | false)[]} */
+export const accountColumns = () => [
   ["Name", (it) => it.name],
   ["Role", (it) => it.role],
-  ["Customer", (it) => named("tenants", it.tenant) ?? "all"],
+  isProvider() && ["Customer", (it) => named("tenants", it.tenant) ?? "all"],
   ["Recordings", (account) => [account.play_recordings && "play", account.delete_recordings && "delete"].filter(Boolean).join(", "), "wide"],
   ["Created", (it) => time(it.made_at), "wide"],
 ];

@@ -1,6 +1,6 @@
 // Lists of resources, and the buttons that each kind shares.
 
-import { get, isProvider, may, providerMay, send } from "../lib/api.js";
+import { allowance, get, isProvider, manages, may, providerMay, send } from "../lib/api.js";
 import { badge, button, el, go, link, path, queryString } from "../lib/dom.js";
 import { action, ask, expectedWarnings, reportDone } from "./dialog.js";
 import { PAGE_ROWS } from "./list.js";
@@ -17,10 +17,16 @@ export const named = (kind, name) => (name ? link(name, path`${kind}/${name}`) :
 export const editable = (kind, name) => link(name, path`${kind}/${name}/edit`);
 
 /** @type {(label: string, kind: string, preset?: Query) => Child} */
-export const addButton = (label, kind, preset = {}) => providerMay("admin") && link(label, path`new/${kind}` + queryString(preset), "button primary");
+export const addButton = (label, kind, preset = {}) => manages(kind) && link(label, path`new/${kind}` + queryString(preset), "button primary");
 
 /** @type {(kind: string, name: string) => Child} */
 export const editButton = (kind, name) => link(may("admin") ? "Edit" : "Settings", path`${kind}/${name}/edit`, "button");
+
+/**
+ * The description of a list, with a customer's limit.
+ * @type {(text: string, kind: string) => string}
+ */
+export const withLimit = (text, kind) => (allowance(kind) ? `${text} You can have up to ${allowance(kind)?.limit}.` : text);
 
 /** @param {Resource} resource */
 export const stateBadge = (resource) => (resource.suspended ? badge("Suspended", "bad") : badge("Active", "good"));
@@ -47,7 +53,7 @@ export function deleteButton(kind, name, consequence = "") {
     reportDone(`${name} is deleted.`, deleted);
     go(kind === "emergency" ? "routes" : kind);
   };
-  return providerMay("admin") && button("Delete", remove, "risky");
+  return manages(kind) && button("Delete", remove, "risky");
 }
 
 /** @type {(kind: "tenants" | "trunks", resource: Resource) => Child} */

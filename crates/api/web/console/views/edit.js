@@ -2,7 +2,7 @@
 
 import { editor } from "../forms/editor.js";
 import { AGENT, KINDS } from "../forms/kinds.js";
-import { get, may, request, send } from "../lib/api.js";
+import { allowance, get, may, request, send } from "../lib/api.js";
 import { go, heading, path } from "../lib/dom.js";
 import { deleteButton } from "../parts/resources.js";
 
@@ -23,6 +23,13 @@ export default async function view({ params: { kind, name }, query }) {
   /** @type {[Api.Field, Maybe<Resource>, Api.List<{name: string}>]} */
   const [form, stored, profiles] = await Promise.all([get(path`forms/${kind}`), name ? read() : null, kind === "trunks" ? get("profiles") : { items: [] }]);
   const value = stored ?? preset(form, query);
+  const prefix = !name && allowance(kind)?.prefix;
+  if (prefix) {
+    // A customer's form has only the settings that it may change later.
+    const help = `Keep \`${prefix}\` and add letters, digits and dashes. It can't be changed later.`;
+    form.fields.unshift({ key: "name", input: "text", takes: "name", help, choices: [], default: null, required: true, fields: [] });
+    value.name = prefix;
+  }
   const { title, key = "name", hasPage, common } = (value.agent ? AGENT : KINDS[kind]) ?? { title: kind, common: { name: "Name" } };
   const article = /^[aeiou]/.test(title) ? "an" : "a";
   const fields = form.fields.filter((it) => it.key !== "rates").map((it) => (it.key === "profile" ? { ...it, choices: profiles.items.map((one) => one.name) } : it));

@@ -1,6 +1,6 @@
 // The flows, and the prompts that they play.
 
-import { get, isProvider, may, send } from "../lib/api.js";
+import { get, isProvider, manages, may, send } from "../lib/api.js";
 import { button, card, heading, path, redraw, toast } from "../lib/dom.js";
 import { downloadButton } from "../lib/files.js";
 import { duration } from "../lib/format.js";
@@ -8,19 +8,19 @@ import { describeStep } from "../lib/steps.js";
 import { action, expectedWarnings } from "../parts/dialog.js";
 import { filters, list } from "../parts/list.js";
 import { listenButton, uploadPrompt } from "../parts/prompts.js";
-import { SEARCH, addButton, customerFilter, editable, loadPage, named } from "../parts/resources.js";
+import { SEARCH, addButton, customerFilter, editable, loadPage, named, withLimit } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
 
 /** @param {Page} page */
 export default function view(page) {
   return [
-    heading("Flows", "Announcements and menus. Choose one as the target of a number.", addButton("Add a flow", "flows")),
+    heading("Flows", withLimit("Announcements and menus. Choose one as the target of a number.", "flows"), addButton("Add a flow", "flows")),
     filters(page, [SEARCH, customerFilter()]),
     list(page, {
       name: "Flows",
       load: (after) => loadPage("flows", { search: page.query.search, tenant: page.query.tenant, after }),
-      none: isProvider() ? "There is no flow yet." : "You have no flow yet. Ask your provider for one.",
+      none: isProvider() || manages("flows") ? "There is no flow yet." : "You have no flow yet. Ask your provider for one.",
       columns: [
         ["Name", (it) => editable("flows", it.name)],
         isProvider() && ["Customer", (flow) => named("tenants", flow.tenant), "wide"],

@@ -3,12 +3,12 @@
 import { isProvider } from "../lib/api.js";
 import { heading } from "../lib/dom.js";
 import { filters, list } from "../parts/list.js";
-import { SEARCH, addButton, editable, loadPage, named } from "../parts/resources.js";
+import { SEARCH, addButton, editable, loadPage, named, withLimit } from "../parts/resources.js";
 
 /** @param {Page} page */
 export default function view(page) {
   return [
-    heading("Schedules", "Opening hours, on which the delivery of calls can depend.", addButton("Add a schedule", "schedules")),
+    heading("Schedules", withLimit("Opening hours, on which the delivery of calls can depend.", "schedules"), addButton("Add a schedule", "schedules")),
     filters(page, [SEARCH]),
     list(page, {
       name: "Schedules",

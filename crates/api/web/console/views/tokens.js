@@ -3,9 +3,10 @@
 import { get, send } from "../lib/api.js";
 import { badge, button, heading, path, redraw } from "../lib/dom.js";
 import { time } from "../lib/format.js";
-import { ACCOUNT_COLUMNS, ROLE, TENANT, newAccount, rightInputs, rightsButton, showSecret } from "../parts/accounts.js";
+import { accountColumns, nameInput, newAccount, rightInputs, rightsButton, roleInput, searchInput, showSecret, tenantInput } from "../parts/accounts.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
+import { withLimit } from "../parts/resources.js";
 
 /** @param {Page} page */
 export default function view(page) {
@@ -20,13 +21,13 @@ export default function view(page) {
   const revoke = ({ name }) =>
     action("Revoke", () => ({ title: `Revoke ${name}?`, isDangerous: true, done: `${name} is revoked.`, submit: () => send("DELETE", path`tokens/${name}`) }), "risky");
   return [
-    heading("Tokens", "For programs that use the API.", button("Add a token", add, "primary")),
-    filters(page, [{ key: "search", label: "Name or customer", type: "search" }]),
+    heading("Tokens", withLimit("For programs that use the API.", "tokens"), button("Add a token", add, "primary")),
+    filters(page, [searchInput()]),
     list(page, {
       name: "Tokens",
       load,
       none: "There is no token yet.",
-      columns: [...ACCOUNT_COLUMNS, ["Expires", (it) => (it.expired ? badge("Expired", "bad") : (time(it.expires_at) ?? "never")), "wide"], ["", (token) => [rightsButton(token, path`tokens/${token.name}`), revoke(token)]]],
+      columns: [...accountColumns(), ["Expires", (it) => (it.expired ? badge("Expired", "bad") : (time(it.expires_at) ?? "never")), "wide"], ["", (token) => [rightsButton(token, path`tokens/${token.name}`), revoke(token)]]],
     }),
   ];
 }
@@ -35,7 +36,7 @@ async function add() {
   const token = await ask({
     title: "Add a token",
     verb: "Add",
-    inputs: [{ key: "name", label: "Name", required: true }, ROLE, TENANT, { key: "expires", label: "Expires", help: "A date, or a time span such as `90d`. Empty: never." }, ...rightInputs()],
+    inputs: [nameInput("tokens"), roleInput(), tenantInput(), { key: "expires", label: "Expires", help: "A date, or a time span such as `90d`. Empty: never." }, ...rightInputs()],
     submit: (it) => send("POST", "tokens", { body: { ...newAccount(it), expires: it.expires || null } }),
   });
   if (!token) return;

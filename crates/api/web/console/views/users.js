@@ -1,19 +1,20 @@
 // The people who may sign in.
 
-import { client, get, send } from "../lib/api.js";
+import { client, get, isProvider, send } from "../lib/api.js";
 import { button, el, heading, path, redraw } from "../lib/dom.js";
-import { ACCOUNT_COLUMNS, ROLE, TENANT, newAccount, rightInputs, rightsButton, showSecret } from "../parts/accounts.js";
+import { accountColumns, nameInput, newAccount, rightInputs, rightsButton, roleInput, searchInput, showSecret, tenantInput } from "../parts/accounts.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
+import { withLimit } from "../parts/resources.js";
 
 /** @param {Page} page */
 export default function view(page) {
   /** @type {(after: string | undefined) => Promise<Api.List<Api.Account>>} */
   const load = (after) => get("users", { search: page.query.search, after, limit: PAGE_ROWS });
   return [
-    heading("Users", "Staff and customers who sign in with a password.", button("Add a user", add, "primary")),
-    filters(page, [{ key: "search", label: "Name or customer", type: "search" }]),
-    list(page, { name: "Users", load, none: "There is no user yet.", columns: [...ACCOUNT_COLUMNS, ["", buttons]] }),
+    heading("Users", withLimit(`${isProvider() ? "Staff and customers" : "People"} who sign in with a password.`, "users"), button("Add a user", add, "primary")),
+    filters(page, [searchInput()]),
+    list(page, { name: "Users", load, none: "There is no user yet.", columns: [...accountColumns(), ["", buttons]] }),
   ];
 }
 
@@ -21,7 +22,7 @@ async function add() {
   const user = await ask({
     title: "Add a user",
     verb: "Add",
-    inputs: [{ key: "name", label: "Name", required: true, help: "Such as an e-mail address. A password is generated." }, ROLE, TENANT, ...rightInputs()],
+    inputs: [nameInput("users", "It can be an e-mail address. A password is generated."), roleInput(), tenantInput(), ...rightInputs()],
     submit: (it) => send("POST", "users", { body: newAccount(it) }),
   });
   if (!user) return;
@@ -44,7 +45,7 @@ function buttons(account) {
     if (user) await showSecret(`The new password of ${name}`, user.password);
   }
   return [
-    action("Change role", () => ({ title: `The role of ${name}`, inputs: [{ ...ROLE, value: role }], done: "The role is changed.", submit: (body) => send("PATCH", address, { body }) })),
+    action("Change role", () => ({ title: `The role of ${name}`, inputs: [roleInput(role)], done: "The role is changed.", submit: (body) => send("PATCH", address, { body }) })),
     rightsButton(account, address),
     button("Reset password", reset),
     action("Delete", () => ({ title: `Delete ${name}?`, isDangerous: true, done: `${name} is deleted.`, submit: () => send("DELETE", address) }), "risky"),
