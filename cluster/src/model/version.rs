@@ -196,6 +196,8 @@ gates! {
         names_reached_limits,
         /// Whether the API can hold a party, and join the caller of a flow or bot to another call.
         hands_over,
+        /// Whether tariffs can have bands, minimums, named origins and a base, and money is reserved by the rate of a leg's own answer.
+        has_tariff_terms,
         /// Whether a drain can have options.
         has_drain_options,
         /// Whether a node without homes is a witness.

@@ -437,6 +437,21 @@ impl State {
             .follow(&self.resources, |sink| made.get(sink).copied().unwrap_or(0));
     }
 
+    /// Begins to use up the reservation of a call or forwarded leg.
+    pub(super) fn start_reservation(
+        &mut self,
+        leg: record::CallId,
+        answered: machine::ClusterTime,
+    ) {
+        let terms = super::balances::Terms {
+            resources: &self.resources,
+            calls: &self.calls,
+            pins: &self.pins,
+            version: self.version(),
+        };
+        self.balances.answered(leg, answered, terms);
+    }
+
     fn order_balance(&mut self, order: &BalanceOrder) -> Result<(), Refused> {
         let resources = &self.resources;
         let now = self.time;

@@ -1,11 +1,13 @@
 //! The rates of live calls whose tariff has changed. A leg is priced by the tariff as it was at its admission, or before
 //! version 16 at its answer. So a change sets the old rates aside for each call that it would affect. Others have no entry.
 
+use std::collections::BTreeSet;
+
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use record::{CallId, Tried};
 use serde::{Deserialize, Serialize};
-use trunk::{Kind, Name, Party, Resources, Scope, Table, Tariff, changed_keys};
+use trunk::{Kind, Name, Party, Pricing, Resources, Scope, Table, Tariff, changed_tariffs};
 
 use super::LiveCall;
 use super::calls::Calls;
@@ -37,14 +39,16 @@ impl Pins {
             return;
         }
         let matching = version.matching();
-        let calls = calls.of_parties(repriced(before, after));
+        let changed = changed_tariffs(before, after);
+        let calls = calls.of_parties(repriced(&changed, before, after));
         for call in calls.filter(|call| version.keeps_payers() || call.answered_at().is_some()) {
             for (id, scope, (number, canonical)) in rated_by(call, version) {
                 let old = before.tariff_of(&scope);
                 let new = after.tariff_of(&scope);
-                if old.map(std::ptr::from_ref) == new.map(std::ptr::from_ref)
-                    || self.get(id, &scope, number).is_some()
-                {
+                let name = old.map(|old| &old.tariff().name);
+                let is_same = name == new.map(|new| &new.tariff().name)
+                    && name.is_none_or(|name| !changed.contains(name));
+                if is_same || self.get(id, &scope, number).is_some() {
                     continue;
                 }
                 let tariff = old.map(|old| old.excerpt(number, canonical, matching));
@@ -73,9 +77,11 @@ impl Pins {
         scope: &Scope,
         number: &str,
         resources: &'a Resources,
-    ) -> Option<&'a Tariff> {
-        self.get(id, scope, number)
-            .map_or_else(|| resources.tariff_of(scope), |pin| pin.tariff.as_ref())
+    ) -> Option<Pricing<'a>> {
+        self.get(id, scope, number).map_or_else(
+            || resources.tariff_of(scope),
+            |pin| pin.tariff.as_ref().map(Pricing::alone),
+        )
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -99,8 +105,13 @@ impl Pins {
 }
 
 /// The trunks and gateways whose tariff has changed, or that name another one.
-fn repriced<'a>(before: &'a Resources, after: &'a Resources) -> impl Iterator<Item = Scope> + 'a {
-    let users = changed_keys(&before.tariffs, &after.tariffs)
+fn repriced<'a>(
+    changed: &'a BTreeSet<Name>,
+    before: &'a Resources,
+    after: &'a Resources,
+) -> impl Iterator<Item = Scope> + 'a {
+    let users = changed
+        .iter()
         .flat_map(|name| after.mentions(Kind::Tariff, name));
     let users = users.filter_map(|user| match user.kind {
         Kind::Trunk => Some(Scope::Trunk(Name::new(&user.name).ok()?)),

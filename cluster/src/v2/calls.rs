@@ -139,7 +139,7 @@ frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>,
 
 frozen! { CdrRedirect = record::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }
 
-frozen! { Price = trunk::Price { tariff: Name, currency: String, amount: Option<Money> } + billed_s, destination }
+frozen! { Price = trunk::Price { tariff: Name, currency: String, amount: Option<Money> } + billed_s, destination, band }
 
 /// A field that takes no bytes: a snapshot has it in a section of its own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

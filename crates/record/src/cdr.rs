@@ -3,7 +3,7 @@
 use machine::WallTime;
 use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Direction, Name, Party, Price, Rated, Resources, Scope, Tariff, TenantId};
+use trunk::{Direction, Name, Party, Price, Pricing, Rated, Resources, Scope, TenantId};
 
 use crate::callee::CdrCallee;
 use crate::id::{CallId, NodeId};
@@ -290,7 +290,7 @@ impl Cdr {
     pub fn rate_by<'t>(
         &mut self,
         matching: trunk::Matching,
-        tariff_of: impl Fn(&Scope, &str) -> Option<&'t Tariff>,
+        tariff_of: impl Fn(&Scope, &str) -> Option<Pricing<'t>>,
     ) {
         let call = Rated {
             matching,

@@ -369,6 +369,8 @@ pub enum TextKind {
     Parameter,
     /// The first digits of numbers.
     Prefix,
+    /// A prefix, or the name of a group of them.
+    Origin,
     /// An ISO 3166 code.
     Country,
     /// A codec's name in SDP.

@@ -1,8 +1,8 @@
 //! Reservations: the money for the next minute of each live call, and for the calls that shards may admit.
 
 use machine::{ClusterTime, WallTime};
-use record::{CallId, Limited, LimitedBy};
-use trunk::{Charged, Covered, Money, Name, Rated, Resources, Scope, Tariff, Tenant};
+use record::{CallId, CallRecord, Limited, LimitedBy};
+use trunk::{Charged, Covered, Money, Name, Pricing, Rated, Resources, Scope, Tenant};
 
 use super::{Balances, Reserve, limited_tenant, reservation_digest};
 use crate::model::version::Version;
@@ -40,7 +40,7 @@ impl<'a> Terms<'a> {
         let (caller, at) = match self.calls.records().get(&id.original()) {
             Some(record) => {
                 let rated = record.admit.facts.rated(reserve.direction, WallTime(0));
-                (rated.caller, LiveCall::Full(record).answered_at())
+                (rated.caller, self.answered_at(id, record))
             }
             None => {
                 let summary = self.calls.summaries().get(&id);
@@ -56,6 +56,16 @@ impl<'a> Terms<'a> {
                 ..call
             },
         ))
+    }
+
+    /// The answer of a call, or that of its forwarded leg, which may come long after that of a flow.
+    fn answered_at(self, id: CallId, record: &CallRecord) -> Option<WallTime> {
+        let first = LiveCall::Full(record).answered_at()?;
+        if id == record.id || !self.version.has_tariff_terms() {
+            return Some(first);
+        }
+        let own = record.attempts.last().and_then(|attempt| attempt.ended);
+        Some(own.map_or(first, |answer| answer.at.max(first)))
     }
 
     /// The canonical number of a call or of its forwarded leg, if it differs from the called one.
@@ -79,7 +89,7 @@ impl Reserve {
 /// The tenant that pays for a trunk's calls, and the tariff.
 struct Payer<'a> {
     tenant: &'a Tenant,
-    tariff: &'a Tariff,
+    tariff: Pricing<'a>,
 }
 
 impl<'a> Payer<'a> {
@@ -89,7 +99,7 @@ impl<'a> Payer<'a> {
         let tenant = limited_tenant(trunk.tenant.as_ref()?, resources)?;
         Some(Payer {
             tenant,
-            tariff: resources.tariffs.get(trunk.tariff.as_ref()?)?,
+            tariff: resources.pricing(trunk.tariff.as_ref()?)?,
         })
     }
 }
@@ -227,11 +237,45 @@ impl Balances {
     }
 
     /// Records the answer, from which the reservation is used up.
-    pub(in crate::state) fn answered(&mut self, call: CallId, at: ClusterTime) {
+    pub(in crate::state) fn answered(&mut self, call: CallId, at: ClusterTime, terms: Terms<'_>) {
         if let Some(reserve) = self.reserves.get_mut(&call) {
             self.digest = self.digest.wrapping_sub(reservation_digest(call, reserve));
             reserve.answered = Some(at);
             self.digest = self.digest.wrapping_add(reservation_digest(call, reserve));
+            self.follow_band(call, terms);
+        }
+    }
+
+    /// Reserves by the band of the answer, which may be another than that of the admission.
+    fn follow_band(&mut self, call: CallId, terms: Terms<'_>) {
+        // Without a schedule there is no band, so most clusters look up nothing.
+        if terms.resources.schedules.is_empty() && terms.pins.is_empty() {
+            return;
+        }
+        let Some(reserve) = self.reserves.get(&call) else {
+            return;
+        };
+        let Some((Payer { tenant, tariff }, rated)) = terms.of(call, reserve) else {
+            return;
+        };
+        if !tariff.has_bands() || !self.accepts_currency(&tenant.name, &tariff.currency) {
+            return;
+        }
+        let Covered { seconds, cost } = reserve.covered;
+        let (free, _) = self.headroom(tenant);
+        let money = Money(free.0.saturating_add(cost.0));
+        let covered = match tariff.rate(Rated {
+            matching: self.matching,
+            ..rated
+        }) {
+            Charged::By(quote) => quote.covers(seconds.max(AHEAD_S), money),
+            Charged::Blocked(_) | Charged::Unknown => None,
+            Charged::Nobody => return,
+        };
+        if let Some(mut reserve) = self.remove_reservation(call) {
+            // A call that would not be admitted now ends at once.
+            reserve.covered = covered.unwrap_or(Covered { seconds: 0, cost });
+            self.insert_reservation(call, reserve, &tariff.currency);
         }
     }
 
@@ -264,7 +308,7 @@ impl Balances {
         reserve: &Reserve,
         now: ClusterTime,
         terms: Terms<'a>,
-    ) -> Option<(Covered, &'a Tariff)> {
+    ) -> Option<(Covered, Pricing<'a>)> {
         let lasted_s = now.since(reserve.answered?).as_secs() + 1;
         let (Payer { tenant, tariff }, rated) = terms.of(call, reserve)?;
         let rate = match tariff.rate(Rated {
@@ -273,6 +317,8 @@ impl Balances {
         }) {
             Charged::By(rate) => rate,
             Charged::Blocked(_) => return Some((reserve.covered, tariff)),
+            // Its band closed while it rang. Without a limit, it would be free.
+            Charged::Unknown if tariff.has_bands() => return Some((reserve.covered, tariff)),
             Charged::Nobody | Charged::Unknown => return None,
         };
         // The tariff's currency has changed, so the reservation can't be extended.

@@ -144,7 +144,7 @@ impl Ledger<'_> {
                         continue;
                     };
                     let summary = summary.clone();
-                    self.state.balances.answered(*call, *time);
+                    self.state.start_reservation(*call, *time);
                     if let Some(mut counter) = crate::state::quality::Counter::of(self.state) {
                         counter.count_answer(&summary.callee, summary.caller.trunk());
                     }

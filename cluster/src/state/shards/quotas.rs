@@ -404,7 +404,7 @@ fn billed(state: &State, admit: &Admit) -> Option<(Scope, Option<Money>)> {
         || state
             .resources
             .tariff_of(&scope)
-            .is_some_and(|tariff| tariff.rates.depend_on_caller());
+            .is_some_and(trunk::Pricing::depends_on_caller);
     let is_limited = || state.balances.free_for(trunk, &state.resources).is_some();
     let price = state.balances.first_minute(trunk, call, &state.resources);
     if needs_more && price.is_some() && is_limited() {

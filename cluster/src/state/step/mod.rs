@@ -284,10 +284,10 @@ impl CallStep<'_> {
         let answered = record.moments.answered;
         let in_flow = record.is_in_flow();
         let leg = self.call.forwarded();
-        self.state.balances.answered(self.call, answered);
+        self.state.start_reservation(self.call, answered);
         match (self.state.version().bills_forwards(), in_flow) {
-            (false, _) => self.state.balances.answered(leg, answered),
-            (true, false) => self.state.balances.answered(leg, self.state.time),
+            (false, _) => self.state.start_reservation(leg, answered),
+            (true, false) => self.state.start_reservation(leg, self.state.time),
             (true, true) => self.state.balances.release(leg),
         }
     }

@@ -250,7 +250,7 @@ fn unpriced_rejection(
         return None;
     }
     let call = rated(plan, routing);
-    let rate = resources.tariffs.get(trunk.tariff.as_ref()?)?.rate(call);
+    let rate = resources.pricing(trunk.tariff.as_ref()?)?.rate(call);
     let scope = trunk.name.clone();
     let limited = Limited {
         kind: LimitedBy::Unpriced,

@@ -137,7 +137,7 @@ fn rates_warning(new: &Resource, all: &Resources) -> Option<String> {
         .get(&new.name)
         .filter(|old| !old.rates.is_empty())?;
     let name = &new.name;
-    if new.rates.is_empty() {
+    if new.rates.is_empty() && new.base.is_none() {
         return Some(format!(
             "tariff `{name}` loses all its rates: a file without `rates` keeps them"
         ));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use machine::WallTime;
 use trunk::{Rate, Rates, Tariff};
 
 use crate::load::Item;
@@ -17,7 +16,7 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
     let Some(Value::List(rows)) = table.get("rates").map(|entry| &entry.node.value) else {
         return;
     };
-    let mut seen: BTreeMap<(&str, bool, Option<WallTime>, &str), usize> = BTreeMap::new();
+    let mut seen = BTreeMap::new();
     let mut counts: BTreeMap<(&str, bool), usize> = BTreeMap::new();
     for (at, (rate, row)) in tariff.rates.iter().zip(rows).enumerate() {
         if problems.is_full(Severity::Error) {
@@ -32,7 +31,13 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
             .chain(rate.origins.is_empty().then_some(""));
         let firsts = origins.map(|origin| {
             *seen
-                .entry((prefix, rate.incoming, rate.effective_from, origin))
+                .entry((
+                    prefix,
+                    rate.incoming,
+                    rate.effective_from,
+                    rate.band.as_ref(),
+                    origin,
+                ))
                 .or_insert(at)
         });
         if let Some(first) = firsts

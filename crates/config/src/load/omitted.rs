@@ -144,12 +144,20 @@ fn omitted_by(item: &Item) -> Vec<&'static str> {
     let mut keys: Vec<_> = kept_keys(&item.resource)
         .filter(|key| is_omitted(key))
         .collect();
-    // The increments are part of the prices, so they stay with the rates.
-    if keys.contains(&"rates") && is_omitted("increments") {
-        keys.push("increments");
+    if keys.contains(&"rates") {
+        keys.extend(DECK_TERMS.into_iter().filter(|key| is_omitted(key)));
     }
     keys
 }
+
+/// The keys of a tariff that are part of its prices, and so stay with its rates.
+const DECK_TERMS: [&str; 5] = [
+    "increments",
+    "country_increments",
+    "minimum",
+    "origin_groups",
+    "bands",
+];
 
 /// The most resources that one warning names.
 const NAMES_MAX: usize = 10;

@@ -64,9 +64,11 @@ pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
             Resource::Tariff(_) if omitted.is_empty() => {
                 rates::json_parts(resource.clone()).collect()
             }
-            Resource::Tariff(_) => without_keys(full_tree(resource, true), omitted)
-                .to_json()
-                .to_string(),
+            Resource::Tariff(_) => {
+                without_keys(with_empty_terms(full_tree(resource, true)), omitted)
+                    .to_json()
+                    .to_string()
+            }
             _ => for_file(resource, omitted, true).to_json().to_string(),
         };
         match kinds.iter_mut().find(|(kind, _)| *kind == resource.kind()) {
@@ -83,6 +85,22 @@ pub(crate) fn wire_json(resources: &[Resource], omitted: &Omitted) -> String {
         }
     });
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+}
+
+/// A tariff's tree with the empty terms too. Without rates, a missing one would keep its stored value.
+fn with_empty_terms(mut tree: Output) -> Output {
+    if let Output::Table(entries) = &mut tree {
+        for (key, empty) in [
+            ("country_increments", Output::Inline(Vec::new())),
+            ("origin_groups", Output::Inline(Vec::new())),
+            ("bands", Output::List(Vec::new())),
+        ] {
+            if entries.iter().all(|(known, _)| known != key) {
+                entries.push((key.to_owned(), empty));
+            }
+        }
+    }
+    tree
 }
 
 /// One key that an apply would change.

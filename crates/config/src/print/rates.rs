@@ -90,12 +90,17 @@ fn key(rate: &Rate) -> String {
     } else {
         format!(" from {}", rate.origins.join(","))
     };
+    let band = rate
+        .band
+        .as_ref()
+        .map(|band| format!(" during {band}"))
+        .unwrap_or_default();
     let since = rate
         .effective_from
         .map(|at| format!(" since {}", at.to_rfc3339()))
         .unwrap_or_default();
     format!(
-        "rates.{}{}{origins}{since}",
+        "rates.{}{}{origins}{band}{since}",
         if rate.incoming { "incoming." } else { "" },
         rate.prefix
     )
@@ -104,7 +109,7 @@ fn key(rate: &Rate) -> String {
 fn prices(rate: &Rate) -> String {
     let mut entries = entries(rate.clone());
     entries.retain(|(key, _)| {
-        !["prefix", "incoming", "origins", "effective_from"].contains(&key.as_str())
+        !["prefix", "incoming", "origins", "band", "effective_from"].contains(&key.as_str())
     });
     let mut text = String::new();
     inline(&Output::Inline(entries), &mut text);

@@ -65,6 +65,7 @@ impl Visit for Writer {
             Output::Absent | Output::Boolean(false) => false,
             Output::Text(text) => !text.is_empty(),
             Output::List(items) => !items.is_empty(),
+            Output::Inline(entries) => !entries.is_empty(),
             _ => true,
         });
         self.entries.extend(rest);

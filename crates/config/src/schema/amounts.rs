@@ -1,7 +1,7 @@
 //! The values of a rate: amounts and dates, with or without quotes, and the destination's name.
 
 use machine::WallTime;
-use trunk::{Money, SmolStr, UnitPrice};
+use trunk::{Money, Percent, SmolStr, UnitPrice};
 
 use crate::schema::field::{Field, Reporter, clip};
 use crate::schema::visit::Diagnostic;
@@ -75,6 +75,26 @@ impl Field for UnitPrice {
                 "such as 0.0120, at most nine decimals",
             ],
             UnitPrice::parse,
+        )
+    }
+
+    fn write(&self) -> Output {
+        Output::Text(self.to_string())
+    }
+}
+
+impl Field for Percent {
+    fn what() -> String {
+        "percentage".to_owned()
+    }
+
+    fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Percent> {
+        let hint = "a number from -100 to 10000, such as 12.5";
+        read(
+            node,
+            reporter,
+            ["a percentage", "percentage", hint],
+            Percent::parse,
         )
     }
 

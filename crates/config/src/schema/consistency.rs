@@ -6,7 +6,7 @@ use trunk::settings::{
 };
 use trunk::{
     Cnam, Emergency, Flow, Gateway, Group, Member, Number, Rate, Region, Route, Settings, Stir,
-    Tariff, Tenant, Trunk,
+    Tenant, Trunk,
 };
 
 use crate::load::profiles;
@@ -39,7 +39,6 @@ impl Consistent for Region {}
 impl Consistent for Route {}
 impl Consistent for Settings {}
 impl Consistent for Stir {}
-impl Consistent for Tariff {}
 impl Consistent for Tenant {}
 impl Consistent for trunk::SelfService {}
 

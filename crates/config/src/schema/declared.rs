@@ -144,6 +144,7 @@ fn rule(kind: TextKind) -> Rule {
         TextKind::SentUser => crate::schema::outbound::sent_user,
         TextKind::Parameter => crate::schema::outbound::parameter,
         TextKind::Prefix => rules::prefix,
+        TextKind::Origin => crate::schema::tariff::origin,
         TextKind::Country => rules::country,
         TextKind::Codec => rules::codec,
         TextKind::FromDomain => rules::from_domain,

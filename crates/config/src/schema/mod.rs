@@ -17,6 +17,7 @@ pub(crate) mod rules;
 pub(crate) mod schedule;
 pub(crate) mod sink;
 pub(crate) mod suggestion;
+mod tariff;
 pub(crate) mod textual;
 pub(crate) mod visit;
 
@@ -121,6 +122,8 @@ fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) 
 
 fn visit_tariff<V: Visit>(tariff: &mut Tariff, v: &mut V) {
     walk::<Keys, _, _>(tariff, v);
+    // A node that is not upgraded yet must be sent no new key that is not set.
+    v.sparse_after("number_fee");
     let mut rates: Vec<Rate> = tariff.rates.iter().cloned().collect();
     v.tables("rates", &mut rates, Rate::default, rate);
     if !tariff.rates.iter().eq(&rates) {

@@ -286,6 +286,8 @@ impl<'a> RowReader<'a> {
                 origins: Vec::new(),
                 intrastate: prices.intrastate,
                 indeterminate: prices.indeterminate,
+                band: None,
+                minimum: None,
             }),
             ..Rate::default()
         };

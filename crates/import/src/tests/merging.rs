@@ -151,6 +151,8 @@ fn an_export_is_imported_to_the_same_tariff() {
             origins: vec!["+1".to_owned(), "+44".to_owned()],
             intrastate: Some(UnitPrice(0)),
             indeterminate: Some(UnitPrice(2_000_000)),
+            band: None,
+            minimum: None,
         }),
         ..Rate::default()
     };

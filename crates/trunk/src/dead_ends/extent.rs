@@ -111,8 +111,11 @@ impl Extent {
             extent.add_route(new);
         }
         pending.extend(changed(Kind::Gateway, &before.gateways, &after.gateways));
-        for tariff in changed(Kind::Tariff, &before.tariffs, &after.tariffs) {
-            let gateways = after.index.links.naming(tariff, Kind::Gateway);
+        for tariff in crate::changed_tariffs(before, after) {
+            let gateways = after
+                .index
+                .links
+                .naming((Kind::Tariff, tariff), Kind::Gateway);
             pending.extend(gateways.map(|name| (Kind::Gateway, name.clone())));
         }
         let changes_carriers = !extent.prefixes.is_empty();

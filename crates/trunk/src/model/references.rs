@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::billing::tariff::dependencies::check_tariffs;
 use crate::model::group::Member;
 use crate::model::resource::{Account, FalloutVia, Flow, Gateway, Kind, Resource, Trunk};
 use crate::model::resources::{ApplyError, ResourceRef, Resources};
@@ -104,9 +105,19 @@ impl Resource {
                 add_reference(&mut found, Kind::Trunk, Some(&member.trunk), &["trunk"]);
                 add_list(&mut found, Kind::Group, &member.groups);
             }
+            Resource::Tariff(tariff) => {
+                add_reference(&mut found, Kind::Tariff, tariff.base.as_ref(), &["base"]);
+                for (item, band) in tariff.bands.iter().enumerate() {
+                    found.push(Reference {
+                        kind: Kind::Schedule,
+                        name: band.clone(),
+                        path: vec!["bands"],
+                        item: Some(item),
+                    });
+                }
+            }
             Resource::Region(_)
             | Resource::Tenant(_)
-            | Resource::Tariff(_)
             | Resource::Cnam(_)
             | Resource::Stir(_)
             | Resource::Sink(_) => {}
@@ -320,6 +331,7 @@ impl Resources {
         }
         self.index.check_usernames()?;
         self.index.ranges.check()?;
+        check_tariffs(self)?;
         if self.index.routing_changes.has_conflict(self) {
             self.check_routes()
         } else {

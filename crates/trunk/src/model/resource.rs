@@ -252,6 +252,10 @@ impl Resource {
                     is_too_fine.then(|| "a price with more than six decimals".to_owned())
                 })
                 .or_else(|| {
+                    let name = tariff.rates.origin_names().next()?;
+                    (version < 17).then(|| format!("the origin {name}"))
+                })
+                .or_else(|| {
                     tariff
                         .rates
                         .iter()
@@ -294,6 +298,7 @@ impl Resource {
     pub(crate) fn shrink(&mut self) {
         match self {
             Resource::Number(number) => number.rare.shrink(),
+            Resource::Tariff(tariff) => tariff.rare.shrink(),
             Resource::Trunk(trunk) => trunk.settings.rare.shrink(),
             Resource::Gateway(gateway) => gateway.settings.rare.shrink(),
             _ => {}

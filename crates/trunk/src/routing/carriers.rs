@@ -7,6 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
+use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
 use crate::model::resource::{Gateway, Money, Tariff};
 use crate::model::resources::Resources;
@@ -381,7 +382,7 @@ impl<'a> Carried<'a> {
     /// A gateway with its price for a call; `None` if its tariff blocks the number.
     pub(crate) fn of(
         gateway: &'a Arc<Gateway>,
-        tariff: Option<&Tariff>,
+        tariff: Option<Pricing<'_>>,
         call: Rated<'_>,
     ) -> Option<Carried<'a>> {
         let price = match tariff.map(|tariff| tariff.rate(call)) {
@@ -409,8 +410,8 @@ fn carried<'a>(
     let tariff = gateway
         .tariff
         .as_ref()
-        .and_then(|name| resources.tariffs.get(name));
-    let carried = match Carried::of(gateway, tariff.map(Arc::as_ref), routed.call) {
+        .and_then(|name| resources.pricing(name));
+    let carried = match Carried::of(gateway, tariff, routed.call) {
         None if routed.reach == Reach::Emergency => Carried::of(gateway, None, routed.call)?,
         carried => carried?,
     };

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use machine::WallTime;
 use smallvec::SmallVec;
 
+use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
 use crate::model::resource::{Gateway, Number, Trunk};
 use crate::model::resources::Resources;
@@ -98,7 +99,7 @@ impl Resources {
         let tariff = forwarder
             .tariff
             .as_ref()
-            .and_then(|name| self.tariffs.get(name));
+            .and_then(|name| self.pricing(name));
         if let Some(tariff) = tariff
             && tariff.rate(routing.billed_leg(&called)) == Charged::Unknown
             && !self.gate().is_exempt(forwarder, &called, routing)
@@ -116,13 +117,18 @@ impl Resources {
     }
 
     /// The tariff by which a trunk pays, or a gateway charges.
-    pub fn tariff_of(&self, scope: &Scope) -> Option<&crate::Tariff> {
+    pub fn tariff_of(&self, scope: &Scope) -> Option<Pricing<'_>> {
         let name = match scope {
             Scope::Trunk(name) | Scope::PaidLegs(name) => &self.trunks.get(name)?.tariff,
             Scope::Gateway(name) => &self.gateways.get(name)?.tariff,
             Scope::Member(_) | Scope::Group(_) => return None,
         };
-        self.tariffs.get(name.as_ref()?).map(|tariff| &**tariff)
+        self.pricing(name.as_ref()?)
+    }
+
+    /// The tariff of this name, ready to price calls.
+    pub fn pricing(&self, name: &str) -> Option<Pricing<'_>> {
+        Some(Pricing::within(self.tariffs.get(name)?, self))
     }
 
     /// Whether the price of any call depends on its caller ID.

@@ -695,8 +695,11 @@ fn a_rate_for_a_short_number_prices_no_long_one_nor_the_reverse() {
             matching,
             ..Routing::drawn(1).rated(called)
         };
-        let [whole, pinned] = [&tariff, &tariff.excerpt(called, None, matching)]
-            .map(|tariff| tariff.price(call).unwrap().destination);
+        let [whole, pinned] = [
+            &tariff,
+            &crate::Pricing::alone(&tariff).excerpt(called, None, matching),
+        ]
+        .map(|tariff| tariff.price(call).unwrap().destination);
         assert_eq!(whole, pinned);
         whole.unwrap_or_default()
     };

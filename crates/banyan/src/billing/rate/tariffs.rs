@@ -256,6 +256,8 @@ fn rate_of(item: &Value) -> Option<Rate> {
         per_minute: price("per_minute").unwrap_or_default(),
         setup: price("setup").unwrap_or_default(),
         rare: trunk::Rare::new(trunk::RareRateSettings {
+            band: text_of(item, "band").and_then(|band| trunk::Name::new(band).ok()),
+            minimum: price("minimum"),
             intrastate: price("intrastate"),
             indeterminate: price("indeterminate"),
             increments: item

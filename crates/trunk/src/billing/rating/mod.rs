@@ -2,6 +2,7 @@
 
 pub(crate) mod jurisdiction;
 pub(crate) mod money;
+pub(crate) mod pricing;
 mod rules;
 
 use machine::WallTime;
@@ -10,10 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use smol_str::SmolStr;
 
-use crate::billing::rating::jurisdiction::Jurisdiction;
 use crate::billing::rating::money::{Money, UnitPrice};
+use crate::billing::rating::pricing::Pricing;
 use crate::billing::tariff::{Rate, Tariff};
-use crate::numbering::number::{digits_after, is_dialled_form};
 use crate::value::name::Name;
 use crate::value::party::Direction;
 
@@ -35,6 +35,9 @@ pub struct Price {
     /// The rate's destination, or else its prefix. Since version 14.
     #[serde(index = 5, skip_serializing_if = "Option::is_none")]
     pub destination: Option<SmolStr>,
+    /// The rate's time band. Only a tariff of version 17 or later has any.
+    #[serde(index = 6, skip_serializing_if = "Option::is_none")]
+    pub band: Option<Name>,
 }
 
 /// A call as a tariff sees it.
@@ -117,10 +120,14 @@ pub enum Charged<'a> {
 /// A rate as it applies to one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quote<'a> {
-    /// The rate.
+    /// The rate. If it is inherited, its own prices lack the margin.
     pub rate: &'a Rate,
     /// The price of a minute in the call's jurisdiction.
     pub per_minute: UnitPrice,
+    /// The price of the call itself.
+    pub setup: UnitPrice,
+    /// The least that the call costs.
+    pub minimum: UnitPrice,
     /// The rate's increments, or else the tariff's.
     pub increments: [u32; 2],
 }
@@ -135,94 +142,14 @@ pub struct Covered {
 }
 
 impl Tariff {
-    /// The price of a call. An incoming call is free unless an incoming rate matches.
+    /// The price of a call by its own rates, outside all bands. A cluster uses [`Pricing::price`].
     pub fn price(&self, call: Rated<'_>) -> Option<Price> {
-        let charged = self.rate(call);
-        let rate = match charged {
-            Charged::Nobody => return None,
-            Charged::Unknown => None,
-            Charged::Blocked(rate) | Charged::By(Quote { rate, .. }) => Some(rate),
-        };
-        let (amount, billed_s) = match (call.lasted_ms, charged) {
-            (None, _) => (Some(Money(0)), Some(0)),
-            (Some(ms), Charged::By(quote)) => (quote.charge(ms), quote.billed_s(ms)),
-            (Some(_), _) => (None, None),
-        };
-        let destination = rate.map(|rate| {
-            if rate.destination.is_empty() {
-                &rate.prefix
-            } else {
-                &rate.destination
-            }
-        });
-        let tariff = self.name.clone();
-        let currency = self.currency.clone();
-        Some(Price {
-            tariff,
-            currency,
-            amount,
-            billed_s,
-            destination: destination.cloned(),
-        })
+        Pricing::alone(self).price(call)
     }
 
-    /// The rate that counts for a call.
+    /// The rate of that price.
     pub fn rate(&self, call: Rated<'_>) -> Charged<'_> {
-        let incoming = call.direction == Direction::In;
-        match self.best(call, incoming) {
-            Some(rate) if rate.blocked => Charged::Blocked(rate),
-            Some(rate) => {
-                let by_state = if rate.intrastate.is_some() || rate.indeterminate.is_some() {
-                    match Jurisdiction::of(call.caller, call.canonical.unwrap_or(call.to)) {
-                        Jurisdiction::Interstate => None,
-                        Jurisdiction::Intrastate => rate.intrastate,
-                        Jurisdiction::Indeterminate => rate.indeterminate,
-                    }
-                } else {
-                    None
-                };
-                let increments = rate.increments.unwrap_or(self.increments);
-                Charged::By(Quote {
-                    rate,
-                    per_minute: by_state.unwrap_or(rate.per_minute),
-                    increments,
-                })
-            }
-            None if incoming => Charged::Nobody,
-            None => Charged::Unknown,
-        }
-    }
-
-    /// A rate written for the dialled form, else the more specific of those for the dialled and the canonical form. A block
-    /// of either form always counts.
-    fn best(&self, call: Rated<'_>, incoming: bool) -> Option<&Rate> {
-        let best = |number| self.rates.best(number, incoming, call);
-        let Some(canonical) = call.canonical else {
-            return best(call.to);
-        };
-        let rank = |rate: &Rate, number| (digits_after(&rate.prefix, number), !rate.blocked);
-        match (best(call.to), best(canonical)) {
-            (Some(dialled), Some(other)) if !dialled.blocked => {
-                let prefers_other = match call.matching {
-                    Matching::ByForm if is_dialled_form(&dialled.prefix) => other.blocked,
-                    _ => rank(other, canonical) < rank(dialled, call.to),
-                };
-                Some(if prefers_other { other } else { dialled })
-            }
-            (dialled, other) => dialled.or(other),
-        }
-    }
-
-    /// The same tariff with only the rates whose prefix matches a number or its canonical form.
-    pub fn excerpt(&self, number: &str, canonical: Option<&str>, matching: Matching) -> Tariff {
-        let rates = std::iter::once(number)
-            .chain(canonical)
-            .flat_map(|number| self.rates.matching(number, matching));
-        Tariff {
-            rates: rates.cloned().collect(),
-            imports: None,
-            ..self.clone()
-        }
+        Pricing::alone(self).rate(call)
     }
 }
 
@@ -241,8 +168,9 @@ impl Quote<'_> {
     pub fn charge(&self, ms: u64) -> Option<Money> {
         // In sixtieths of a billionth, of which 60,000 are a millionth.
         let for_time = u128::from(self.per_minute.0) * u128::from(self.billed_s(ms)?);
-        let all = for_time.checked_add(u128::from(self.rate.setup.0) * 60 + 30_000)?;
-        u64::try_from(all / 60_000).ok().map(Money)
+        let all = for_time.checked_add(u128::from(self.setup.0) * 60 + 30_000)?;
+        let least = u128::from(self.minimum.0) * 60 + 30_000;
+        u64::try_from(all.max(least) / 60_000).ok().map(Money)
     }
 
     /// The longest duration, up to `seconds_max`, that `money` pays for; `None` if not even one second.

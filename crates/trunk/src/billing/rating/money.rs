@@ -87,6 +87,35 @@ impl std::fmt::Display for UnitPrice {
     }
 }
 
+/// A margin or a discount, in millionths of a percent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Default)]
+pub struct Percent(i64);
+
+impl Percent {
+    const WHOLE: i64 = 100_000_000;
+
+    /// Reads `12.5` or `-10`: from -100 to 10,000.
+    pub fn parse(text: &str) -> Option<Percent> {
+        let Sum(millionths) = Sum::parse(text)?;
+        (-Percent::WHOLE..=100 * Percent::WHOLE)
+            .contains(&millionths)
+            .then_some(Percent(millionths))
+    }
+
+    /// A price with this percentage added, rounded to a billionth, a half up.
+    pub(crate) fn add_to(self, price: UnitPrice) -> UnitPrice {
+        let whole = i128::from(Percent::WHOLE);
+        let scaled = i128::from(price.0) * (whole + i128::from(self.0));
+        UnitPrice(u64::try_from((scaled + whole / 2) / whole).unwrap_or(u64::MAX))
+    }
+}
+
+impl std::fmt::Display for Percent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", Sum(self.0))
+    }
+}
+
 /// A decimal number times ten to the power of `places`, if that is a whole number.
 fn scaled(text: &str, places: u8) -> Option<u64> {
     let (units, decimals) = text.split_once('.').unwrap_or((text, "0"));

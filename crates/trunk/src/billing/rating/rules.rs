@@ -1,5 +1,6 @@
 //! The rules by which prices refuse a leg to a carrier: blocked and missing rates, the highest price, and loss.
 
+use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Quote, Rated, Rating};
 use crate::model::resource::{Gateway, Trunk};
 use crate::numbering::dial_plan::{Called, NumberKind};
@@ -14,12 +15,8 @@ impl<'a> Gate<'a> {
         let tariff = gateway
             .tariff
             .as_ref()
-            .and_then(|name| self.0.tariffs.get(name));
-        Carried::of(
-            self.0.gateways.get(&gateway.name)?,
-            tariff.map(|tariff| &**tariff),
-            call,
-        )
+            .and_then(|name| self.0.pricing(name));
+        Carried::of(self.0.gateways.get(&gateway.name)?, tariff, call)
     }
 
     /// The [`Rating`] to store with a leg, if it has one and every node can read it.
@@ -84,11 +81,8 @@ impl<'a> Gate<'a> {
         self.keep_profitable(trunk, billed, carriers)
     }
 
-    fn trunk_tariff(self, trunk: &Trunk) -> Option<&'a crate::Tariff> {
-        self.0
-            .tariffs
-            .get(trunk.tariff.as_ref()?)
-            .map(|tariff| &**tariff)
+    fn trunk_tariff(self, trunk: &Trunk) -> Option<Pricing<'a>> {
+        self.0.pricing(trunk.tariff.as_ref()?)
     }
 
     /// Whether a trunk may make a call at the price that it has.

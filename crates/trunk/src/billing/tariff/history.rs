@@ -7,6 +7,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::billing::tariff::rates::Rates;
 use crate::billing::tariff::{Rate, Tariff};
+use crate::value::name::Name;
 
 /// The former rates of a tariff, and the start dates of its present ones. It grows only with the rates that change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
@@ -14,7 +15,7 @@ pub struct RateHistory {
     /// Former rates, each with its increments and the period in which it was in force.
     #[serde(index = 1)]
     pub ended: Rates,
-    /// When the present rates without a date were imported: their prefix, direction and origins, with `effective_from`.
+    /// When the present rates without a date were imported: their prefix, direction, band and origins, with `effective_from`.
     #[serde(index = 2)]
     pub starts: Rates,
     /// The rates before this time are unknown.
@@ -54,8 +55,17 @@ impl RateHistory {
         for rate in removed {
             let mut former = rate.clone().with_start(before.start_of(rate));
             former.effective_until = Some(rate.effective_until.map_or(now, |until| until.min(now)));
-            former.increments = Some(rate.increments.unwrap_or(old.increments));
+            // Inherited increments are not known here.
+            if old.base.is_none() {
+                former.increments = Some(old.increments_of(rate));
+            }
             ended.push(former);
+        }
+        if old.minimum != new.minimum {
+            for rate in &mut ended {
+                let minimum = old.minimum_of(rate);
+                rate.minimum = Some(minimum);
+            }
         }
         // A rate with a date in the past corrects the time since that date.
         for rate in &mut ended {
@@ -81,11 +91,14 @@ impl RateHistory {
                 before.start_of(rate)
             };
             if start.is_some() {
-                let calls = Rate {
+                let mut calls = Rate {
                     prefix: rate.prefix.clone(),
                     incoming: rate.incoming,
                     ..Rate::default()
                 };
+                if rate.band.is_some() {
+                    calls.band.clone_from(&rate.band);
+                }
                 starts.push(calls.with_origins(rate.origins.clone()).with_start(start));
             }
         }
@@ -179,8 +192,8 @@ impl RateHistory {
 fn is_unchanged(rate: &Rate, own: &Tariff, other: &Tariff) -> bool {
     other.rates.same(rate).is_some_and(|same| {
         has_same_prices(rate, same)
-            && rate.increments.unwrap_or(own.increments)
-                == same.increments.unwrap_or(other.increments)
+            && own.increments_of(rate) == other.increments_of(same)
+            && own.minimum_of(rate) == other.minimum_of(same)
     })
 }
 
@@ -192,23 +205,30 @@ fn has_same_prices(first: &Rate, second: &Rate) -> bool {
             rate.setup,
             rate.intrastate,
             rate.indeterminate,
+            rate.minimum,
         )
     };
     prices(first) == prices(second)
 }
 
-/// The rates with the prefix, direction and origins of this one.
+/// The rates with the prefix, direction, band and origins of this one.
 fn for_same_calls<'a>(rates: &'a Rates, rate: &'a Rate) -> impl Iterator<Item = &'a Rate> {
     let origins = |rate: &'a Rate| rate.origins.iter().collect::<BTreeSet<_>>();
     rates
         .of_prefix(&rate.prefix, rate.incoming)
+        .filter(move |other| other.band == rate.band)
         .filter(move |other| other.origins == rate.origins || origins(other) == origins(rate))
 }
 
 /// Makes one rate of consecutive ones with the same price. Some carriers give every row a new date in each deck.
 fn join_equal_periods(ended: &mut Vec<Rate>) {
-    fn calls(rate: &Rate) -> (&str, bool, &[String]) {
-        (rate.prefix.as_str(), rate.incoming, rate.origins.as_slice())
+    fn calls(rate: &Rate) -> (&str, bool, &[String], Option<&Name>) {
+        (
+            rate.prefix.as_str(),
+            rate.incoming,
+            rate.origins.as_slice(),
+            rate.band.as_ref(),
+        )
     }
     ended.sort_by(|first, second| {
         calls(first)

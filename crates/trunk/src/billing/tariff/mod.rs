@@ -1,13 +1,19 @@
 //! The declarations of a tariff and its rates.
 
+pub(crate) mod dependencies;
 pub(crate) mod history;
 pub(crate) mod imports;
+pub(crate) mod price_list;
 pub(crate) mod rates;
+pub(crate) mod terms;
+
+use std::collections::BTreeMap;
 
 use machine::WallTime;
 use smol_str::SmolStr;
 
-use crate::billing::rating::money::{Money, UnitPrice};
+use crate::billing::rating::money::{Money, Percent, UnitPrice};
+use crate::billing::rating::pricing::Pinned;
 use crate::billing::tariff::imports::Imports;
 use crate::billing::tariff::rates::Rates;
 use crate::declare::TextKind;
@@ -16,7 +22,7 @@ use crate::value::name::Name;
 
 settings! {
     /// The prices that a trunk pays or a carrier charges. See [Tariffs](../billing/tariffs.md).
-    Tariff {
+    Tariff with RareTariffSettings {
         /// Its name.
         1 name: Name = Name::least(), Needed;
         /// ISO 4217.
@@ -29,14 +35,30 @@ settings! {
         40 trunk_fee: Money = Money(0), Any, since 14;
         /// The monthly fee for each number of those trunks.
         41 number_fee: Money = Money(0), Any, since 14;
+        /// Steps for the numbers of some countries, by prefix, such as `{ "+52" = [60, 60] }`. A rate's own steps come first.
+        42 country_increments: BTreeMap<String, [u32; 2]> = BTreeMap::new(), Any, since 17, rare true;
+        /// The least that an answered call costs, `setup` included. Free rates stay free.
+        43 minimum: Option<UnitPrice> = None, Any, since 17, rare true;
+        /// Names for the `origins` of its rates, such as `{ near = ["+41", "+44", "EEA"] }`.
+        44 origin_groups: BTreeMap<String, Vec<String>> = BTreeMap::new(), Any, since 17, rare true;
+        /// The schedules that are its [time bands](../billing/tariffs.md#time-bands). If several are open, the first applies.
+        45 bands: Vec<Name> = Vec::new(), Any, since 17, rare true;
+        /// The tariff whose rates it [inherits](../billing/margins.md).
+        46 base: Option<Name> = None, Any, since 17, rare true;
+        /// The percentage that is added to the prices of `base`. A negative one is a discount.
+        47 margin_percent: Option<Percent> = None, Any, since 17, rare true;
+        /// The amount that is then added to each price of a minute. Free rates stay free.
+        48 margin_per_minute: Option<UnitPrice> = None, Any, since 17, rare true;
         /// What imports have stored with it. A tariff that is put without this keeps that of the stored one.
         70 imports: Option<Box<Imports>> = None, Apart, since 16;
+        /// Only the excerpt that a live call keeps has this.
+        71 pinned: Option<Box<Pinned>> = None, Apart, since 17, rare true;
     }
 }
 
 settings! {
     /// One rate of a tariff. Of those in force for the caller, the longest prefix applies, then the longest origin, then the
-    /// latest `effective_from`.
+    /// first open band, then the latest `effective_from`.
     Rate with RareRateSettings {
         /// The number prefix. With a `+` it matches international numbers only, without it any number.
         1 prefix: SmolStr = SmolStr::default(), Text(TextKind::Prefix);
@@ -55,8 +77,8 @@ settings! {
         7 effective_from: Option<WallTime> = None, Any, since 14, rare true;
         /// It applies to calls that are answered before this time.
         8 effective_until: Option<WallTime> = None, Any, since 14, rare true;
-        /// Prefixes of the caller IDs that it is for. None: all callers.
-        9 origins: Vec<String> = Vec::new(), Text(TextKind::Prefix), since 14, rare true;
+        /// Prefixes of the caller IDs that it is for, `EEA`, or names of `origin_groups`. None: all callers.
+        9 origins: Vec<String> = Vec::new(), Text(TextKind::Origin), since 14, rare true;
         /// A trunk's calls to this prefix are refused; a gateway is not used for them.
         10 blocked: bool = false, Any, since 14;
         /// The price of a minute between two numbers of one US state.
@@ -66,6 +88,10 @@ settings! {
         /// An import sets this on the blocked rates of a deck, so that the next deck replaces them. Other blocks
         /// [stay](../billing/updating-rates.md#rates-that-a-deck-does-not-replace).
         13 imported: bool = false, Any, since 15;
+        /// One of the tariff's `bands`. The rate applies to calls that are answered while that schedule is open.
+        14 band: Option<Name> = None, Any, since 17, rare true;
+        /// Its own minimum charge, in place of the tariff's.
+        15 minimum: Option<UnitPrice> = None, Any, since 17, rare true;
     }
 }
 
@@ -101,6 +127,7 @@ impl Rate {
     pub fn is_same(&self, other: &Rate) -> bool {
         (&self.prefix, self.incoming, self.effective_from)
             == (&other.prefix, other.incoming, other.effective_from)
+            && self.band == other.band
             && (self.origins == other.origins
                 || (self.has_origins_of(other) && other.has_origins_of(self)))
     }
@@ -112,23 +139,18 @@ impl Rate {
             .all(|origin| self.origins.contains(origin))
     }
 
-    /// How well it fits a caller at a time: the digits of the matching origin, and its start. `None` if it does not apply.
-    pub(crate) fn fit(&self, caller: &str, at: WallTime) -> Option<(usize, Option<WallTime>)> {
-        let is_in_force = self.effective_from.is_none_or(|from| from <= at)
-            && self.effective_until.is_none_or(|end| at < end);
-        if !is_in_force {
-            return None;
-        }
-        let digits = caller.trim_start_matches('+');
-        let origins = self
-            .origins
-            .iter()
-            .filter(|origin| caller.starts_with(*origin) || digits.starts_with(*origin));
-        let origin = origins
-            .map(|origin| origin.trim_start_matches('+').len())
-            .max();
-        let origin = origin.or(self.origins.is_empty().then_some(0))?;
-        Some((origin, self.effective_from))
+    /// Whether a time is within its dates.
+    pub(crate) fn is_in_force(&self, at: WallTime) -> bool {
+        self.effective_from.is_none_or(|from| from <= at)
+            && self.effective_until.is_none_or(|end| at < end)
+    }
+
+    /// Whether all its prices are zero.
+    pub(crate) fn is_free(&self) -> bool {
+        let optional = [self.intrastate, self.indeterminate, self.minimum];
+        self.per_minute.0 == 0
+            && self.setup.0 == 0
+            && optional.iter().flatten().all(|price| price.0 == 0)
     }
 }
 

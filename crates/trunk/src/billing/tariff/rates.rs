@@ -1,13 +1,15 @@
 //! The rates of a tariff: in the order in which they were given, and indexed by prefix. Clones share their memory.
 
-use imbl::{OrdMap, Vector};
+use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use crate::billing::rating::{Matching, Rated};
+use crate::billing::rating::Matching;
 use crate::billing::tariff::Rate;
+use crate::billing::tariff::terms::is_origin_name;
 use crate::numbering::country::calling_code;
 use crate::numbering::number::{is_dialled_form, is_extension, is_service_number};
+use crate::value::name::Name;
 
 /// A list of rates in which the longest prefix of a number is found without a scan.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +27,9 @@ struct Indexed {
     /// Whether some prefix has a plus. Otherwise all of them may be international numbers.
     has_plus: bool,
     has_dialled_form: bool,
+    has_minimums: bool,
+    bands: OrdSet<Name>,
+    origin_names: OrdSet<String>,
 }
 
 impl Rates {
@@ -93,6 +98,30 @@ impl Rates {
         self.0.depend_on_caller
     }
 
+    pub(crate) fn has_minimums(&self) -> bool {
+        self.0.has_minimums
+    }
+
+    /// The bands that any of them has.
+    pub(crate) fn bands(&self) -> impl Iterator<Item = &Name> {
+        self.0.bands.iter()
+    }
+
+    /// The names among their origins.
+    pub(crate) fn origin_names(&self) -> impl Iterator<Item = &str> {
+        self.0.origin_names.iter().map(String::as_str)
+    }
+
+    /// The rates of this prefix, and of each shorter one.
+    pub(crate) fn covering<'a>(
+        &'a self,
+        prefix: &'a str,
+        incoming: bool,
+    ) -> impl Iterator<Item = &'a Rate> {
+        self.prefixes(prefix)
+            .flat_map(move |shorter| self.of_prefix(shorter, incoming))
+    }
+
     /// All of them, at most so many at a time. Each origin counts as half a rate.
     pub fn pages(&self, rows: usize) -> impl Iterator<Item = Vec<Rate>> + Send + use<> {
         let mut rest = self.0.rows.clone().into_iter();
@@ -146,16 +175,20 @@ impl Rates {
         rates.filter(move |rate| self.is_meant_for(&rate.prefix, number, matching))
     }
 
-    /// The rate for a form of a call's number: of the longest prefix that has one in force for this caller, the one that
-    /// fits best.
-    pub(crate) fn best(&self, number: &str, incoming: bool, call: Rated<'_>) -> Option<&Rate> {
+    /// The rate for a form of a call's number: of the longest prefix that has one that fits, the one that fits best.
+    pub(crate) fn best<F: Ord + Copy>(
+        &self,
+        number: &str,
+        incoming: bool,
+        matching: Matching,
+        fit: impl Fn(&Rate) -> Option<F>,
+    ) -> Option<&Rate> {
         self.prefixes(number).find_map(|prefix| {
             let fitting = self
                 .of_prefix(prefix, incoming)
-                .filter_map(|rate| Some((rate.fit(call.caller, call.at)?, rate)));
+                .filter_map(|rate| Some((fit(rate)?, rate)));
             let (_, rate) = fitting.max_by_key(|(fit, _)| *fit)?;
-            self.is_meant_for(prefix, number, call.matching)
-                .then_some(rate)
+            self.is_meant_for(prefix, number, matching).then_some(rate)
         })
     }
 }
@@ -170,6 +203,9 @@ impl Extend<Rate> for Rates {
             depend_on_caller,
             has_plus,
             has_dialled_form,
+            has_minimums,
+            bands,
+            origin_names,
         } = &mut *self.0;
         let mut recent = Vec::new();
         for mut rate in rates {
@@ -182,6 +218,17 @@ impl Extend<Rate> for Rates {
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');
             *has_dialled_form |= is_dialled_form(&rate.prefix);
+            *has_minimums |= rate.minimum.is_some();
+            if let Some(band) = &rate.band
+                && !bands.contains(band)
+            {
+                bands.insert(band.clone());
+            }
+            for origin in &rate.origins {
+                if is_origin_name(origin) && !origin_names.contains(origin) {
+                    origin_names.insert(origin.clone());
+                }
+            }
             rows.push_back(rate);
         }
     }

@@ -13,7 +13,7 @@ mod tls_identities;
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::model::resource::{Gateway, Resource, Trunk};
+use crate::model::resource::{Gateway, Kind, Resource, Trunk};
 use crate::model::resources::{ApplyError, Table};
 use crate::model::route::Route;
 use crate::numbering::dial_plan::NationalPlan;
@@ -46,6 +46,8 @@ pub(crate) struct Index {
     /// The gateways for numbers that are not ours.
     pub(crate) carriers: Carriers,
     pub(crate) routing_changes: routing_changes::RoutingChanges,
+    /// The tariffs and schedules that have changed since the last check.
+    pub(crate) unchecked_terms: OrdSet<(Kind, Name)>,
     /// The last rare settings of trunks. Trunks of one profile or one file mostly have the same, and share them.
     pub(crate) recent_settings: Vec<Rare<RareSettings>>,
     /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
@@ -90,6 +92,10 @@ impl Index {
         self.links.add(resource);
         self.indirect.add(resource);
         self.routing_changes.add(resource);
+        if matches!(resource.kind(), Kind::Tariff | Kind::Schedule) {
+            self.unchecked_terms
+                .insert((resource.kind(), resource.key()));
+        }
         self.targets.change(resource, true);
         self.suspended.add(resource);
         if let Some(country) = country_of(resource) {
@@ -210,6 +216,7 @@ impl Index {
     /// Clears the pending checks.
     pub(crate) fn clear_pending(&mut self) {
         self.duplicate_usernames.clear();
+        self.unchecked_terms.clear();
         self.links.clear_pending();
         self.ranges.clear_pending();
     }

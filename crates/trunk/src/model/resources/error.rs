@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::ResourceRef;
+use crate::billing::tariff::dependencies::TariffError;
 use crate::model::resource::Kind;
 use crate::value::name::Name;
 
@@ -134,6 +135,14 @@ pub enum ApplyError {
         first: Name,
         /// The higher one.
         second: Name,
+    },
+    /// A tariff does not agree with its rates, its base or its schedules.
+    #[error("tariff {name}: {why}")]
+    Tariff {
+        /// The tariff.
+        name: Name,
+        /// What is wrong.
+        why: TariffError,
     },
 }
 

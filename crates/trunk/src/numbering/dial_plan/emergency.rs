@@ -209,8 +209,9 @@ impl<'a> DialPlan<'a> {
             .trunk
             .tariff
             .as_ref()
-            .and_then(|name| self.resources.tariffs.get(name));
-        let Some(rate) = tariff.and_then(|tariff| tariff.rates.get(number, false)) else {
+            .and_then(|name| self.resources.pricing(name));
+        let mut chain = tariff.into_iter().flat_map(crate::Pricing::chain);
+        let Some(rate) = chain.find_map(|link| link.tariff().rates.get(number, false)) else {
             return false;
         };
         // In much of Europe, 118 is directory enquiries.
