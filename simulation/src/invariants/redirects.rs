@@ -382,12 +382,6 @@ impl Redirected {
             .get(&number)
             .and_then(|chain| chain.wanted(max_hops))
             .is_some_and(|wanted| !self.passed.contains(wanted));
-        let is_decision = matches!(
-            message.start,
-            Start::Request("INVITE") | Start::Response(480)
-        );
-        let strict =
-            is_redirected && is_decision && !self.effects.excuses_between(number, sent.at, sent.at);
         let is_peers = !is_caller(to) && plan::node_at(to).is_none();
         if message.start == Start::Request("INVITE") && is_peers && message.to_tag.is_empty() {
             let (to_uri, uri) = to_and_request_uri(sent.bytes)?;
@@ -418,12 +412,13 @@ impl Redirected {
                     let host = wanted.split_once('@').map_or("", |(_, host)| host);
                     self.gateways.contains(host) && chain.forwarder_of(wanted).is_some()
                 });
-            return chain.record_attempt(
-                &invite,
-                &self.gateways,
-                max_hops,
-                strict && !is_forwarded && !is_queued,
-            );
+            // Only a call that skips its Contact needs an excuse.
+            let strict = is_redirected
+                && !is_forwarded
+                && !is_queued
+                && chain.skips_best(uri, max_hops).is_some()
+                && !self.effects.excuses_between(number, sent.at, sent.at);
+            return chain.record_attempt(&invite, &self.gateways, max_hops, strict);
         }
         let chain = self.calls.get_mut(&number)?;
         match (message.start, message.cseq.1) {
@@ -440,10 +435,15 @@ impl Redirected {
                 None
             }
             // A 480 while a good Contact is untried has no other explanation.
-            (Start::Response(480), "INVITE") if is_caller(to) && strict && !chain.given_up => {
+            (Start::Response(480), "INVITE")
+                if is_caller(to) && is_redirected && !chain.given_up =>
+            {
                 let wanted = chain
                     .wanted(max_hops)
                     .filter(|wanted| !wanted.contains("transport=tcp"))?;
+                if self.effects.excuses_between(number, sent.at, sent.at) {
+                    return None;
+                }
                 Some(format!("it is sent on to {wanted}, and refused"))
             }
             _ => None,
