@@ -40,6 +40,11 @@ fn t30_recordings_are_managed_in_the_console() {
 }
 
 #[test]
+fn t30_a_customer_manages_its_users_and_flows_in_the_console() {
+    run("self-service.test.mjs");
+}
+
+#[test]
 fn t30_a_menu_is_built_and_a_number_forwarded_in_the_console() {
     run("flows.test.mjs");
 }
