@@ -117,8 +117,8 @@ pub(crate) enum CallTimer {
     Digits,
     /// The re-INVITE that moves a peer to the new home may be retried.
     Rehome(Side),
-    /// A previous owner's re-INVITE to a side is acknowledged once more.
-    InheritedAck(Side),
+    /// A previous owner's re-INVITE to a side is acknowledged once more, or undone.
+    InheritedInvite(Side),
     /// The home's address may still be on its way: legs are offered the node's own.
     Fallback,
 }

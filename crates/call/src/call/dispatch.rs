@@ -9,7 +9,7 @@ use crate::base::io::{Event, Input};
 use crate::base::sides::Sides;
 use crate::call::Call;
 use crate::dialogs::exchange::Kind;
-use crate::dialogs::{lost_acks, pending_invite};
+use crate::dialogs::{lost_acks, lost_offer, pending_invite};
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
 
@@ -166,8 +166,9 @@ impl Call {
                 CallTimer::Uncommitted => self.commit_overdue(),
                 CallTimer::Fallback => self.dialogs.offer_fallbacks(&mut self.cx, &mut self.media),
                 CallTimer::Digits => self.run(|runner| runner.receive(IvrEvent::Silence)),
-                CallTimer::InheritedAck(side) => {
-                    lost_acks::acknowledge(&self.dialogs, &mut self.cx, side)
+                CallTimer::InheritedInvite(side) => {
+                    lost_acks::acknowledge(&self.dialogs, &mut self.cx, side);
+                    lost_offer::undo(&mut self.dialogs, &mut self.cx, &mut self.media, side);
                 }
                 CallTimer::Rehome(side) => self.dialogs.rehome_due(&mut self.cx, &self.media, side),
             }

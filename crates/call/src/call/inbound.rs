@@ -18,7 +18,7 @@ use crate::dialogs::bridge_responses::CommittedStep;
 use crate::dialogs::exchange::{Incoming, Kind, Response};
 use crate::dialogs::leg::Role;
 use crate::dialogs::message::reason_lines;
-use crate::dialogs::pending_invite;
+use crate::dialogs::{lost_offer, pending_invite};
 use crate::setup::early::Ringing;
 use crate::wire::challenge::AccountAt;
 use crate::wire::description::{described, description};
@@ -210,6 +210,7 @@ impl Call {
         if pending_invite::answer_late_offer(dialogs, cx, media, ok, cseq) {
             return;
         }
+        lost_offer::note_answer(dialogs, cx, media, ok, cseq);
         if is_from_callee {
             dialogs.acknowledge_again(cx, media, cseq, flow);
         } else if let Some(leg) = dialogs.legs().owner_of(ok) {

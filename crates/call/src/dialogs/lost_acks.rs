@@ -23,6 +23,8 @@ pub(super) struct LostAcks {
     inherited: Option<u32>,
     /// Whether the callee may lack the ACK with the answer to its offer.
     may_lack_answer: bool,
+    /// The `o=` version of the peer's answer to an offer that the record lacks (`lost_offer`).
+    pub(super) unrecorded_answer: Option<u64>,
 }
 
 /// Whether a re-INVITE to a side must wait for the commit of its CSeq. If so, `request` is queued.
@@ -97,7 +99,7 @@ pub(crate) fn resume(
             acks.inherited = Some(invite.cseq);
             acknowledge(dialogs, cx, invite.side);
             // The peer may not have responded yet.
-            cx.set_timer(CallTimer::InheritedAck(invite.side), RESPONSE_WITHIN);
+            cx.set_timer(CallTimer::InheritedInvite(invite.side), RESPONSE_WITHIN);
         }
     }
     // A later exchange with the callee proves that it has the answer.
@@ -165,7 +167,7 @@ fn committed_cseq(leg: &Leg) -> Option<u32> {
     leg.lost_acks.as_ref()?.committed
 }
 
-fn state_of(dialogs: &mut Dialogs, side: Side) -> Option<&mut LostAcks> {
+pub(super) fn state_of(dialogs: &mut Dialogs, side: Side) -> Option<&mut LostAcks> {
     let leg = dialogs.legs.get_mut(side)?;
     Some(leg.lost_acks.get_or_insert_default().as_mut())
 }

@@ -20,6 +20,7 @@ pub(crate) mod leg;
 pub(crate) mod liveness;
 pub(crate) mod lost_acks;
 pub(crate) mod lost_connection;
+pub(crate) mod lost_offer;
 pub(crate) mod message;
 pub(crate) mod nat;
 pub(crate) mod new_invite;

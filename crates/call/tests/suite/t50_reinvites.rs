@@ -36,6 +36,37 @@ fn a_refusal_is_committed_first_and_repeated_by_a_successor() {
 }
 
 #[test]
+fn a_hold_that_only_the_callee_knows_is_undone_unless_the_caller_repeats_it() {
+    for is_repeated in [false, true] {
+        let mut w = World::new();
+        let (_, ok) = connected(&mut w);
+        let request = from_caller(&ok, "INVITE", 2, &hold());
+        let held = ANSWER.replace("o=b 1 1", "o=b 1 2") + "a=recvonly\r\n";
+        w.receive(CALLER, &request);
+        let lost = w.expect(CALLEE, "INVITE");
+        w.take_over();
+        w.commit_all();
+        w.receive(CALLEE, &response(&lost, "200 OK", "", CONTACT, &held));
+        w.expect(CALLEE, "ACK");
+        if is_repeated {
+            w.receive(CALLER, &request);
+            let passed = w.expect_reinvite(CALLER, CALLEE);
+            w.receive(CALLEE, &response(&passed, "200 OK", "", CONTACT, &held));
+            w.commit_all();
+            w.receive(CALLER, &from_caller(&ok, "ACK", 2, ""));
+            w.commit_all();
+        }
+        w.after(Duration::from_millis(1_100));
+        let offers = w.take("INVITE");
+        assert_eq!(offers.len(), usize::from(!is_repeated));
+        for offer in offers {
+            assert_eq!(offer.to, lost.to);
+            assert!(!offer.body().contains("sendonly"));
+        }
+    }
+}
+
+#[test]
 fn a_refresh_whose_200_is_lost_does_not_cross_the_offer_of_a_new_home() {
     // RFC 3261 §17.2.1: a retransmission gets the same response. §14.2: only a new request gets 491.
     for (cseq, expected) in [(2, "SIP/2.0 200"), (3, "SIP/2.0 491")] {
