@@ -59,7 +59,7 @@ impl Dispatch {
         let outbox = Outbox {
             proposer: main.proposer.clone(),
             group: main.group.clone(),
-            rounds: Rounds::new(crate::shard::concurrent_batches(main.replica.clone())),
+            rounds: Rounds::new(crate::shard::concurrent_batches(&main)),
             time: Arc::new(move |term| {
                 time.stamp(term, copy.last_batch_time(), !copy.keeps_calendar())
             }),

@@ -160,7 +160,7 @@ impl Shared {
 
     /// The leader's periodic work.
     fn lead(&self) {
-        if self.raft.group.leader().0 != Leader::Me || self.proposer.backlog().commands > 0 {
+        if self.raft.group.leader().0 != Leader::Me || !self.proposer.is_idle() {
             return;
         }
         if let Some(version) = self.replica.read(State::version_to_raise) {

@@ -3,7 +3,7 @@
 //! A commit needs a majority. So as many followers as that takes, at least two in the main group, are *close*: they
 //! receive each entry at once. The others still vote or learn, but receive entries in batches ([`BATCH_DELAY`]), since a
 //! request has a fixed cost and nine nodes mean eight followers. A follower also receives its entries at once when its
-//! own commands were applied, or commands that concern every node.
+//! own commands were applied, or commands that its calls wait for or that concern every node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -157,7 +157,7 @@ impl Followers {
         self.lock().followers.entry(of).or_default().signal.clone()
     }
 
-    /// Replicates to `node` at once, because this node has applied one of its batches.
+    /// Replicates to `node` at once, because this node has applied something that it waits for.
     pub(super) fn wake_follower(&self, node: NodeId) {
         if let Some(follower) = self.lock().followers.get(&node.0) {
             follower.signal.raise();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, ready};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Context;
 use std::time::Duration;
 
@@ -42,6 +43,7 @@ pub(crate) struct Group {
     pub(super) server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     pub(super) log: Log,
     inbox: Inbox,
+    rounds_led: Arc<AtomicU64>,
     node: NodeId,
 }
 
@@ -104,6 +106,7 @@ impl Group {
             exchange,
             log,
             inbox,
+            rounds_led: Arc::default(),
             node,
         })
     }
@@ -195,6 +198,15 @@ impl Group {
             .scope(written)
             .await
             .map_err(|error| Stopped::new(&error))
+    }
+
+    /// Counts a round of batches that this node submits.
+    pub(crate) fn count_round(&self) {
+        self.rounds_led.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn rounds_led(&self) -> u64 {
+        self.rounds_led.load(Ordering::Relaxed)
     }
 
     /// Sends a batch to the node that leads; `false` if it is lost.

@@ -200,6 +200,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 responder.send(());
             }
         }
+        for node in self.replica.end_round() {
+            self.exchange.followers.wake_follower(node);
+        }
         Ok(())
     }
 

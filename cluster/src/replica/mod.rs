@@ -3,6 +3,7 @@
 pub(crate) mod marks;
 pub(crate) mod proposer;
 mod replicated;
+mod waiting;
 mod weight;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use env::{Chunks, Clock};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use record::{CallRecord, NodeId};
+use record::{CallId, CallRecord, NodeId};
 
 use crate::command::{Batch, Command, Outcome, Stamped, Verdict};
 use crate::model::skipped::Sequence;
@@ -19,6 +20,7 @@ use crate::projection::Projection;
 use crate::state::{Delta, SnapshotError, StageOrder, State};
 use marks::{Mark, Marks};
 use proposer::Proposer;
+use waiting::WaitingCalls;
 
 pub(crate) use replicated::{Install, Replicated};
 
@@ -36,6 +38,11 @@ pub trait Applied: Send + 'static {
     /// A call of this node's has ended in its shard: what was known of it last. Its CDR is among the deltas to come.
     fn ended(&mut self, record: &Arc<CallRecord>) {
         let _ = record;
+    }
+
+    /// The turn of a caller of this node's has come, in a cluster with shards. [`State::queue_turns`] repeats it.
+    fn queue_turn(&mut self, call: CallId) {
+        let _ = call;
     }
 
     /// This node has read the calls that shards have frozen of one of its homes, and can carry them.
@@ -85,6 +92,7 @@ struct Listeners {
     sink: Box<dyn Applied>,
     /// A buffer that is reused for each batch.
     deltas: Vec<Delta>,
+    waiting: WaitingCalls,
 }
 
 impl Replica {
@@ -109,6 +117,7 @@ impl Replica {
             listeners: Mutex::new(Listeners {
                 sink,
                 deltas: Vec::new(),
+                waiting: WaitingCalls::default(),
             }),
             proposer,
             projection,
@@ -278,7 +287,11 @@ impl Replicated for Replica {
             .listeners
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let Listeners { sink, deltas } = &mut *listeners;
+        let Listeners {
+            sink,
+            deltas,
+            waiting,
+        } = &mut *listeners;
         deltas.clear();
         // Release the state lock before notifying listeners, so that they can read the state.
         let (verdict, digest) = {
@@ -325,6 +338,7 @@ impl Replicated for Replica {
             if let Delta::Cdr(number, cdr) = delta {
                 self.projection.add(*number, cdr);
             }
+            waiting.note(delta);
         }
         if batch
             .commands
@@ -351,6 +365,20 @@ impl Replicated for Replica {
             || deltas.iter().any(|delta| matches!(delta, Delta::Shards));
         deltas.clear();
         concerns_all
+    }
+
+    fn end_round(&self) -> Vec<NodeId> {
+        let mut listeners = self
+            .listeners
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let woken = self.read(|state| listeners.waiting.end_round(state, self.node));
+        if self.live.load(Ordering::Relaxed) {
+            for call in woken.own_turns {
+                listeners.sink.queue_turn(call);
+            }
+        }
+        woken.nodes
     }
 
     fn pack(&self, label: Vec<u8>) -> Chunks {

@@ -43,9 +43,21 @@ pub struct Pace {
     pub lazy: Duration,
     /// When a batch without an answer is sent again the first time; the pause doubles up to 16 times this.
     pub resend: Duration,
-    /// If set, non-urgent commands wait for the next multiple of this interval instead, so that batches of several
-    /// nodes share a round.
-    pub beat: Option<Duration>,
+}
+
+/// The instants at which the nodes of a group send their non-urgent commands, so that their batches share a round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Beat {
+    pub(crate) interval: Duration,
+    /// The time after each multiple of the interval.
+    pub(crate) offset: Duration,
+}
+
+impl Beat {
+    fn next(self, now: Instant) -> Instant {
+        let ahead = self.interval.saturating_sub(self.offset);
+        (now + ahead).next_tick(self.interval) - ahead
+    }
 }
 
 impl Default for Pace {
@@ -56,7 +68,6 @@ impl Default for Pace {
             soon: Duration::from_millis(6),
             lazy: Duration::from_millis(20),
             resend: Duration::from_millis(500),
-            beat: None,
         }
     }
 }
@@ -101,6 +112,8 @@ struct Stream {
     /// The same for `Opened`, each with the time since which it waits.
     opened: Vec<(Instant, HomeOpened)>,
     asks: Vec<Ask>,
+    /// If set, it takes the place of [`Pace::soon`] and [`Pace::lazy`].
+    beat: Option<Beat>,
     urgent: bool,
     wanted_by: Instant,
     in_flight: Option<InFlightBatch>,
@@ -180,6 +193,7 @@ impl Proposer {
             closed: Vec::new(),
             opened: Vec::new(),
             asks: Vec::new(),
+            beat: None,
             urgent: false,
             wanted_by: Instant::ZERO,
             in_flight: None,
@@ -205,6 +219,32 @@ impl Proposer {
         let mut stream = self.lock();
         stream.shard = shard;
         stream.incarnation = incarnation;
+    }
+
+    /// Sets when further non-urgent commands are sent.
+    pub(crate) fn set_beat(&self, beat: Option<Beat>) {
+        self.lock().beat = beat;
+    }
+
+    pub(crate) fn has_beat(&self) -> bool {
+        self.lock().beat.is_some()
+    }
+
+    /// Makes the commands that wait urgent.
+    pub(crate) fn hurry(&self) {
+        let mut stream = self.lock();
+        if !stream.open.is_empty() && !stream.urgent {
+            stream.urgent = true;
+            drop(stream);
+            self.shared.wake.notify_one();
+        }
+    }
+
+    /// Whether all commands are applied, apart from those that wait for a beat.
+    pub(crate) fn is_idle(&self) -> bool {
+        let stream = self.lock();
+        let awaits_beat = stream.beat.is_some() && !stream.urgent;
+        stream.in_flight.is_none() && (stream.open.is_empty() || awaits_beat)
     }
 
     /// Which group the stream goes to.
@@ -470,9 +510,9 @@ impl Proposer {
         let is_urgent = urgency == Urgency::Urgent || stream.open.len() + 1 >= BATCH_MAX;
         let now = self.shared.clock.now();
         let pace = &self.shared.pace;
-        let wanted_by = match (pace.beat, urgency) {
+        let wanted_by = match (stream.beat, urgency) {
             (_, Urgency::Urgent) => now,
-            (Some(beat), _) => now.next_tick(beat),
+            (Some(beat), _) => beat.next(now),
             (None, Urgency::Soon) => now + pace.soon,
             (None, Urgency::Lazy) => now + pace.lazy,
         };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use env::Chunks;
+use record::NodeId;
 
 use crate::command::Stamped;
 use crate::state::SnapshotError;
@@ -16,6 +17,11 @@ pub(crate) trait Replicated: Send + Sync {
 
     /// Applies a committed batch. Returns whether every member has to know of it soon.
     fn apply(&self, index: u64, term: u64, stamped: &Stamped) -> bool;
+
+    /// All committed batches are applied. Returns the nodes that wait for them, besides their proposers.
+    fn end_round(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     /// A snapshot of it as it is now.
     fn pack(&self, label: Vec<u8>) -> Chunks;

@@ -75,6 +75,7 @@ impl Rounds {
         loop {
             match self.next(seams.clock.now()) {
                 Next::Round(round, batches) => {
+                    group.count_round();
                     for (stamped, refused) in batches {
                         let this = self.clone();
                         let on_result = move |is_applied: bool| {

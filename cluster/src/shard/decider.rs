@@ -1,7 +1,11 @@
 //! Which group decides a change of a call that has a flow or a recording: its shard, or the main group.
 
-use record::{Attempt, CallRecord, Change, IvrState, QueueId, ServiceRecord};
+use record::{
+    Attempt, CallCommand, CallId, CallRecord, Change, IvrState, QueueId, ServiceRecord,
+    ShardCallCommand,
+};
 
+use super::member::Member;
 use super::{Candidate, Need, QueuedCaller};
 
 /// Which group can decide a change.
@@ -90,6 +94,41 @@ impl Decider {
         } else {
             Decider::Request(Need::Slots(candidates))
         }
+    }
+}
+
+/// A command by which a caller in a shard gets from a flow to an agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum QueueStep {
+    /// It asks for a place.
+    Joins,
+    /// It changes while it has a place, which the shard decides alone.
+    KeepsPlace,
+    /// It asks for a target.
+    Calls,
+    /// It records the main group's decision.
+    Decided,
+}
+
+impl QueueStep {
+    /// The step that a command is by this node's replica, if any.
+    pub(super) fn of(member: &Member, call: CallId, command: &CallCommand) -> Option<QueueStep> {
+        let change = match command {
+            CallCommand::InShard(ShardCallCommand::Request(change)) => change,
+            CallCommand::InShard(ShardCallCommand::Decided(..)) => return Some(QueueStep::Decided),
+            _ => return None,
+        };
+        member.read(|state| {
+            let record = state.call(call)?;
+            match change {
+                Change::Attempt(_) if record.ivr.is_some() => Some(QueueStep::Calls),
+                Change::Ivr(ivr) if ivr.queue.is_some() => match Decider::of_ivr(record, ivr) {
+                    Decider::Shard(_) => Some(QueueStep::KeepsPlace),
+                    Decider::Request(_) | Decider::Main => Some(QueueStep::Joins),
+                },
+                _ => None,
+            }
+        })
     }
 }
 

@@ -1,18 +1,16 @@
 //! Forwards messages between a shard and the main group. The shard's leader does this; any other replica takes over
 //! when messages are delayed too long, since the leader may be partitioned from the main group.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
 use machine::museum::planted;
 
 use super::member::Member;
-use super::{MainGroup, Order, ShardCommand};
+use super::{MainGroup, Order, ShardCommand, ShardEvent};
 use crate::command::{Batch, Command};
 use crate::model::shard::BATCH_MESSAGES_MAX;
 use crate::raft::Leader;
-use crate::replica::Replica;
 use crate::replica::proposer::Urgency;
 
 /// One node's forwarding state for one shard.
@@ -45,7 +43,7 @@ impl Wait {
 }
 
 impl Forwarder {
-    /// Forwards the messages that are due: one batch in each direction at a time.
+    /// Forwards the messages that are due. At most one full batch in each direction is on its way.
     pub(super) fn round(&mut self, now: Instant, main: &MainGroup, member: &Member) {
         let leads = member.outbox.group.leader().0 == Leader::Me;
         let should_forward = |waited: Duration| {
@@ -68,9 +66,18 @@ impl Forwarder {
         let is_full = written.saturating_sub(read) >= BATCH_MESSAGES_MAX as u64;
         let is_due = awaited > read || is_full || now >= self.events_due;
         let waited = self.events.waited(now, read, written);
-        if waited.is_some_and(should_forward) && forwarded <= read && is_due {
-            member.forward_events();
-            self.events_due = now.next_tick(EVENTS_EVERY);
+        if waited.is_some_and(should_forward) {
+            let is_first = forwarded <= read;
+            // Further events cost no round if they join those that wait for the main group's beat.
+            let can_join = !is_first && !is_full && main.is_busy() && main.proposer.is_idle();
+            let is_for_queue = || !is_full && delays_a_queue(main, member, read.max(forwarded));
+            if (is_first && is_due) || can_join || is_for_queue() {
+                member.forward_events();
+                self.events_due = now.next_tick(EVENTS_EVERY);
+            }
+            if awaited > read {
+                main.proposer.hurry();
+            }
         }
         let owes_receipt =
             leads && confirmed < read && now >= self.receipt_due && !member.is_stalled();
@@ -103,13 +110,41 @@ impl Forwarder {
     }
 }
 
-/// The number of batches that reach the main group together with a given one: all shards send their events at once.
-pub(crate) fn concurrent_batches(replica: Arc<Replica>) -> impl Fn(&Batch) -> usize {
+/// Whether a caller in a queue waits for one of the events after this number.
+fn delays_a_queue(main: &MainGroup, member: &Member, after: u64) -> bool {
+    let mut slots_left = Vec::new();
+    let has_request = member.read(|state| {
+        for event in state.post.after(after) {
+            match event {
+                ShardEvent::Requested(_) => return true,
+                ShardEvent::Ended(cdr, _) => slots_left.push((cdr.id, 0)),
+                ShardEvent::Changed(call, slots, _) => slots_left.push((*call, slots.len())),
+                _ => {} // These release no slot.
+            }
+        }
+        false
+    });
+    has_request
+        || main.replica.read(|state| {
+            slots_left
+                .iter()
+                .any(|(call, kept)| state.is_release_awaited(*call, *kept))
+        })
+}
+
+/// The number of batches that reach the main group together with a given one: all shards send their events at once,
+/// and so do all nodes of a busy cluster.
+pub(crate) fn concurrent_batches(main: &MainGroup) -> impl Fn(&Batch) -> usize + use<> {
+    let replica = main.replica.clone();
+    let proposer = main.proposer.clone();
     let is_events = |command: &Command| match command {
         Command::Shard(command) => matches!(**command, ShardCommand::Events(..)),
         _ => false,
     };
     move |batch| {
+        if proposer.has_beat() && !batch.commands.iter().any(Command::concerns_all) {
+            return replica.read(|state| state.nodes().len());
+        }
         let mut commands = batch.commands.iter();
         let last = commands.rfind(|command| !matches!(command, Command::Closed(_)));
         if last.is_some_and(is_events) {

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
-use record::CallRecord;
+use record::{CallId, CallRecord};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -131,6 +131,10 @@ impl Applied for Listeners {
             self.wake();
         }
         lock(&self.0.node).deltas(index, deltas);
+    }
+
+    fn queue_turn(&mut self, call: CallId) {
+        lock(&self.0.node).queue_turn(call);
     }
 
     fn replaced(&mut self, index: u64) {

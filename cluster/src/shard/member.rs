@@ -12,9 +12,10 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use machine::Instant;
 use machine::museum::planted;
 use record::{CallId, CallRecord, Incarnation, NodeId};
+use tokio::sync::Notify;
 
 use super::files::Files;
-use super::{BATCH_INTERVAL, Listeners, MainGroup, ShardCommand, ShardId, ShardState};
+use super::{Listeners, MainGroup, SHARD_BEAT, ShardCommand, ShardId, ShardState};
 use crate::command::{Command, Stamped, Verdict};
 use crate::log::{Log, LogHealth};
 use crate::raft::{
@@ -56,6 +57,7 @@ struct ShardCopy {
     applied: AtomicU64,
     proposer: Proposer,
     listeners: Listeners,
+    round_ended: Notify,
 }
 
 impl Member {
@@ -80,9 +82,9 @@ impl Member {
         // There are no heartbeats to repeat a lost commit notification.
         let proposer = main.proposer.sibling(Pace {
             resend: config.detect / 2,
-            beat: Some(BATCH_INTERVAL),
             ..config.pace
         });
+        proposer.set_beat(Some(SHARD_BEAT));
         let state = Mutex::new(state);
         let applied = AtomicU64::new(0);
         let listeners = main.listeners.clone();
@@ -92,6 +94,7 @@ impl Member {
             applied,
             proposer: proposer.clone(),
             listeners,
+            round_ended: Notify::new(),
         });
         let params = GroupParams {
             node,
@@ -243,6 +246,11 @@ impl Member {
         self.copy.applied.load(Ordering::Relaxed)
     }
 
+    /// Waits until this node has applied further batches.
+    pub(super) async fn round_ended(&self) {
+        self.copy.round_ended.notified().await;
+    }
+
     /// Whether a batch has waited for longer than an election takes.
     pub(super) fn is_stalled(&self) -> bool {
         self.outbox.proposer.backlog().oldest >= self.main.config.detect
@@ -276,7 +284,8 @@ impl Member {
         let has_events = !batch.messages.is_empty();
         if has_events {
             *forwarded = batch.after + batch.messages.len() as u64;
-            self.main.submit(ShardCommand::Events(self.id, batch));
+            self.main
+                .submit_batched(ShardCommand::Events(self.id, batch));
         }
         has_events
     }
@@ -307,6 +316,11 @@ impl Replicated for ShardCopy {
             self.listeners.wake();
         }
         is_awaited
+    }
+
+    fn end_round(&self) -> Vec<NodeId> {
+        self.round_ended.notify_one();
+        Vec::new()
     }
 
     fn pack(&self, label: Vec<u8>) -> Chunks {

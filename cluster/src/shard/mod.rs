@@ -4,6 +4,7 @@
 //! The main group's side is in `state/shards`. The messages between the two are in `model/shard`. This module has
 //! the other side: a shard's replicated state (`state`), and a node's tasks for its shards.
 
+mod activity;
 mod closing;
 mod decider;
 mod elector;
@@ -21,6 +22,8 @@ mod upkeep;
 
 use std::time::Duration;
 
+use crate::replica::proposer::Beat;
+
 pub use crate::model::shard::{
     Admitted, CallStatus, CallSummary, Candidate, Decision, FrozenCalls, FrozenRange, MessageBatch,
     Need, Nonce, Order, QueuedCaller, Request, Ruling, ShardCommand, ShardEvent, ShardId,
@@ -36,3 +39,13 @@ pub use state::ShardState;
 /// The interval at which the nodes of a shard propose and are woken. A replication round has a fixed cost, so if each
 /// shard ran as many rounds as the main group, the cost of a call would grow with the number of shards.
 const BATCH_INTERVAL: Duration = Duration::from_millis(50);
+/// When nodes propose to their shards.
+const SHARD_BEAT: Beat = Beat {
+    interval: BATCH_INTERVAL,
+    offset: Duration::ZERO,
+};
+/// When the nodes of a busy cluster propose to the main group. Each group's round ends in time for the other's next.
+const MAIN_BEAT: Beat = Beat {
+    interval: BATCH_INTERVAL,
+    offset: Duration::from_millis(20),
+};

@@ -10,6 +10,7 @@ use record::{
     Admit, CallCommand, CallId, CallRecord, Change, Epoch, HomeId, Ports, ShardCallCommand,
 };
 
+use super::decider::QueueStep;
 use super::member::Member;
 use super::takeover::Takeover;
 use super::{Decision, MainGroup, Ruling, ShardCommand, ShardId};
@@ -152,29 +153,48 @@ impl Router {
         if planted("emergency-in-two-batches") {
             route.is_emergency = false;
         }
-        // Only a command that takes no slot or money is certain not to be proposed again.
-        let is_final = match &command {
-            CallCommand::Change(Change::Attempt(_)) => false,
-            CallCommand::Change(change) => !change.concerns_all_nodes(),
-            _ => false,
-        };
-        route.is_blocked = !route.is_emergency && !is_final;
-        route.is_urgent |= is_end(&command) && urgency == Urgency::Urgent;
         let member = self.members.get(&route.group);
-        let urgency = if member.is_some() && !route.is_urgent {
-            Urgency::Soon
+        let main = &*self.main;
+        route.is_blocked = !route.is_emergency && !is_final(&command);
+        // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
+        let frees_agent = is_end(&command)
+            && main
+                .replica
+                .read(|state| state.is_release_awaited(key.2, 0));
+        route.is_urgent |= is_end(&command) && urgency == Urgency::Urgent && !frees_agent;
+        let (command, mut urgency) = if let Some(member) = member {
+            let command = for_shard(main, command);
+            let step = QueueStep::of(member, key.2, &command);
+            // The replica has all earlier commands, so the shard will find the same. The attempt can then join this batch.
+            route.is_blocked &= step != Some(QueueStep::KeepsPlace) || route.sent > 1;
+            let urgency = match step {
+                Some(QueueStep::Decided) => Urgency::Urgent,
+                Some(QueueStep::Joins) => main.batched(Urgency::Urgent),
+                Some(QueueStep::Calls) => main.batched(urgency),
+                Some(QueueStep::KeepsPlace) | None => Urgency::Soon,
+            };
+            (command, urgency)
         } else {
-            urgency
+            if route.is_blocked {
+                // The main group decides by all that this node knows.
+                for member in self.members.values() {
+                    member.forward_all_events();
+                }
+            }
+            // The main group recalls no quota for a place.
+            route.is_blocked &= !matches!(command, CallCommand::Change(Change::Ivr(_)));
+            let urgency = if route.is_emergency {
+                urgency
+            } else {
+                main.batched(urgency)
+            };
+            (command.into_plain(), urgency)
         };
-        if member.is_none() && route.is_blocked {
-            // The main group decides by all that this node knows.
-            self.forward_all_events();
+        if route.is_urgent {
+            urgency = Urgency::Urgent;
+        } else if frees_agent {
+            urgency = main.batched(Urgency::Urgent);
         }
-        let command = if member.is_some() {
-            for_shard(&self.main, command)
-        } else {
-            command.into_plain()
-        };
         let proposer = member.map_or(&self.main.proposer, |member| &member.outbox.proposer);
         let (home, epoch, call) = key;
         proposer.propose(home, epoch, call, command, urgency);
@@ -238,6 +258,7 @@ impl Router {
             route.group = ShardId::MAIN;
             if route.is_urgent {
                 member.forward_all_events();
+                self.main.proposer.hurry();
             }
         }
         let holds = |state: &State| {
@@ -295,6 +316,12 @@ impl Router {
         else {
             return;
         };
+        // A call that waits for a recall asks once in each interval.
+        let urgency = if ruling == Ruling::Later {
+            Urgency::Soon
+        } else {
+            Urgency::Urgent
+        };
         let next = match ruling {
             Ruling::Made(result) => CallCommand::InShard(ShardCallCommand::Decided(change, result)),
             Ruling::Later => CallCommand::Change(change),
@@ -306,7 +333,7 @@ impl Router {
             }
         };
         route.is_blocked = false;
-        route.waiting.push_front((next, Urgency::Urgent));
+        route.waiting.push_front((next, urgency));
         self.resume(key);
     }
 
@@ -529,7 +556,7 @@ fn fetch<'a>(
             return main.submit(ShardCommand::Fetch(records));
         }
         from.forward_all_events();
-        main.submit(ShardCommand::Fetch(records));
+        main.submit_batched(ShardCommand::Fetch(records));
     }
 }
 
@@ -555,6 +582,15 @@ fn for_shard(main: &MainGroup, command: CallCommand) -> CallCommand {
             CallCommand::InShard(ShardCallCommand::Request(change))
         }
         other => other,
+    }
+}
+
+/// Whether a command is certain not to be proposed again, since it takes no slot or money.
+fn is_final(command: &CallCommand) -> bool {
+    match command {
+        CallCommand::Change(Change::Attempt(_)) => false,
+        CallCommand::Change(change) => !change.concerns_all_nodes(),
+        _ => false,
     }
 }
 

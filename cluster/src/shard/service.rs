@@ -9,13 +9,14 @@ use machine::Instant;
 use machine::museum::planted;
 use record::{CallCommand, CallId, CallRecord, Epoch, HomeId, Incarnation, NodeId, Ports};
 
+use super::activity::Activity;
 use super::frozen::RESPONSE_RECORDS_MAX;
 use super::member::{Member, lock};
 use super::router::Router;
 use super::upkeep::{EarlyFrames, Upkeep};
 use super::{
-    ClosingRows, FrozenCalls, FrozenRange, Listeners, ShardCommand, ShardId, ShardState, files,
-    next_step,
+    ClosingRows, FrozenCalls, FrozenRange, Listeners, MAIN_BEAT, ShardCommand, ShardId, ShardState,
+    files, next_step,
 };
 use crate::command::Command;
 use crate::config::Config;
@@ -69,6 +70,27 @@ impl MainGroup {
     pub(super) fn submit(&self, command: ShardCommand) {
         self.proposer
             .submit(Command::Shard(Box::new(command)), Urgency::Urgent);
+    }
+
+    /// Submits a command that waits for the next beat while the cluster is busy.
+    pub(super) fn submit_batched(&self, command: ShardCommand) {
+        let urgency = self.batched(Urgency::Urgent);
+        self.proposer
+            .submit(Command::Shard(Box::new(command)), urgency);
+    }
+
+    /// The urgency of a command that waits for the next beat while the cluster is busy.
+    pub(super) fn batched(&self, when_quiet: Urgency) -> Urgency {
+        if self.is_busy() {
+            Urgency::Soon
+        } else {
+            when_quiet
+        }
+    }
+
+    /// See [`Activity`].
+    pub(super) fn is_busy(&self) -> bool {
+        self.proposer.has_beat()
     }
 
     /// Whether this node has no lease. A shard would still commit changes that its calls can't send to their peers.
@@ -206,8 +228,13 @@ impl Shards {
                 is_gone(id) && !lock(&self.upkeep).contains_key(&id)
             });
         }
+        let mut activity = Activity::new(main.now(), main.replica.read(Activity::count));
         loop {
             let woken = main.listeners.woken();
+            let is_busy = main.replica.read(|state| {
+                activity.update(main.now(), Activity::count(state)) && !state.shards().is_empty()
+            });
+            main.proposer.set_beat(is_busy.then_some(MAIN_BEAT));
             let (may_request, is_idle) = main.replica.read(|state| {
                 let wishes = &state.shards().wishes;
                 let may_request =
@@ -311,6 +338,9 @@ impl Shards {
     /// Sends all events of this node's shards to the main group.
     pub(crate) fn forward_all_events(&self) {
         lock(&self.router).forward_all_events();
+        if self.main.is_busy() {
+            self.main.proposer.hurry();
+        }
     }
 
     /// Waits until the shards that answer have given back what was recalled.
@@ -350,6 +380,15 @@ impl Shards {
             main: &self.main,
             router: &self.router,
         }
+    }
+
+    /// The number of rounds that this process has led: of the main group, and of its present shards.
+    pub fn rounds_led(&self) -> (u64, u64) {
+        let members = self.members();
+        let of_shards = members
+            .iter()
+            .map(|member| member.outbox.group.rounds_led());
+        (self.main.group.rounds_led(), of_shards.sum())
     }
 
     /// The write statistics of all logs.

@@ -103,7 +103,7 @@ impl Upkeep {
         let mut compaction = Compaction::default();
         let mut linked = 0;
         member.probe();
-        if rank == 0 && member.log.last().is_none() {
+        if self.is_founder() && member.log.last().is_none() {
             self.campaign(member);
         }
         while let Some((is_closing, is_lost)) =
@@ -163,9 +163,22 @@ impl Upkeep {
                 }
                 self.compact(group, &mut compaction).await;
             }
-            main.with_timeout(now.next_tick(BATCH_INTERVAL).since(main.now()), woken)
-                .await;
+            tokio::select! {
+                biased;
+                () = woken => {}
+                () = member.round_ended(), if leader == Leader::Me => {}
+                () = main.seams.spawn.sleep_until(now.next_tick(BATCH_INTERVAL)) => {}
+            }
         }
+    }
+
+    /// Whether this node stands first in a new shard. The main group's leader has the most work already. If the nodes
+    /// disagree about who that is, their electors decide.
+    fn is_founder(&self) -> bool {
+        let (leader, _) = self.main.group.leader();
+        let mut replicas = self.replicas.iter();
+        let first = replicas.find(|node| leader != Leader::Other(**node));
+        leader != Leader::Me && first == Some(&self.main.config.node)
     }
 
     /// Removes the calls of deleted CDRs from the shard's log.

@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{CallId, Limited, LimitedBy, QueueId, QueueKey};
-use trunk::{Name, Resources, Scope, changed_keys};
+use trunk::{Name, Resources, Scope, Slot, changed_keys};
 
 use super::LiveCall;
 
@@ -180,6 +180,17 @@ impl Queues {
         self.by_scope
             .get(scope)
             .is_some_and(|callers| callers.values().rev().any(|has_channel| !has_channel))
+    }
+
+    /// Whether a caller may be waiting for one of these slots. Any caller of a group counts for any member.
+    pub(super) fn awaits_any(&self, slots: &[Slot]) -> bool {
+        slots.iter().any(|slot| {
+            if slot.scope.is_of_members() {
+                self.awaited_members().next().is_some()
+            } else {
+                self.is_awaited(&slot.scope)
+            }
+        })
     }
 
     /// The callers for whom a limit has room, with that limit. `free` gives the free channels of a limit; without a limit, one

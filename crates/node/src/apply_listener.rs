@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use call::{CallRecord, NodeId};
+use call::{CallId, CallRecord, Input, NodeId};
 use cluster::{Applied, Batch, Command, Delta, FrameSink, Outcome};
 use machine::museum::planted;
 
@@ -117,6 +117,12 @@ impl Applied for ApplyListener {
     fn ended(&mut self, record: &Arc<CallRecord>) {
         if let Some(parts) = self.parts() {
             parts.site.ended_calls.expect(record);
+        }
+    }
+
+    fn queue_turn(&mut self, call: CallId) {
+        if let Some(parts) = self.parts() {
+            parts.calls.send(call, Msg::input(Input::QueueTurn));
         }
     }
 

@@ -73,7 +73,7 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim speed [--rate N] [--seconds N]
                                        simulated seconds per second of CPU, without faults
        banyan-sim scale [plain|queue|mix|members …] [NODES …] [--shard-size 0|3|5] [--rate N] [--seconds N]
-                                       log entries, frames and bytes for a call, by default at 3, 9, 15 and 30 nodes with
+                                       rounds, frames and bytes for a call, by default at 3, 9, 15 and 30 nodes with
                                        10 calls a second each, and the time from a free agent to its next INVITE
 
 --digest     faster: keeps only the digest of the trace, unless a file needs its lines, and prints no ladder

@@ -100,14 +100,14 @@ fn row(setup: Setup, counts: &Counts) -> String {
         setup.nodes,
         counts.begun,
         counts.ended,
-        per_call(counts.main_entries + counts.shard_entries),
+        per_call(counts.main_rounds + counts.shard_rounds),
         per_call(sum(|work| work.frames)),
         per_call(sum(|work| work.bytes)),
-        per_second(counts.main_entries),
+        per_second(counts.main_rounds),
     )
 }
 
 const HEADING: &str = "               calls         for a call               main group  busiest, 1/s  quietest, 1/s    agent
-load    nodes  begun  ended  entries  frames   bytes  entries/s  frames  polls  frames  polls  idle ms";
+load    nodes  begun  ended   rounds  frames   bytes   rounds/s  frames  polls  frames  polls  idle ms";
 /// Each call takes two ports of the parties' hosts.
 const CALLS_MAX: u64 = 10_000;

@@ -5,7 +5,6 @@
 mod load;
 mod parties;
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -39,10 +38,10 @@ pub struct Counts {
     pub begun: u64,
     /// The calls that ended after an answer.
     pub ended: u64,
-    /// The entries of the main group's log.
-    pub main_entries: u64,
-    /// The entries of all shards' logs.
-    pub shard_entries: u64,
+    /// The rounds of the main group.
+    pub main_rounds: u64,
+    /// The rounds of all shards.
+    pub shard_rounds: u64,
     /// The work of each node.
     pub nodes: Vec<Work>,
     /// The mean time from an agent's BYE to the next INVITE, while callers wait.
@@ -80,8 +79,8 @@ impl Setup {
             let before = totals(&world, &members);
             let mut counts = parties.play(&world, self.lasting).await;
             let after = totals(&world, &members);
-            counts.main_entries = after.main_entries - before.main_entries;
-            counts.shard_entries = after.shard_entries - before.shard_entries;
+            counts.main_rounds = after.main_rounds - before.main_rounds;
+            counts.shard_rounds = after.shard_rounds - before.shard_rounds;
             for (after, before) in after.nodes.iter().zip(&before.nodes) {
                 counts.nodes.push(Work {
                     frames: after.frames - before.frames,
@@ -148,13 +147,11 @@ impl Setup {
 /// The cluster's counts since its start.
 fn totals(world: &World, members: &Members) -> Counts {
     let mut counts = Counts::default();
-    let mut shards = BTreeMap::new();
     for node in members.alive() {
         let cluster = node.cluster();
-        counts.main_entries = counts.main_entries.max(cluster.applied());
-        cluster.shards().read(|shard, (applied, _), _| {
-            shards.insert(shard, applied);
-        });
+        let (main, shards) = cluster.shards().rounds_led();
+        counts.main_rounds += main;
+        counts.shard_rounds += shards;
         let id = cluster.node().0;
         let Traffic { frames, bytes } = world.links.traffic(id);
         let polls = members.process(id).expect("it is a member").polls();
@@ -164,7 +161,6 @@ fn totals(world: &World, members: &Members) -> Counts {
             polls,
         });
     }
-    counts.shard_entries = shards.values().sum();
     counts
 }
 

@@ -1,4 +1,4 @@
-//! Whole worlds. All but `deployment`, `erlang` and `one_node` run `banyan-sim`, since a seed belongs to its process.
+//! Whole worlds. All but `deployment`, `erlang`, `one_node` and `scale` run `banyan-sim`, since a seed belongs to its process.
 
 mod accounts;
 mod cuts;
@@ -6,5 +6,6 @@ mod deployment;
 mod erlang;
 mod fault_effects;
 mod one_node;
+mod scale;
 mod three_nodes;
 mod triage;

@@ -172,13 +172,22 @@ impl<T: Clone> ChannelEnd<T> {
         self.confirmed + self.messages.len() as u64
     }
 
+    /// The messages after the first `after`.
+    pub(crate) fn after(&self, after: u64) -> impl Iterator<Item = &T> {
+        let known = after.clamp(self.confirmed, self.written()) - self.confirmed;
+        self.messages.range(known as usize..)
+    }
+
     /// The next batch for a reader that has read `after` messages.
     pub(crate) fn batch(&self, after: u64) -> MessageBatch<T> {
         let after = after.clamp(self.confirmed, self.written());
-        let unread = self.messages.range((after - self.confirmed) as usize..);
         MessageBatch {
             after,
-            messages: unread.take(BATCH_MESSAGES_MAX).cloned().collect(),
+            messages: self
+                .after(after)
+                .take(BATCH_MESSAGES_MAX)
+                .cloned()
+                .collect(),
             read: self.read,
         }
     }

@@ -217,11 +217,25 @@ fn a_lazy_command_joins_the_next_batch_or_waits_twenty_milliseconds() {
 }
 
 #[test]
+fn a_beat_with_an_offset_comes_that_long_after_each_interval() {
+    let at = |ms| Instant::ZERO + Duration::from_millis(ms);
+    let beat = Beat {
+        interval: Duration::from_millis(50),
+        offset: Duration::from_millis(20),
+    };
+    assert_eq!(
+        [0, 19, 20, 50, 71].map(|ms| beat.next(at(ms))),
+        [20, 20, 70, 70, 120].map(at)
+    );
+}
+
+#[test]
 fn with_a_beat_commands_wait_for_it_unless_one_is_urgent_or_their_batch_is_full() {
-    let (proposer, clock) = booted_at(Pace {
-        beat: Some(Duration::from_millis(20)),
-        ..Pace::default()
-    });
+    let (proposer, clock) = booted();
+    proposer.set_beat(Some(Beat {
+        interval: Duration::from_millis(20),
+        offset: Duration::ZERO,
+    }));
     clock.turn(7_000);
     proposer.submit(Command::Tick, Urgency::Soon);
     assert!(sent(&proposer, clock.turn(12_999)).is_none());
