@@ -76,7 +76,9 @@ impl Restriction {
                 (&[409], "may not call this target"),
             ],
             Restriction::SuspensionHangUp => &[(&[200, 487, 503], "suspended")],
-            Restriction::EndedConsultation => &[(&[481], "")],
+            Restriction::EndedConsultation => {
+                &[(&[481], ""), (&[403], "Replaces names no established call")]
+            }
             Restriction::OvertakenRefer => &[(&[500], "")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
@@ -301,6 +303,9 @@ mod tests {
         assert!(!Restriction::Channel.explains(503, Some("no quorum")));
         assert!(!Restriction::Channel.explains(500, None));
         assert!(!Restriction::Suspension.explains(503, Some(full)));
+        let ended = "transfer: Replaces names no established call of the sender (481)";
+        assert!(Restriction::EndedConsultation.explains(403, Some(ended)));
+        assert!(!Restriction::EndedConsultation.explains(403, Some(full)));
         assert!(!Restriction::UnknownSource.explains(403, None));
     }
 }

@@ -450,12 +450,14 @@ fn transfer_restrictions(
     let is_joined = conversation.is_joined();
     let mut restrictions = cx.restrictions(transfer.began);
     add_earlier_failures(&mut restrictions, route);
+    // A fault may delay either of the consultation's BYEs.
+    let is_released = conversation.legs.iter().enumerate().any(|(index, leg)| {
+        (transfer.consultation == Some(index) || leg.role == Role::Staff(route.index))
+            && matches!(leg.phone.ended, Some((_, Ending::Released)))
+    });
     if restrictions.contains(&Restriction::SuspensionHangUp)
-        && let Some(leg) = transfer.consultation
-        && matches!(
-            conversation.legs[leg].phone.ended,
-            Some((_, Ending::Released))
-        )
+        && transfer.consultation.is_some()
+        && is_released
     {
         restrictions.insert(Restriction::EndedConsultation);
     }
