@@ -3,6 +3,7 @@
 //! A caller is answered by a menu, presses 1, and waits in a queue. An agent answers at once, talks, and hangs up or transfers the
 //! caller to a colleague.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -99,6 +100,8 @@ impl Centre {
             planned: 0,
             are_agents_held: false,
             counts: Counts::default(),
+            messages: Cell::new(0),
+            agent_waits: AgentWaits::default(),
         }));
         let running = Arc::downgrade(&parties);
         thread::spawn(move || {
@@ -134,6 +137,22 @@ impl Centre {
         lock(&self.0).counts
     }
 
+    /// Sets the homes that are called from now on.
+    pub fn set_homes(&self, homes: Vec<SocketAddr>) {
+        lock(&self.0).layout.homes = homes;
+    }
+
+    /// The number of SIP messages sent and received so far.
+    pub fn messages(&self) -> u64 {
+        lock(&self.0).messages.get()
+    }
+
+    /// Takes the times from the end of an agent's call to its next INVITE, where a caller was waiting for it.
+    /// They are right only if no caller gives up.
+    pub fn take_agent_waits(&self) -> Vec<Duration> {
+        std::mem::take(&mut lock(&self.0).agent_waits.measured)
+    }
+
     /// Waits until all callers have been refused or have ended, for at most `limit`.
     pub fn await_end(&self, limit: Duration) -> Counts {
         wait::within(limit, || {
@@ -162,6 +181,20 @@ struct Parties {
     planned: u64,
     are_agents_held: bool,
     counts: Counts,
+    messages: Cell<u64>,
+    agent_waits: AgentWaits,
+}
+
+/// The agents are alike, so the nth that becomes free gets the nth INVITE after each has had one.
+#[derive(Default)]
+struct AgentWaits {
+    /// The number of callers that have chosen the queue.
+    queued: u64,
+    /// The number of calls that agents have left.
+    freed: u64,
+    /// By the number of the INVITE that the agent waits for.
+    free_since: BTreeMap<u64, Instant>,
+    measured: Vec<Duration>,
 }
 
 struct Dialog {
@@ -175,6 +208,7 @@ struct Dialog {
     /// Our last request, until it has a final response.
     pending: Option<String>,
     is_answered: bool,
+    occupies_agent: bool,
     patience: Option<Duration>,
 }
 
@@ -196,6 +230,7 @@ impl Parties {
         let mut buffer = [0; 4_096];
         for side in [Side::Carrier, Side::Pbx] {
             while let Ok((length, source)) = self.sockets[side as usize].recv_from(&mut buffer) {
+                self.messages.set(self.messages.get() + 1);
                 let message = String::from_utf8_lossy(&buffer[..length]);
                 if message.starts_with("SIP/2.0 ") {
                     self.receive_response(now, &message);
@@ -237,6 +272,7 @@ impl Parties {
                 self.set_timer(now + self.layout.talk, timer);
             }
             Timer::HangUp(call_id) => {
+                self.free_agent(now, &call_id);
                 self.request(now, &call_id, "BYE", "Content-Length: 0\r\n\r\n")
             }
             Timer::Transfer(call_id) => {
@@ -267,6 +303,7 @@ impl Parties {
             cseq: 0,
             pending: None,
             is_answered: false,
+            occupies_agent: false,
             patience,
         };
         self.dialogs.insert(call_id.clone(), dialog);
@@ -302,6 +339,7 @@ impl Parties {
                 let ack = self.head(call_id, dialog, "ACK", 1) + "Content-Length: 0\r\n\r\n";
                 self.send(dialog.side, &ack, dialog.home);
                 if is_first {
+                    self.agent_waits.queued += 1;
                     let digit = body("application/dtmf-relay", "Signal=1\r\nDuration=160\r\n");
                     self.request(now, call_id, "INFO", &digit);
                     if let Some(patience) = patience {
@@ -314,7 +352,7 @@ impl Parties {
                 self.counts.refused += 1;
             }
             "REFER" if status >= 300 => self.set_timer(now, Timer::HangUp(call_id.to_owned())),
-            "BYE" => self.end(call_id),
+            "BYE" => self.end(now, call_id),
             _ => {} // The response to a digit, or the 202 of a transfer.
         }
     }
@@ -350,7 +388,7 @@ impl Parties {
             "INVITE" if is_new && !self.dialogs.contains_key(call_id) => {
                 self.answer(now, request, to, source)
             }
-            "BYE" => self.end(call_id),
+            "BYE" => self.end(now, call_id),
             // The transferor hangs up once it knows the result (RFC 5589 §6.1).
             "NOTIFY" if after(request, "\nSubscription-State: ").starts_with("terminated") => {
                 self.set_timer(now, Timer::HangUp(call_id.to_owned()));
@@ -361,6 +399,7 @@ impl Parties {
 
     /// An agent or a colleague has answered.
     fn answer(&mut self, now: Instant, invite: &str, local: String, home: SocketAddr) {
+        let is_colleague = invite.starts_with("INVITE sip:colleague@");
         let call_id = after(invite, "\nCall-ID: ").to_owned();
         let dialog = Dialog {
             side: Side::Pbx,
@@ -371,14 +410,18 @@ impl Parties {
             cseq: 0,
             pending: None,
             is_answered: true,
+            occupies_agent: !is_colleague,
             patience: None,
         };
         self.dialogs.insert(call_id.clone(), dialog);
         let mut timer = Timer::HangUp(call_id.clone());
-        if invite.starts_with("INVITE sip:colleague@") {
+        if is_colleague {
             self.counts.transferred += 1;
         } else {
             self.counts.connected += 1;
+            if let Some(since) = self.agent_waits.free_since.remove(&self.counts.connected) {
+                self.agent_waits.measured.push(now - since);
+            }
             if self
                 .counts
                 .connected
@@ -390,7 +433,21 @@ impl Parties {
         self.set_timer(now + self.layout.talk, timer);
     }
 
-    fn end(&mut self, call_id: &str) {
+    fn free_agent(&mut self, now: Instant, call_id: &str) {
+        if let Some(dialog) = self.dialogs.get_mut(call_id)
+            && std::mem::take(&mut dialog.occupies_agent)
+        {
+            let waits = &mut self.agent_waits;
+            waits.freed += 1;
+            let invite = waits.freed + u64::from(self.layout.agents);
+            if waits.queued >= invite {
+                waits.free_since.insert(invite, now);
+            }
+        }
+    }
+
+    fn end(&mut self, now: Instant, call_id: &str) {
+        self.free_agent(now, call_id);
         if self
             .dialogs
             .remove(call_id)
@@ -450,6 +507,7 @@ impl Parties {
     }
 
     fn send(&self, side: Side, message: &str, to: SocketAddr) {
+        self.messages.set(self.messages.get() + 1);
         self.sockets[side as usize]
             .send_to(message.as_bytes(), to)
             .expect("there is a route");

@@ -118,7 +118,7 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
        cargo xtask bench centre [--parts nodes,queue,media] [--rate 30] [--seconds 10] [--rounds 3] [--beside PROGRAM]
-           [--kinds waiting,g722,opus,recorded,siprec,bot,plain]
+           [--clusters three,nine,shards] [--recording on|off] [--kinds waiting,g722,opus,recorded,siprec,bot,plain]
        cargo xtask bench tables [--divisors 10,1]
        cargo xtask bench rtp [--srtp] [--calls 200,500] [--rounds 3] [--seconds 5]
        cargo xtask bench kernel [--calls 200,500] [--rounds 3] [--seconds 5]

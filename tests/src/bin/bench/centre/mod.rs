@@ -3,7 +3,9 @@
 //!
 //! Nodes and peers share their cores, except in the part `media`.
 
+mod counters;
 mod media;
+mod mix;
 mod recorder;
 
 use std::time::Duration;
@@ -19,13 +21,11 @@ use tests::{http, wait};
 use crate::figures::median;
 use crate::{BenchError, system};
 
-/// The time for which an agent of the mix talks.
-const TALK: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(150);
 
 type Part = fn(&Options) -> Result<String, BenchError>;
 
-const PARTS: [(&str, Part); 3] = [("nodes", nodes), ("queue", queue), ("media", media::run)];
+const PARTS: [(&str, Part); 3] = [("nodes", mix::run), ("queue", queue), ("media", media::run)];
 
 /// Options of the bench.
 #[derive(Clone, Debug)]
@@ -33,6 +33,10 @@ pub struct Options {
     parts: Vec<Part>,
     /// The rows of the part `media`.
     kinds: Vec<media::Row>,
+    /// The columns of the part `nodes`.
+    clusters: Vec<Shape<'static>>,
+    /// Whether the calls are recorded, for each table of that part.
+    recording: Vec<bool>,
     rate: u32,
     seconds: u32,
     rounds: usize,
@@ -50,6 +54,8 @@ impl Options {
         let mut options = Options {
             parts,
             kinds: media::KINDS.to_vec(),
+            clusters: CLUSTERS.to_vec(),
+            recording: vec![true, false],
             rate: 30,
             seconds: 10,
             rounds: 3,
@@ -76,6 +82,12 @@ impl Options {
             ["--kinds", words] => {
                 self.kinds = words.split(',').map(media::row).collect::<Option<_>>()?
             }
+            ["--clusters", words] => {
+                let shape = |word: &str| CLUSTERS.into_iter().find(|shape| shape.name == word);
+                self.clusters = words.split(',').map(shape).collect::<Option<_>>()?;
+            }
+            ["--recording", "on"] => self.recording = vec![true],
+            ["--recording", "off"] => self.recording = vec![false],
             ["--rate", rate] => self.rate = positive(rate)?,
             ["--seconds", seconds] => self.seconds = positive(seconds)?,
             ["--rounds", rounds] => self.rounds = positive(rounds)? as usize,
@@ -110,11 +122,11 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
 struct Site {
     trio: Trio,
     centre: Centre,
-    _recordings: TempDir,
+    recordings: TempDir,
 }
 
 /// A cluster that is measured.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 struct Shape<'a> {
     name: &'static str,
     nodes: u8,
@@ -143,10 +155,11 @@ const NINE: Shape<'_> = Shape {
     ..THREE
 };
 const SHARDS: Shape<'_> = Shape {
-    name: "nine in shards",
+    name: "shards",
     shard_size: 3,
     ..NINE
 };
+const CLUSTERS: [Shape<'_>; 3] = [THREE, NINE, SHARDS];
 
 impl Site {
     fn start(shape: Shape<'_>, load: Load) -> Result<Site, BenchError> {
@@ -177,7 +190,7 @@ impl Site {
         Ok(Site {
             trio,
             centre,
-            _recordings: recordings,
+            recordings,
         })
     }
 
@@ -231,105 +244,6 @@ fn node_file_tables(recordings: &TempDir) -> String {
         "\n[log]\nfilter = 'warn'\n[recording]\ndirectory = '{}'\n",
         recordings.path().display()
     )
-}
-
-/// The CPU for a call of the mix, on each cluster in turn.
-fn nodes(options: &Options) -> Result<String, BenchError> {
-    let mut shapes = vec![THREE, NINE, SHARDS];
-    if let Some(program) = options.beside.as_deref() {
-        shapes.push(Shape {
-            name: "beside: three",
-            program: Some(program),
-            ..THREE
-        });
-        shapes.push(Shape {
-            name: "beside: shards",
-            program: Some(program),
-            ..SHARDS
-        });
-    }
-    let mut rounds = vec![Vec::new(); shapes.len()];
-    for _ in 0..options.rounds {
-        for (shape, costs) in shapes.iter().zip(&mut rounds) {
-            costs.push(mix(options, *shape)?);
-        }
-    }
-    let medians = |costs: &Vec<MixCost>| MixCost {
-        all_ms: median(costs.iter().map(|cost| cost.all_ms).collect()),
-        above_idle_ms: median(costs.iter().map(|cost| cost.above_idle_ms).collect()),
-    };
-    let costs: Vec<MixCost> = rounds.iter().map(medians).collect();
-    let mut table = format!(
-        "the mix at {:3} calls/s    CPU ms a call  ratio  above idle  ratio\n",
-        options.rate
-    );
-    for (shape, cost) in shapes.iter().zip(&costs) {
-        table += &format!(
-            "{:24} {:14.2} {:6.2} {:11.2} {:6.2}\n",
-            shape.name,
-            cost.all_ms,
-            cost.all_ms / costs[0].all_ms,
-            cost.above_idle_ms,
-            cost.above_idle_ms / costs[0].above_idle_ms,
-        );
-    }
-    Ok(table)
-}
-
-/// The CPU of all nodes for a call.
-#[derive(Clone, Copy)]
-struct MixCost {
-    all_ms: f64,
-    /// Without what the nodes use when they have no calls.
-    above_idle_ms: f64,
-}
-
-/// Measures while calls begin and end at the same rate. The agents are just too few, so that callers wait.
-fn mix(options: &Options, shape: Shape<'_>) -> Result<MixCost, BenchError> {
-    /// Longer than a call, and than it takes the shards to borrow quota.
-    const RAMP_S: u32 = 6;
-    let agents = options.rate * TALK.as_secs() as u32;
-    let site = Site::start(
-        shape,
-        Load {
-            agents,
-            talk: TALK,
-            transfer_every: 10,
-            is_recorded: true,
-        },
-    )?;
-    let seconds = RAMP_S + options.seconds;
-    site.centre
-        .place(options.rate * seconds, options.rate.into(), None);
-    wait::pass(Duration::from_secs(RAMP_S.into()));
-    let first = site.centre.counts();
-    let before = site.cpu_s();
-    let measured = Duration::from_secs(options.seconds.into());
-    wait::pass(measured);
-    let spent = site.cpu_s() - before;
-    let last = site.centre.counts();
-    let counts = site.centre.await_end(TIMEOUT + measured);
-    let good = counts.ended.min(counts.connected);
-    if good < counts.placed || counts.transferred < counts.connected / 10 {
-        return Err(BenchError::Generator(format!(
-            "calls were lost: {counts:?}"
-        )));
-    }
-    // The last recordings are stored a little later.
-    wait::pass(Duration::from_secs(1));
-    let idle = site.idle_cores() * measured.as_secs_f64();
-    let begun = last.placed - first.placed;
-    let ended = last.ended - first.ended;
-    let calls = (begun + ended) as f64 / 2.0;
-    let cost = MixCost {
-        all_ms: 1_000.0 * spent / calls,
-        above_idle_ms: 1_000.0 * (spent - idle) / calls,
-    };
-    println!(
-        "{}: {begun} calls began and {ended} ended, {:.2} ms each",
-        shape.name, cost.all_ms
-    );
-    Ok(cost)
 }
 
 /// The CPU for connecting a caller of a short and of a long queue, and the long queue after the death of the leader.
