@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::{
     Directory, FindError, Lane, Membership, PROBES, RecordingSettings, Recordings, SendFrame,
-    SpoolDirectory, Store, lock,
+    Spool as _, SpoolDirectory, Store, lock,
 };
 
 pub(crate) const NAME: &str = "2026-03-01/shop/00000000000000a1.wav";
@@ -96,6 +96,7 @@ impl Node {
         let membership = Membership {
             is_shared: !peers.is_empty(),
             probing: peers.to_vec(),
+            allows_slots: true,
             ..Membership::default()
         };
         let directory = Directory::new(root.clone(), spool.join("directory"), membership.is_shared);
@@ -218,11 +219,19 @@ impl Node {
         bytes[44..].chunks(PART as usize * 4).map(value).collect()
     }
 
+    /// Gives each new segment a file of its own, which a test can damage.
+    pub fn use_plain_files(&mut self) {
+        self.membership.allows_slots = false;
+        self.recordings
+            .maintain(self.now, &self.membership, &|_| false);
+    }
+
+    /// The segments that a restart would find, with the paths that they have as plain files.
     pub fn segments(&self) -> Vec<PathBuf> {
-        let paths = fs::read_dir(&self.spool)
-            .expect("a folder")
-            .map(|entry| entry.expect("a file").path());
-        paths
+        let spool = SpoolDirectory::open(self.spool.clone()).expect("a folder");
+        let files = spool.list().expect("a list").into_iter();
+        files
+            .map(|(name, _)| self.spool.join(name))
             .filter(|path| path.to_string_lossy().contains(".wav@"))
             .collect()
     }
@@ -330,6 +339,7 @@ fn a_tenant_leaves_a_tenth_of_the_spool_to_others_unless_it_is_the_only_one() {
 fn a_restart_continues_with_a_torn_spool_and_ignores_foreign_files() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::single(&disk, 100);
+    node.use_plain_files();
     let call = node.open(NAME, 0);
     node.record(&*call, 0..3);
     let segment = fs::OpenOptions::new()
@@ -350,9 +360,40 @@ fn a_restart_continues_with_a_torn_spool_and_ignores_foreign_files() {
 }
 
 #[test]
+fn a_spool_of_release_0_5_is_continued_in_slots() {
+    let disk = TempDir::new().unwrap();
+    let spool = disk.path().join("spool-1");
+    fs::create_dir(&spool).unwrap();
+    // The node's own audio, and a copy of that of node 2.
+    let name = NAME.replace('/', "~");
+    fs::write(
+        spool.join(format!("{name}@000000003200.1")),
+        [2, 0].repeat(6_400),
+    )
+    .unwrap();
+    fs::write(
+        spool.join(format!("copy-2-77~{name}@000000000000.1")),
+        [1, 0].repeat(6_400),
+    )
+    .unwrap();
+
+    let mut node = Node::single(&disk, 100);
+    let call = node.open(NAME, 3);
+    node.record(&*call, 3..5);
+    assert!(spool.join("slots").exists());
+
+    let mut node = Node::single(&disk, 100);
+    node.has_call_ended = true;
+    node.run_for(1);
+    assert_eq!(node.file(), [1, 2, 0, 4, 5]);
+    assert!(node.segments().is_empty());
+}
+
+#[test]
 fn a_segment_that_is_cut_during_the_call_leaves_a_reported_gap() {
     let disk = TempDir::new().unwrap();
     let mut node = Node::single(&disk, 100);
+    node.use_plain_files();
     let call = node.open(NAME, 0);
     node.record(&*call, 0..4);
     fs::File::options()
@@ -410,6 +451,7 @@ fn parts_that_an_older_release_has_left_are_assembled() {
 fn late_audio_is_added_to_the_file_of_another_node_once() {
     let disk = TempDir::new().unwrap();
     let mut first = Node::start(&disk, 1, "store", &[2], 100);
+    first.use_plain_files();
     let call = first.open(NAME, 0);
     first.record(&*call, 0..2);
     first.set_failing(true);

@@ -90,6 +90,8 @@ pub struct Membership {
     pub replicating: Vec<u64>,
     /// Whether tenants are held to their shares of the spool.
     pub has_shares: bool,
+    /// Whether the cluster's format rules out a return to release 0.5, which can't read a spool's file of slots.
+    pub allows_slots: bool,
 }
 
 impl Recordings {
@@ -180,6 +182,7 @@ impl Recordings {
         membership: &Membership,
         has_ended: &dyn Fn(&str) -> bool,
     ) {
+        self.spool.allow_slots(membership.allows_slots);
         let mut queues = lock(&self.queues);
         let Queues {
             backlog,

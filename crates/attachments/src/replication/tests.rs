@@ -440,9 +440,9 @@ fn the_second_node_restores_what_a_torn_spool_lacks() {
     cluster.record(&*call, 0..5);
     let segment = fs::OpenOptions::new()
         .write(true)
-        .open(&cluster.nodes[&1].segments()[0])
+        .open(cluster.nodes[&1].spool.join("slots"))
         .unwrap();
-    segment.set_len(2 * PART * 4).unwrap();
+    segment.set_len(512 + 2 * PART * 4).unwrap();
     cluster.hang_up(call);
     cluster.run_for(10);
     assert_eq!(cluster.file(), counted(0..5));
@@ -457,6 +457,7 @@ fn the_second_node_restores_what_a_torn_spool_lacks() {
 fn a_spool_that_is_torn_during_the_call_gives_one_whole_file() {
     for (damaged, parts_left) in [(1, None), (1, Some(2)), (2, None), (2, Some(2))] {
         let mut cluster = Cluster::new();
+        cluster.nodes.get_mut(&damaged).unwrap().use_plain_files();
         let call = cluster.nodes[&1].open(NAME, 0);
         cluster.record(&*call, 0..5);
         let path = &cluster.nodes[&damaged].segments()[0];

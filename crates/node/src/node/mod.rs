@@ -153,6 +153,7 @@ impl NodeHandle {
     pub fn recording_membership(&self) -> attachments::Membership {
         /// Older programs don't probe their storage, and close a link that carries a spool's frame.
         const SPOOL_SINCE: u32 = 16;
+        const SLOTS_SINCE: u32 = 17;
         let own = self.config().id;
         self.cluster().read(|state| {
             let others = || state.workers().filter(|(id, _)| *id != own);
@@ -167,6 +168,7 @@ impl NodeHandle {
                 probing: probing.map(|(id, _)| id.0).collect(),
                 replicating,
                 has_shares: state.resources().has_shares(),
+                allows_slots: state.apply_version() >= SLOTS_SINCE,
             }
         })
     }

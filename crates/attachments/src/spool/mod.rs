@@ -4,19 +4,19 @@
 //! consecutive frames without a header. So whatever a crash leaves of a segment is valid. The name of a copy of another
 //! node's audio begins with `copy-NODE-BOOT~`.
 
-use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+mod directory;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::PathBuf;
-use std::sync::Mutex;
 
 use crate::audio::{FRAME_BYTES, FRAMES_MAX};
-use crate::lock;
 use crate::names::call_of;
+pub use directory::SpoolDirectory;
 
-/// The files of a spool. Its methods block.
+/// The files of a spool, which hold whole frames and need not be files of the file system. Its methods block.
 pub trait Spool: Send + Sync {
     /// The name and the length of each file.
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
@@ -30,95 +30,8 @@ pub trait Spool: Send + Sync {
     fn room(&self) -> u64;
     /// Makes what has been appended survive a power failure.
     fn sync(&self) {}
-}
-
-/// A spool in a folder of the data directory.
-pub struct SpoolDirectory {
-    path: PathBuf,
-    unsynced: Mutex<BTreeSet<String>>,
-}
-
-impl SpoolDirectory {
-    /// Opens the folder, which is created if need be.
-    ///
-    /// # Errors
-    /// It can't be created.
-    pub fn open(path: PathBuf) -> io::Result<SpoolDirectory> {
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&path)?;
-        Ok(SpoolDirectory {
-            path,
-            unsynced: Mutex::default(),
-        })
-    }
-}
-
-impl Spool for SpoolDirectory {
-    fn list(&self) -> io::Result<Vec<(String, u64)>> {
-        let mut files = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
-            let entry = entry?;
-            if let (Ok(name), Ok(metadata)) = (entry.file_name().into_string(), entry.metadata())
-                && metadata.is_file()
-            {
-                files.push((name, metadata.len()));
-            }
-        }
-        Ok(files)
-    }
-
-    fn append(&self, file: &str, length: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut opened = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .mode(0o600)
-            .open(self.path.join(file))?;
-        if opened.metadata()?.len() != length {
-            return Err(io::ErrorKind::InvalidData.into());
-        }
-        opened.write_all(bytes)?;
-        lock(&self.unsynced).insert(file.to_owned());
-        Ok(())
-    }
-
-    fn read(&self, file: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let mut file = File::open(self.path.join(file))?;
-        file.seek(SeekFrom::Start(range.start))?;
-        let length = range.end - range.start;
-        let mut bytes = Vec::with_capacity(length as usize);
-        file.take(length).read_to_end(&mut bytes)?;
-        Ok(bytes)
-    }
-
-    fn remove(&self, file: &str) -> io::Result<()> {
-        lock(&self.unsynced).remove(file);
-        fs::remove_file(self.path.join(file))
-    }
-
-    fn room(&self) -> u64 {
-        let Ok(disk) = rustix::fs::statvfs(&self.path) else {
-            return 0;
-        };
-        // This leaves the log at least twice the space at which a node stops taking calls.
-        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).min(1 << 30);
-        disk.f_bavail
-            .saturating_mul(disk.f_frsize)
-            .saturating_sub(reserve)
-    }
-
-    fn sync(&self) {
-        let files = std::mem::take(&mut *lock(&self.unsynced));
-        if files.is_empty() {
-            return;
-        }
-        for file in files {
-            // It may have been stored and removed meanwhile. A failing disk shows when the file is written or read.
-            let _ = File::open(self.path.join(file)).and_then(|file| file.sync_data());
-        }
-        let _ = File::open(&self.path).and_then(|folder| folder.sync_all());
-    }
+    /// Sets whether new files may be stored in a form that release 0.5 can't read. It does not block.
+    fn allow_slots(&self, _is_allowed: bool) {}
 }
 
 /// Consecutive frames of one recording in a file of the spool.
