@@ -23,7 +23,7 @@ const EXPIRED_MAX: usize = 128;
 /// The pairs that are watched, or were released within [`IDLE_MAX`].
 #[derive(Default)]
 pub(super) struct SocketPool {
-    /// The port comes first, since it is all that an epoll key has.
+    /// The port comes first, since an epoll event has no address.
     released: BTreeMap<(u16, IpAddr), Released>,
     /// The same in the order of their release. It also has pairs that were taken since.
     expiry: VecDeque<(Instant, SocketAddr)>,
@@ -88,7 +88,7 @@ impl SocketPool {
         missing
     }
 
-    /// Adds a pair that a thread serves with [`idle_keys`].
+    /// Adds a pair that a thread polls.
     pub(super) fn add_watched(&mut self, pair: Pair) {
         self.watched.insert(key(pair.local()), pair);
     }
@@ -173,22 +173,8 @@ const fn key(local: SocketAddr) -> (u16, IpAddr) {
     (local.port(), local.ip())
 }
 
-/// Opens a pair to all sources, and has its thread read what arrives.
+/// Opens a pair to all sources. Its last thread still polls it, and reads what arrives.
 fn make_idle(mut pair: Pair) -> io::Result<Pair> {
     pair.reset()?;
-    pair.set_keys(idle_keys(&pair))?;
     Ok(pair)
 }
-
-/// The epoll keys of a pair that no call has.
-pub(super) fn idle_keys(pair: &Pair) -> [u64; 2] {
-    [IDLE_KEY | u64::from(pair.local().port()); 2]
-}
-
-/// The RTP port in an epoll key, if that is the key of an idle pair.
-pub(super) fn idle_port(key: u64) -> Option<u16> {
-    u16::try_from(key ^ IDLE_KEY).ok()
-}
-
-/// The bit that distinguishes the epoll key of an idle pair from that of a stream.
-const IDLE_KEY: u64 = 1 << 62;

@@ -4,14 +4,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use env::{RelayEntry, RelayId, RelaySide};
 use machine::Instant;
 use media::{Component, RelaySession, Transmit};
-use rustix::event::epoll;
+use rustix::event::{PollFd, PollFlags, Timespec, epoll};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, connect, connect_unspec, recv, recvfrom, sendto};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -60,6 +60,21 @@ impl SocketId {
         } else {
             Component::Rtcp
         }
+    }
+}
+
+/// A socket in an epoll event. It does not name the socket's call, so a change of that needs no system call.
+#[derive(Clone, Copy)]
+pub(super) struct Token(pub u64);
+
+impl Token {
+    pub(super) const fn descriptor(self) -> usize {
+        (self.0 >> 16) as usize
+    }
+
+    /// The RTP port of its pair.
+    pub(super) const fn port(self) -> u16 {
+        self.0 as u16
     }
 }
 
@@ -183,6 +198,11 @@ impl Sockets {
         }
     }
 
+    /// The file descriptors, in the order of [`SocketId::bits`].
+    pub(super) fn descriptors(&self) -> [usize; 4] {
+        [0, 1, 2, 3].map(|bits| self.at(SocketId::from_bits(bits)).as_raw_fd() as usize)
+    }
+
     /// One of them.
     pub(super) fn at(&self, which: SocketId) -> BorrowedFd<'_> {
         self.pair(which.side()).socket(which.component())
@@ -245,28 +265,22 @@ impl Pair {
         Ok(())
     }
 
-    /// Has `poll`, and no other epoll instance, report packets with these keys: first that of RTP, then that of RTCP.
-    pub(super) fn register(&self, poll: &Arc<OwnedFd>, keys: [u64; 2]) -> io::Result<()> {
+    /// Has `poll`, and no other epoll instance, report its packets with a [`Token`].
+    pub(super) fn register(&self, poll: &Arc<OwnedFd>) -> io::Result<()> {
         let is_same = |known: &Arc<OwnedFd>| Arc::ptr_eq(known, poll);
         if lock(&self.poll).as_ref().is_some_and(is_same) {
-            return self.set_keys(keys);
+            return Ok(());
         }
         self.unregister();
         *lock(&self.poll) = Some(Arc::clone(poll));
-        for (socket, key) in self.both().into_iter().zip(keys) {
-            let data = epoll::EventData::new_u64(key);
-            epoll::add(poll, socket, data, epoll::EventFlags::IN)?;
-        }
-        Ok(())
-    }
-
-    /// Changes the keys in the epoll instance that has the pair.
-    pub(super) fn set_keys(&self, keys: [u64; 2]) -> io::Result<()> {
-        let poll = lock(&self.poll);
-        let poll = poll.as_ref().ok_or(io::ErrorKind::NotFound)?;
-        for (socket, key) in self.both().into_iter().zip(keys) {
-            let data = epoll::EventData::new_u64(key);
-            epoll::modify(poll, socket, data, epoll::EventFlags::IN)?;
+        for socket in self.both() {
+            let token = (socket.as_raw_fd() as u64) << 16 | u64::from(self.local.port());
+            let data = epoll::EventData::new_u64(token);
+            if let Err(error) = epoll::add(poll, socket, data, epoll::EventFlags::IN) {
+                // The pair's next call tries again.
+                self.unregister();
+                return Err(error.into());
+            }
         }
         Ok(())
     }
@@ -282,7 +296,14 @@ impl Pair {
 
     /// Whether neither socket has a packet or a pending error.
     pub(super) fn is_empty(&self) -> bool {
-        self.both().into_iter().all(is_empty)
+        let mut sockets = self
+            .both()
+            .map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::IN));
+        let no_wait = Timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        };
+        rustix::event::poll(&mut sockets, Some(&no_wait)) == Ok(0)
     }
 
     /// Takes the next packet or error of each socket, and passes the packets to `on_packet`.

@@ -14,14 +14,13 @@ use std::time::Duration;
 
 use env::{Clock, RelayId};
 use machine::Instant;
-use media::Component;
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
 use super::kernel::SIDES;
-use super::socket_pool::{SocketPool, idle_keys, idle_port};
-use super::sockets::{Pair, SocketId, Sockets};
+use super::socket_pool::SocketPool;
+use super::sockets::{Pair, SocketId, Sockets, Token};
 use super::stream::Stream;
 use super::{PLAYBACK_INTERVAL, SWEEP, Shared, SharedSession, lock, next_playback};
 
@@ -31,13 +30,13 @@ const EVENTS_MAX: usize = 512;
 const DRAIN_BATCHES_MAX: usize = EVENTS_MAX / BATCH_MAX;
 /// The pause of a busy thread, which is the most delay that it adds.
 const PAUSE: Duration = Duration::from_millis(1);
-/// The epoll key of the mailbox.
+/// The epoll token of the mailbox.
 const MAILBOX: u64 = u64::MAX;
 
 /// A request from the control side to a thread.
 enum Change {
-    /// Serve this stream.
-    Add(Slot, Stream),
+    /// Serve this stream, whose sockets have these descriptors.
+    Add(Slot, Stream, [usize; 4]),
     /// The entry changed, so its peers may have other addresses now.
     Disconnect(Slot),
     /// A playback may have started.
@@ -48,7 +47,7 @@ enum Change {
     Stop,
 }
 
-/// A stream's place in its thread. A socket's epoll key is this, times four, plus its `SocketId`.
+/// A stream's place in its thread. A socket's key is this, times four, plus its `SocketId`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot(usize);
 
@@ -71,6 +70,8 @@ pub(super) struct RelayThread {
 struct Mailbox {
     posted: Mutex<Posted>,
     has_changes: AtomicBool,
+    /// Whether the thread wakes for its next round of playback anyway.
+    is_playing: AtomicBool,
     wake: OwnedFd,
     poll: Arc<OwnedFd>,
 }
@@ -101,6 +102,7 @@ impl RelayThread {
         let mailbox = Arc::new(Mailbox {
             posted: Mutex::default(),
             has_changes: AtomicBool::new(false),
+            is_playing: AtomicBool::new(false),
             wake,
             poll: Arc::new(poll),
         });
@@ -109,6 +111,7 @@ impl RelayThread {
             shared,
             pool,
             streams: Vec::new(),
+            keys: Keys::default(),
             playing: BTreeSet::new(),
             draining: VecDeque::new(),
         };
@@ -130,19 +133,21 @@ impl RelayThread {
                 Slot(posted.slots - 1)
             })
         };
-        self.post(Change::Add(slot, Stream::new(id, session, sockets)));
+        self.post(Change::Add(
+            slot,
+            Stream::new(id, session, sockets),
+            sockets.descriptors(),
+        ));
         for side in SIDES {
-            let keys = [Component::Rtp, Component::Rtcp]
-                .map(|component| slot.key(SocketId::of(side, component)));
             // A system out of memory for this leaves a silent stream; the silence is reported.
-            let _ = sockets.pair(side).register(&self.mailbox.poll, keys);
+            let _ = sockets.pair(side).register(&self.mailbox.poll);
         }
         slot
     }
 
     /// Reads what arrives at a pair of the pool.
     pub(super) fn watch(&self, pair: &Pair) -> io::Result<()> {
-        pair.register(&self.mailbox.poll, idle_keys(pair))
+        pair.register(&self.mailbox.poll)
     }
 
     /// Ends the service of a stream. `kept` are its sockets, unless they go to the pool.
@@ -165,7 +170,9 @@ impl RelayThread {
     /// Serves a stream every 20 ms, for as long as it has a playback or a processor.
     pub(super) fn play(&self, slot: Slot) {
         self.post(Change::Play(slot));
-        self.wake();
+        if !self.mailbox.is_playing.load(Ordering::SeqCst) {
+            self.wake();
+        }
     }
 
     /// The thread applies a change before it serves the next packet.
@@ -191,6 +198,38 @@ impl Drop for RelayThread {
     }
 }
 
+/// The keys of the sockets that a thread's streams have.
+#[derive(Default)]
+struct Keys {
+    by_descriptor: Vec<Option<u64>>,
+    /// By slot.
+    descriptors: Vec<[usize; 4]>,
+}
+
+impl Keys {
+    fn add(&mut self, slot: Slot, descriptors: [usize; 4]) {
+        self.descriptors
+            .resize(self.descriptors.len().max(slot.0 + 1), [0; 4]);
+        self.descriptors[slot.0] = descriptors;
+        for (bits, descriptor) in (0..).zip(descriptors) {
+            self.by_descriptor
+                .resize(self.by_descriptor.len().max(descriptor + 1), None);
+            self.by_descriptor[descriptor] = Some(slot.key(SocketId::from_bits(bits)));
+        }
+    }
+
+    /// A stream's removal is posted before its sockets are closed or given away, so no other stream has their descriptors yet.
+    fn remove(&mut self, slot: Slot) {
+        for descriptor in self.descriptors[slot.0] {
+            self.by_descriptor[descriptor] = None;
+        }
+    }
+
+    fn get(&self, token: Token) -> Option<u64> {
+        *self.by_descriptor.get(token.descriptor())?
+    }
+}
+
 /// The thread's own side.
 struct Worker {
     mailbox: Arc<Mailbox>,
@@ -198,6 +237,7 @@ struct Worker {
     pool: Arc<Mutex<SocketPool>>,
     /// By their slots.
     streams: Vec<Option<Stream>>,
+    keys: Keys,
     /// The indices of the streams with a playback or a processor.
     playing: BTreeSet<usize>,
     /// The keys of the sockets that are to get a rule or have just been connected, in the order in which they are drained.
@@ -207,6 +247,7 @@ struct Worker {
 impl Worker {
     fn run(&mut self, clock: &dyn Clock) {
         let mut events = Vec::with_capacity(EVENTS_MAX);
+        let mut ready: Vec<u64> = Vec::with_capacity(EVENTS_MAX);
         let mut batch = Batch::new(Ring::new().unwrap_or_else(|error| {
             tracing::debug!(%error, "io_uring is not available, so the relay makes a system call for each packet");
             Ring::default()
@@ -215,7 +256,10 @@ impl Worker {
         let mut play_at = sweep_at;
         let mut is_busy = false;
         loop {
-            let next = if self.playing.is_empty() {
+            let is_playing = !self.playing.is_empty();
+            // A playback that was posted just now relies on one more round.
+            let was_playing = self.mailbox.is_playing.swap(is_playing, Ordering::SeqCst);
+            let next = if !is_playing && !was_playing {
                 sweep_at
             } else {
                 sweep_at.min(play_at)
@@ -242,20 +286,25 @@ impl Worker {
             }
             let now = clock.now();
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
-            // The sockets of one stream become neighbours. Idle sockets follow, and the mailbox comes last.
-            events.sort_unstable_by_key(|event| event.data.u64());
-            if events.pop_if(|event| event.data.u64() == MAILBOX).is_some() {
+            if let Some(index) = events.iter().position(|event| event.data.u64() == MAILBOX) {
+                events.swap_remove(index);
                 let _ = rustix::io::read(&self.mailbox.wake, &mut [0; 8]);
-            }
-            while let Some(port) = events.last().and_then(|event| idle_port(event.data.u64())) {
-                events.pop();
-                lock(&self.pool).receive(now, &self.shared, port);
             }
             if !self.apply_changes() {
                 return;
             }
-            for events in events.chunks(BATCH_MAX) {
-                self.serve(now, events.iter().map(|event| event.data.u64()), &mut batch);
+            ready.clear();
+            for event in &events {
+                let token = Token(event.data.u64());
+                match self.keys.get(token) {
+                    Some(key) => ready.push(key),
+                    None => lock(&self.pool).receive(now, &self.shared, token.port()),
+                }
+            }
+            // The sockets of one stream become neighbours.
+            ready.sort_unstable();
+            for keys in ready.chunks(BATCH_MAX) {
+                self.serve(now, keys.iter().copied(), &mut batch);
             }
             if !self.playing.is_empty() && (now >= play_at || play_at > now + PLAYBACK_INTERVAL) {
                 self.play(now, &mut batch);
@@ -269,7 +318,7 @@ impl Worker {
         }
     }
 
-    /// Relays one packet of each socket with these epoll keys. A socket with more is served again in the next round,
+    /// Relays one packet of each socket with these keys. A socket with more is served again in the next round,
     /// after all others, so a flood on one port starves no other call.
     fn serve(&self, now: Instant, keys: impl Iterator<Item = u64>, batch: &mut Batch) {
         let open = |key: u64| {
@@ -290,7 +339,8 @@ impl Worker {
         let changes = std::mem::take(&mut lock(&self.mailbox.posted).changes);
         for change in changes {
             match change {
-                Change::Add(Slot(index), stream) => {
+                Change::Add(Slot(index), stream, descriptors) => {
+                    self.keys.add(Slot(index), descriptors);
                     self.streams
                         .resize_with(self.streams.len().max(index + 1), || None);
                     self.streams[index] = Some(stream);
@@ -305,6 +355,7 @@ impl Worker {
                 }
                 Change::Remove(Slot(index), _kept) => {
                     if let Some(mut stream) = self.streams.get_mut(index).and_then(Option::take) {
+                        self.keys.remove(Slot(index));
                         stream.disconnect();
                     }
                 }
