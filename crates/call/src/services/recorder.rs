@@ -29,6 +29,8 @@ pub(super) struct Recorder {
     request: Option<(Client, u64)>,
     /// The CSeq of a 2xx whose ACK waits for a commit.
     unacknowledged: Option<u32>,
+    /// Until when the next copy of a 2xx without an ACK may arrive, also after our BYE (RFC 3261 §13.3.1.4).
+    lingers_until: Instant,
     /// The tracks that the relay has.
     attached: Option<[Option<ForkTrack>; 2]>,
     /// Why it has failed, until that is reported.
@@ -122,6 +124,7 @@ impl Recorder {
             state,
             request: None,
             unacknowledged: None,
+            lingers_until: Instant::ZERO,
             attached: None,
             failure: None,
             is_repeated: false,
@@ -156,6 +159,7 @@ impl Recorder {
             uncommitted,
             is_repeated: is_unanswered,
             is_inherited: !is_unanswered,
+            lingers_until: next_copy_by(cx),
             ..Recorder::new(cx, leg)
         }
     }
@@ -256,7 +260,13 @@ impl Recorder {
         if self.leg().is_some() && (failure.is_some() || cx.has_ended()) {
             self.close(cx, offer.stream);
         }
-        if matches!(self.state, State::Closing(at) if cx.now() >= at || self.request.is_none()) {
+        if matches!(self.state, State::Closing(_)) && self.request.is_none() {
+            self.state = match self.leg.session {
+                Some(_) => State::Closing(self.lingers_until),
+                None => State::Over,
+            };
+        }
+        if matches!(self.state, State::Closing(at) if cx.now() >= at) {
             self.state = State::Over;
         }
         Some((self.leg.clone(), failure?))
@@ -450,7 +460,15 @@ impl Recorder {
         }
         self.state = State::Closing(cx.now() + CLOSE_TIMEOUT);
         match (&self.leg.session, &mut self.request) {
-            (Some(_), _) => self.send_bye(cx),
+            (Some(_), request) => {
+                if request
+                    .as_ref()
+                    .is_some_and(|(client, _)| client.invite().is_some())
+                {
+                    self.lingers_until = next_copy_by(cx);
+                }
+                self.send_bye(cx);
+            }
             (None, Some((client, _))) => client.handle(cx.now(), ClientInput::Cancel),
             (None, None) => {}
         }
@@ -671,6 +689,12 @@ impl Recorder {
             Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref());
         cx.send(flow, response);
     }
+}
+
+/// The time by which a recorder has retransmitted a 2xx.
+fn next_copy_by(cx: &CallContext) -> Instant {
+    let times = cx.times();
+    cx.now() + times.t2 + times.t1
 }
 
 /// The number of probes that may follow a committed CSeq without a commit. A successor skips as many, which RFC 3261 §12.2.2
