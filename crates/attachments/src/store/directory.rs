@@ -1,7 +1,7 @@
 //! A directory as the storage of recordings.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, Read, Seek as _, SeekFrom};
+use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -109,6 +109,7 @@ impl Directory {
         &self,
         name: &str,
         body: &mut dyn Read,
+        length: u64,
         rename: fn(NamedTempFile, &Path) -> io::Result<File>,
     ) -> io::Result<()> {
         if !self.has_marker()? {
@@ -119,17 +120,27 @@ impl Directory {
         }
         let path = self.root.join(name);
         let folder = path.parent().unwrap_or(&self.root);
-        fs::create_dir_all(folder)?;
         // Programs that collect recordings skip a hidden file. Retention recognises it if the node dies before the rename.
         let prefix = format!(".{}.", name.rsplit('/').next().unwrap_or_default());
-        let mut file = tempfile::Builder::new()
-            .prefix(&prefix)
-            .suffix(TEMPORARY_SUFFIX)
-            .tempfile_in(folder)?;
-        io::copy(
-            &mut io::BufReader::with_capacity(256 << 10, body),
-            &mut file,
-        )?;
+        let create = || {
+            tempfile::Builder::new()
+                .prefix(&prefix)
+                .suffix(TEMPORARY_SUFFIX)
+                .tempfile_in(folder)
+        };
+        let mut file = match create() {
+            Ok(file) => file,
+            // Most files are not the first in their folder.
+            Err(_) => {
+                fs::create_dir_all(folder)?;
+                create()?
+            }
+        };
+        let mut out =
+            io::BufWriter::with_capacity(length.min(256 << 10) as usize + (8 << 10), &mut file);
+        io::copy(body, &mut out)?;
+        out.flush()?;
+        drop(out);
         // Nodes may run as different users of one group.
         file.as_file()
             .set_permissions(Permissions::from_mode(0o640))?;
@@ -144,12 +155,12 @@ impl Directory {
 }
 
 impl Store for Directory {
-    fn put(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
-        self.write(name, body, |file, path| Ok(file.persist(path)?))
+    fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        self.write(name, body, length, |file, path| Ok(file.persist(path)?))
     }
 
-    fn create(&self, name: &str, body: &mut dyn Read, _: u64) -> io::Result<()> {
-        self.write(name, body, |file, path| {
+    fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
+        self.write(name, body, length, |file, path| {
             match file.persist_noclobber(path) {
                 Ok(file) => Ok(file),
                 Err(_) if path.try_exists()? => Err(io::ErrorKind::AlreadyExists.into()),
