@@ -9,13 +9,12 @@ use trunk::{TenantId, Word as _};
 
 use super::audio;
 
-/// Appends a JSON object. Every node writes every line, and a derived `Serialize` would scan each field name for
+/// Begins a JSON object. Every node writes every line, and a derived `Serialize` would scan each field name for
 /// characters to escape.
 macro_rules! object {
     ($out:ident, $first:ident: $head:expr, $($name:ident: $value:expr,)*) => {
         field($out, concat!("{\"", stringify!($first), "\":"), &$head);
         $(field($out, concat!(",\"", stringify!($name), "\":"), &$value);)*
-        $out.push(b'}');
     };
 }
 
@@ -106,6 +105,13 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         owners: cdr.owners.as_deref().map(Owners::of),
         queues: cdr.queues.iter().map(Visit::of).collect::<Vec<_>>(),
     }
+    if let Some(band) = price.and_then(|price| price.band.as_deref()) {
+        field(out, ",\"band\":", &band);
+    }
+    if let Some(band) = cost.and_then(|cost| cost.band.as_deref()) {
+        field(out, ",\"cost_band\":", &band);
+    }
+    out.push(b'}');
 }
 
 fn hangup_by(cdr: &Cdr) -> &'static str {

@@ -438,11 +438,7 @@ impl State {
     }
 
     /// Begins to use up the reservation of a call or forwarded leg.
-    pub(super) fn start_reservation(
-        &mut self,
-        leg: record::CallId,
-        answered: machine::ClusterTime,
-    ) {
+    pub(super) fn start_reservation(&mut self, leg: CallId, answered: machine::ClusterTime) {
         let terms = super::balances::Terms {
             resources: &self.resources,
             calls: &self.calls,

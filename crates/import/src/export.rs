@@ -1,24 +1,40 @@
 //! A tariff as a rate deck in CSV, which an import reads back to the same rates.
 
 use machine::WallTime;
-use trunk::{Rate, Tariff, UnitPrice};
+use trunk::{Name, PriceList, Pricing, Rate, Tariff, UnitPrice};
 
-/// The text of the file, in parts of bounded size.
+/// The text of the file for a tariff without a base, in parts of bounded size.
 pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + use<> {
+    prices_to_csv(PriceList::of(Pricing::alone(tariff)))
+}
+
+/// The text of the file for the final prices of any tariff.
+pub fn prices_to_csv(prices: PriceList) -> impl Iterator<Item = String> + Send + use<> {
+    let tariff = prices.head();
     let [first, next] = tariff.increments;
     // A spreadsheet would make a date of `1/1`.
     let common = [tariff.currency.clone(), format!("{first}+{next}")];
     let name = text(tariff.name.as_str());
-    let rates = tariff.rates.clone();
-    let pages = tariff.rates.pages(PAGE).map(move |page| {
+    let has_terms = prices.has_bands_or_minimums();
+    let bands: Vec<&str> = tariff.bands.iter().map(Name::as_str).collect();
+    let bands = bands.join(" ");
+    let pages = prices.pages(PAGE).map(move |page| {
         let mut writer = csv::Writer::from_writer(Vec::new());
-        for rate in page.iter().filter(|rate| rates.same(rate) == Some(rate)) {
+        for rate in &page {
+            let terms = has_terms.then(|| {
+                [
+                    rate.minimum.map(price).unwrap_or_default(),
+                    text(rate.band.as_deref().unwrap_or_default()),
+                    text(&bands),
+                ]
+            });
             // Writing to memory does not fail.
             let _ = writer.write_record(
                 cells(rate)
                     .iter()
                     .chain(&common)
-                    .chain([&flag(rate.imported), &name]),
+                    .chain([&flag(rate.imported), &name])
+                    .chain(terms.iter().flatten()),
             );
         }
         writer
@@ -27,7 +43,12 @@ pub fn tariff_to_csv(tariff: &Tariff) -> impl Iterator<Item = String> + Send + u
             .and_then(|bytes| String::from_utf8(bytes).ok())
             .unwrap_or_default()
     });
-    std::iter::once(HEADER.to_owned()).chain(pages)
+    let terms = if has_terms {
+        ",minimum,band,tariff_bands"
+    } else {
+        ""
+    };
+    std::iter::once(format!("{HEADER}{terms}\n")).chain(pages)
 }
 
 /// RFC 3339, without milliseconds that are zero.
@@ -58,7 +79,10 @@ fn cells(rate: &Rate) -> [String; 14] {
         (if rate.incoming { "inbound" } else { "outbound" }).to_owned(),
         flag(
             !is_international(&rate.prefix)
-                || !rate.origins.iter().all(|origin| is_international(origin)),
+                || !rate
+                    .origins
+                    .iter()
+                    .all(|origin| is_international(origin) || trunk::is_origin_name(origin)),
         ),
     ]
 }
@@ -92,5 +116,5 @@ fn text(text: &str) -> String {
 }
 
 const HEADER: &str = "prefix,destination,per_minute,setup,first_increment,next_increment,effective_from,effective_until,origins,\
-    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,imported_block,exported_tariff\n";
+    blocked,intrastate,indeterminate,direction,exact_prefix,currency,tariff_increments,imported_block,exported_tariff";
 const PAGE: usize = 256;

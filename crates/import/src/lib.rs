@@ -36,7 +36,7 @@ pub use budget::{Reserve, memory_to_copy};
 pub use cell::{Quoted, parse_bool};
 pub use deck::{Deck, Target, read_deck};
 pub use error::{FileError, MergeError, OptionError, ReadError, RowError};
-pub use export::tariff_to_csv;
+pub use export::{prices_to_csv, tariff_to_csv};
 pub use merge::{RateChange, RateChanges, merge};
 pub use numbers::{NumberRow, read_numbers};
 pub use options::{BlocklistOptions, NumberOptions, RateOptions};

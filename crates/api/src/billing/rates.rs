@@ -11,7 +11,7 @@ use node::NodeHandle;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use trunk::{Change, Kind, Rate, Rates, Resource, Resources, Tariff};
+use trunk::{Change, Kind, PriceList, Pricing, Rate, Rates, Resource, Resources, Tariff};
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -32,6 +32,9 @@ pub(crate) struct RatesQuery {
     after: Option<usize>,
     /// At most so many, up to 1,000; left out: 100
     limit: Option<usize>,
+    /// With inherited rates, and with margins and other terms written into each rate. A tenant always gets these
+    #[serde(default)]
+    final_prices: bool,
 }
 
 /// A page of a tariff's rates, in their order.
@@ -41,6 +44,9 @@ pub(crate) struct RatePage {
     tariff: Value,
     items: Vec<Value>,
     next: Option<usize>,
+    /// The schedules of its time bands, if it has any. Of those that are open, the first applies
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bands: Option<Vec<Value>>,
 }
 
 /// How a tariff is amended.
@@ -71,35 +77,65 @@ pub(crate) async fn page(
     if client.tenant.is_some() && !is_charged() {
         return Err(unknown(&name));
     }
-    let tariff = find(&all, &name)?;
-    let select = move || {
-        let search = Search::new(query.search.as_deref());
-        let limit = query.limit.unwrap_or(100).min(1_000);
-        let rest = (1..)
-            .zip(tariff.rates.iter())
-            .skip(query.after.unwrap_or(0));
-        let mut found: Vec<(usize, &Rate)> = rest
-            .filter(|(_, rate)| search.matches(rate))
+    // A base and a margin would show a tenant the provider's cost.
+    let query = RatesQuery {
+        final_prices: query.final_prices || client.tenant.is_some(),
+        ..query
+    };
+    let read = move || {
+        all.pricing(&name)
+            .map(|tariff| select(tariff, &query))
+            .ok_or(name)
+    };
+    blocking::off_thread(read)
+        .await?
+        .map(Json)
+        .map_err(|name| unknown(&name))
+}
+
+fn select(tariff: Pricing<'_>, query: &RatesQuery) -> RatePage {
+    let search = Search::new(query.search.as_deref());
+    let limit = query.limit.unwrap_or(100).min(1_000);
+    let after = query.after.unwrap_or(0);
+    let (summary, mut found): (Value, Vec<(usize, Rate)>) = if query.final_prices {
+        let prices = PriceList::of(tariff);
+        let mut summary = config::tariff_summary(prices.head());
+        summary["rate_count"] = prices.count().into();
+        let found = prices
+            .select(after, |rate| search.matches(rate))
             .take(limit + 1)
             .collect();
-        let has_more = found.len() > limit;
-        found.truncate(limit);
-        let next = if has_more {
-            found.last().map(|(at, _)| *at)
-        } else {
-            None
-        };
-        let items = found
-            .into_iter()
-            .map(|(_, rate)| config::rate_to_json(rate.clone()))
+        (summary, found)
+    } else {
+        let found = (1..)
+            .zip(tariff.rates.iter())
+            .skip(after)
+            .filter(|(_, rate)| search.matches(rate))
+            .map(|(position, rate)| (position, rate.clone()))
+            .take(limit + 1)
             .collect();
-        RatePage {
-            items,
-            next,
-            tariff: config::tariff_summary(tariff),
-        }
+        (config::tariff_summary(tariff.tariff().clone()), found)
     };
-    blocking::off_thread(select).await.map(Json)
+    let has_more = found.len() > limit;
+    found.truncate(limit);
+    let next = if has_more {
+        found.last().map(|(at, _)| *at)
+    } else {
+        None
+    };
+    let bands = tariff
+        .schedules()
+        .into_iter()
+        .map(|schedule| config::resource_to_json(&Resource::Schedule(Box::new(schedule.clone()))));
+    RatePage {
+        tariff: summary,
+        items: found
+            .into_iter()
+            .map(|(_, rate)| config::rate_to_json(rate))
+            .collect(),
+        next,
+        bands: tariff.has_bands().then(|| bands.collect()),
+    }
 }
 
 enum Search {

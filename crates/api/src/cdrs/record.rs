@@ -116,6 +116,10 @@ pub(crate) struct CallDetailRecord {
     cost_currency: Option<String>,
     cost_tariff: Option<String>,
     cost_billed_s: Option<u64>,
+    /// The time band of the rate; left out if it has none
+    band: Option<String>,
+    /// The same of the carrier's rate
+    cost_band: Option<String>,
     /// The routing number (LRN) by which it was routed and rated in place of `to`
     routing_number: Option<String>,
     /// Of a call from one trunk to another: the called trunk's tenant

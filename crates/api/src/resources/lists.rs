@@ -127,10 +127,10 @@ pub(crate) fn one(resource: Resource, is_toml: bool) -> Response {
 }
 
 /// A tariff as CSV.
-pub(crate) fn rate_deck(tariff: &trunk::Tariff) -> Response {
+pub(crate) fn rate_deck(tariff: trunk::Pricing<'_>) -> Response {
     (
         [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
-        streamed(import::tariff_to_csv(tariff)),
+        streamed(import::prices_to_csv(trunk::PriceList::of(tariff))),
     )
         .into_response()
 }

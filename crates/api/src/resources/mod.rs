@@ -76,7 +76,9 @@ pub(crate) async fn get(
     let found = found.map(|resource| client.redact(resource));
     let resource =
         found.ok_or_else(|| Problem::not_found(format!("no {kind} is called {name}")))?;
-    if let (Resource::Tariff(tariff), Some("csv")) = (&resource, query.format.as_deref()) {
+    if let (Resource::Tariff(tariff), Some("csv")) = (&resource, query.format.as_deref())
+        && let Some(tariff) = resources.pricing(&tariff.name)
+    {
         return Ok(lists::rate_deck(tariff));
     }
     let tag = [(header::ETAG, etag::of(&resource))];

@@ -114,6 +114,9 @@ pub(crate) struct TrunkPrice {
     amount: Option<String>,
     /// The name of the rate's destination, or its prefix
     destination: Option<String>,
+    /// The time band of that rate, if it has one
+    #[serde(skip_serializing_if = "Option::is_none")]
+    band: Option<String>,
 }
 
 /// A target of the call.
@@ -278,6 +281,7 @@ fn price(
         currency,
         amount,
         destination,
+        band,
         ..
     } = context
         .resources
@@ -288,6 +292,7 @@ fn price(
         currency: currency.to_string(),
         amount: amount.map(|amount| amount.to_string()),
         destination: destination.map(String::from),
+        band: band.map(|band| band.to_string()),
     })
 }
 

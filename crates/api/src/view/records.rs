@@ -675,6 +675,7 @@ const PAYER_FIELDS: &[&str] = &[
     "currency",
     "billing_number",
     "billed_s",
+    "band",
     "destination",
     "routing_number",
     "canonical_number",

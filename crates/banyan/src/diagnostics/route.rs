@@ -109,7 +109,12 @@ fn summary(response: &Value) -> String {
             let name = name
                 .map(|name| format!(" ({})", name.replace(char::is_control, " ")))
                 .unwrap_or_default();
-            format!("{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}")
+            let band = text("/price/band")
+                .map(|band| format!(", during {band}"))
+                .unwrap_or_default();
+            format!(
+                "{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}{band}"
+            )
         }
         (Some(tariff), ..) => format!("{called}: tariff {tariff} has no rate for it"),
         _ => format!("{called}: costs nothing, because the trunk has no tariff"),

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::output::Column;
 
 /// The header of an output, by its first item. An empty list has the header that it would have with items.
-pub fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
+fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
     let mut names: Vec<String> = match (first.and_then(Value::as_object), resource_kind(output)) {
         (Some(item), _) => item.keys().cloned().collect(),
         (None, Some(kind)) => config::printed_keys(kind),
@@ -22,6 +22,27 @@ pub fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<Stri
             .position(|(known, _)| known == name)
             .unwrap_or(usize::MAX)
     });
+    names
+}
+
+/// The same, and then the fields that an item has only if they are set, which the first may lack.
+pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
+    let sparse: &[&str] = match output {
+        "cdrs" => &["band", "cost_band"],
+        "tariffs" => &[
+            "country_increments",
+            "minimum",
+            "origin_groups",
+            "bands",
+            "base",
+            "margin_percent",
+            "margin_per_minute",
+        ],
+        _ => &[],
+    };
+    let mut names = header(output, first, shown);
+    names.retain(|name| !sparse.contains(&name.as_str()));
+    names.extend(sparse.iter().map(|name| (*name).to_owned()));
     names
 }
 

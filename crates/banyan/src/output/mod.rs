@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::cli::Format;
 use crate::failure::{Failure, Result};
-use crate::output::csv_columns::header;
+use crate::output::csv_columns::full_header;
 
 /// A column of a table.
 pub struct Column {
@@ -123,7 +123,7 @@ fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
 }
 
 fn csv(name: &str, items: &[Value], columns: &[Column]) -> String {
-    let names = header(name, items.first(), columns);
+    let names = full_header(name, items.first(), columns);
     items.iter().fold(row(&names, quoted), |out, item| {
         out + &row(&names, |name| cell_csv(item.get(name)))
     })
@@ -186,7 +186,7 @@ impl<'a> Listing<'a> {
             self.table_row(item)
         } else if self.format == Format::Csv {
             let header = if self.count == 0 {
-                self.names = header(self.name, Some(item), self.columns);
+                self.names = full_header(self.name, Some(item), self.columns);
                 row(&self.names, quoted)
             } else {
                 String::new()

@@ -120,6 +120,7 @@ fn input(schema: &Value) -> &'static str {
         Some("boolean") => "boolean",
         Some("array") if input(&schema["items"]) == "text" => "texts",
         Some("array") if input(&schema["items"]) == "integer" => "integers",
+        Some("object") if schema["additionalProperties"]["type"] == "array" => "lists",
         Some("object") if schema.get("properties").is_none() => "map",
         _ => "json",
     }

@@ -1,11 +1,14 @@
 //! The tariffs by which records are rated again: those of the cluster with their former rates, or those of files.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use config::{Notation, Passwords, Source};
 use machine::WallTime;
 use serde_json::Value;
-use trunk::{Direction, Money, Rate, RateHistory, Rated, Resource, Tariff, UnitPrice, Word as _};
+use trunk::{
+    Direction, Money, Pricing, Rate, RateHistory, Rated, Resource, Resources, UnitPrice, Word as _,
+};
 
 use super::{Charge, text_of};
 use crate::billing::rate::RateArgs;
@@ -15,7 +18,10 @@ use crate::resources::files::read;
 
 /// All tariffs, and which of them each trunk names.
 pub(super) struct Tariffs {
-    by_name: BTreeMap<String, Versions>,
+    /// The tariffs and schedules as they are now.
+    present: Resources,
+    /// The same with the former rates too.
+    timeline: Resources,
     of_trunks: BTreeMap<String, String>,
     /// The one that rates every record, by the user's option.
     chosen: Option<String>,
@@ -30,45 +36,32 @@ pub(super) enum Basis {
     Current(WallTime),
 }
 
-/// A tariff now and in the past.
-struct Versions {
-    present: Tariff,
-    /// With its former rates too; `None` if it has none.
-    timeline: Option<Tariff>,
-    known_from: Option<WallTime>,
-}
-
 impl Tariffs {
     pub(super) fn load(client: &Client, args: &RateArgs) -> Result<Tariffs> {
-        let known = client.get("/v1/tariffs?format=toml")?;
-        let text = text_of(&known, "toml").unwrap_or_default().to_owned();
-        let mut stored = BTreeMap::new();
-        for mut tariff in parse(
-            &[Source {
-                path: "the cluster's tariffs".to_owned(),
-                text,
-            }],
-            &stored,
-        )? {
-            let history = history(client, tariff.name.as_str())?;
-            tariff.imports = Some(Box::new(trunk::Imports {
-                history,
+        let mut present = Resources::default();
+        add(&mut present, &[stored(client, "tariffs")?])?;
+        for (name, mut tariff) in present.tariffs.clone() {
+            Arc::make_mut(&mut tariff).imports = Some(Box::new(trunk::Imports {
+                history: history(client, name.as_str())?,
                 ..trunk::Imports::default()
             }));
-            stored.insert(tariff.name.to_string(), tariff);
+            present.tariffs.insert(name, tariff);
         }
         let sources = args
             .files
             .iter()
             .map(|path| read(path))
             .collect::<Result<Vec<_>>>()?;
-        for tariff in parse(&sources, &stored)? {
-            stored.insert(tariff.name.to_string(), tariff);
+        // The oldest releases have no schedules. A band without one is reported below.
+        if let Ok(schedules) = stored(client, "schedules") {
+            add(&mut present, &[schedules])?;
         }
+        add(&mut present, &sources)?;
+        check(&present)?;
         if let Some(name) = args
             .tariff
             .as_ref()
-            .filter(|name| !stored.contains_key(*name))
+            .filter(|name| !present.tariffs.contains_key(name.as_str()))
         {
             return Err(Failure::Usage(format!("no tariff is called {name}")));
         }
@@ -80,10 +73,8 @@ impl Tariffs {
             ))
         };
         Ok(Tariffs {
-            by_name: stored
-                .into_iter()
-                .map(|(name, tariff)| (name, Versions::of(tariff)))
-                .collect(),
+            timeline: timeline(&present),
+            present,
             of_trunks: items(&trunks).filter_map(tariff_of).collect(),
             chosen: args.tariff.clone(),
         })
@@ -112,48 +103,71 @@ impl Tariffs {
         {
             return Charge::Nothing;
         }
-        match (self.by_name.get(name), basis) {
-            (Some(versions), Basis::Past) => versions.charge(call),
-            (Some(versions), Basis::Current(now)) => {
+        match (self.present.pricing(name), basis) {
+            (Some(tariff), Basis::Past) => self.past_charge(tariff, call),
+            (Some(tariff), Basis::Current(now)) => {
                 // This machine's clock may be behind the cluster's.
                 let at = now.max(call.at);
-                charge(&versions.present, Rated { at, ..call })
+                charge(tariff, Rated { at, ..call })
             }
             (None, _) => Charge::Unknown("the tariff is deleted"),
         }
     }
-}
 
-impl Versions {
-    fn of(tariff: Tariff) -> Versions {
-        let history = tariff.history().filter(|history| !history.is_empty());
-        Versions {
-            timeline: history.map(|history| history.timeline(&tariff)),
-            known_from: history.and_then(|history| history.known_from),
-            present: tariff,
-        }
-    }
-
-    fn charge(&self, call: Rated<'_>) -> Charge {
-        if self
-            .known_from
-            .is_some_and(|known_from| call.at < known_from)
-        {
+    fn past_charge(&self, present: Pricing<'_>, call: Rated<'_>) -> Charge {
+        let known_from = present
+            .chain()
+            .filter_map(|link| link.history()?.known_from)
+            .max();
+        if known_from.is_some_and(|known_from| call.at < known_from) {
             return Charge::Unknown("its rates are no longer kept");
         }
-        match self
-            .timeline
-            .as_ref()
-            .map(|timeline| charge(timeline, call))
-        {
+        let timeline = self.timeline.pricing(&present.name);
+        match timeline.map(|timeline| charge(timeline, call)) {
             // A rate without a date that was imported later gives a price to a call that had none.
-            None | Some(Charge::Unknown(_)) => charge(&self.present, call),
+            None | Some(Charge::Unknown(_)) => charge(present, call),
             Some(known) => known,
         }
     }
 }
 
-fn charge(tariff: &Tariff, call: Rated<'_>) -> Charge {
+/// The same tariffs with their former rates.
+fn timeline(present: &Resources) -> Resources {
+    let mut all = present.clone();
+    for (name, tariff) in &present.tariffs {
+        if let Some(history) = tariff.history().filter(|history| !history.is_empty()) {
+            all.tariffs
+                .insert(name.clone(), Arc::new(history.timeline(tariff)));
+        }
+    }
+    all
+}
+
+/// The cluster's resources of one kind.
+fn stored(client: &Client, kind: &str) -> Result<Source> {
+    let list = client.get(&format!("/v1/{kind}?format=toml"))?;
+    Ok(Source {
+        path: format!("the cluster's {kind}"),
+        text: text_of(&list, "toml").unwrap_or_default().to_owned(),
+    })
+}
+
+/// Refuses tariffs that `apply` would refuse, since they would give wrong prices.
+fn check(all: &Resources) -> Result {
+    let mut set = all.all(trunk::Kind::Tariff);
+    // A tenant's schedule can't be a band.
+    let schedules = all
+        .schedules
+        .values()
+        .filter(|schedule| schedule.tenant.is_none());
+    set.extend(schedules.map(|schedule| Resource::Schedule(Box::new((**schedule).clone()))));
+    match Resources::default().apply(set) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(Failure::Usage(error.to_string())),
+    }
+}
+
+fn charge(tariff: Pricing<'_>, call: Rated<'_>) -> Charge {
     let Some(price) = tariff.price(call) else {
         return Charge::Nothing;
     };
@@ -176,8 +190,8 @@ fn answered_call(record: &Value) -> Option<Rated<'_>> {
     })
 }
 
-/// The tariffs of some files. One without `rates` has those of `stored`, with their history.
-fn parse(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<Vec<Tariff>> {
+/// Adds the tariffs and schedules of some files. A tariff without `rates` keeps those that it has, with their history.
+fn add(all: &mut Resources, sources: &[Source]) -> Result {
     let mut set = match config::read_resources(sources, Notation::Toml, &Passwords::Ignore) {
         Ok(set) => set,
         Err(problems) => {
@@ -189,23 +203,26 @@ fn parse(sources: &[Source], stored: &BTreeMap<String, Tariff>) -> Result<Vec<Ta
     };
     let has_rates = |resource: &Resource| matches!(resource, Resource::Tariff(tariff) if !tariff.rates.is_empty());
     let had_rates: Vec<bool> = set.resources.iter().map(has_rates).collect();
-    set.keep_omitted(
-        |_, name| stored.get(name).cloned().map(Resource::Tariff),
-        cluster::APPLY_VERSION,
-    );
-    let mut tariffs = Vec::new();
+    set.keep_omitted(|kind, name| all.get(kind, name), cluster::APPLY_VERSION);
     for (resource, had_rates) in set.resources.into_iter().zip(had_rates) {
-        let Resource::Tariff(mut tariff) = resource else {
-            continue;
-        };
-        if !had_rates && !tariff.rates.is_empty() {
-            tariff.imports = stored
-                .get(tariff.name.as_str())
-                .and_then(|stored| stored.imports.clone());
+        match resource {
+            Resource::Tariff(mut tariff) => {
+                if !had_rates && !tariff.rates.is_empty() {
+                    tariff.imports = all
+                        .tariffs
+                        .get(&tariff.name)
+                        .and_then(|stored| stored.imports.clone());
+                }
+                all.tariffs.insert(tariff.name.clone(), Arc::new(tariff));
+            }
+            Resource::Schedule(schedule) => {
+                all.schedules
+                    .insert(schedule.name.clone(), Arc::from(schedule));
+            }
+            _ => {}
         }
-        tariffs.push(tariff);
     }
-    Ok(tariffs)
+    Ok(())
 }
 
 fn history(client: &Client, tariff: &str) -> Result<RateHistory> {

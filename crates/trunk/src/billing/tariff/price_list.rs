@@ -35,11 +35,11 @@ impl PriceList {
             number_fee: tariff.number_fee,
             ..Tariff::default()
         };
-        head.bands = tariff
-            .schedules()
-            .iter()
-            .map(|band| band.name.clone())
-            .collect();
+        for band in tariff.chain().flat_map(|link| link.tariff().bands.iter()) {
+            if !head.bands.contains(band) {
+                head.bands.push(band.clone());
+            }
+        }
         head.country_increments = tariff
             .chain()
             .flat_map(|link| link.tariff().country_increments.keys())
