@@ -36,6 +36,7 @@ pub mod prepaid;
 mod process;
 pub mod redirects;
 mod relay;
+mod resale;
 pub mod rtp;
 mod run;
 pub mod runner;

@@ -2,8 +2,11 @@
 //! credit reserved a minute at a time.
 
 use cluster::State;
-use machine::Rng;
+use config::{Notation, Passwords, Source};
+use machine::{Rng, WallTime};
 use trunk::{Money, Name, Rate, Resource, Tariff, Tenant};
+
+use crate::resale;
 
 /// The tariff of the callers' prepaid tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -13,6 +16,10 @@ pub enum Prepaid {
     Calls(u8),
     /// Each second costs [`SECOND`], and there is more than enough money.
     Time,
+    /// As `Calls`, but the price is a minimum charge with a margin.
+    Minimums(u8),
+    /// As `Time`, by a tariff with a margin. A second costs twice as much in its band, and a call at least three seconds.
+    Bands,
 }
 
 /// The price of a call when billed per call, in millionths.
@@ -37,50 +44,69 @@ impl Prepaid {
     /// The tenant's credit limit.
     pub fn credit(self) -> Money {
         match self {
-            Prepaid::Calls(calls) => Money(CALL * u64::from(calls)),
-            Prepaid::Time => Money(1_000_000 * SECOND),
+            Prepaid::Calls(calls) | Prepaid::Minimums(calls) => Money(CALL * u64::from(calls)),
+            Prepaid::Time | Prepaid::Bands => Money(1_000_000 * SECOND),
         }
     }
 
     /// The cost of an answered call of this duration.
-    pub const fn cost(self, ms: u64) -> u64 {
+    pub fn cost(self, answered: WallTime, ms: u64) -> u64 {
+        // A second that has begun counts whole, and the first one always does.
+        let for_time = SECOND * ms.div_ceil(1_000).max(1);
         match self {
-            Prepaid::Calls(_) => CALL,
-            // A second that has begun counts whole, and the first one always does.
-            Prepaid::Time => SECOND * if ms == 0 { 1 } else { ms.div_ceil(1_000) },
+            Prepaid::Calls(_) | Prepaid::Minimums(_) => CALL,
+            Prepaid::Time => for_time,
+            Prepaid::Bands => (for_time * resale::peak_factor(answered)).max(3 * SECOND),
         }
     }
 
     /// The tenant and its tariff.
-    pub fn resources(self) -> [Resource; 2] {
-        let (setup, per_minute) = match self {
-            Prepaid::Calls(_) => (Money(CALL), Money(0)),
-            Prepaid::Time => (Money(0), Money(60 * SECOND)),
-        };
-        let rates = vec![Rate {
-            incoming: false,
-            prefix: "+31".into(),
-            per_minute: per_minute.into(),
-            setup: setup.into(),
-            ..Default::default()
-        }]
-        .into();
+    pub fn resources(self) -> Vec<Resource> {
         let tenant = Tenant {
             name: tenant(),
-            account_sid: None,
-            domain: None,
             credit: Some(self.credit()),
             ..Default::default()
         };
-        let tariff = Tariff {
-            name: tariff(),
-            currency: "EUR".to_owned(),
-            increments: [1, 1],
-            rates,
-            ..Default::default()
-        };
-        [Resource::Tenant(Box::new(tenant)), Resource::Tariff(tariff)]
+        let mut resources = vec![Resource::Tenant(Box::new(tenant))];
+        match self {
+            Prepaid::Calls(_) => resources.push(plain_tariff(Money(CALL), Money(0))),
+            Prepaid::Time => resources.push(plain_tariff(Money(0), Money(60 * SECOND))),
+            Prepaid::Minimums(_) => resources.extend(resold_tariff(1, CALL)),
+            Prepaid::Bands => resources.extend(resold_tariff(SECOND, 3 * SECOND)),
+        }
+        resources
     }
+}
+
+fn resold_tariff(per_second: u64, minimum: u64) -> Vec<Resource> {
+    let name = tariff();
+    let rates = resale::rates(&name, "prefix = '+31'", 0, per_second, minimum);
+    let source = Source {
+        path: "tariff.toml".to_owned(),
+        text: resale::toml(&name, &rates),
+    };
+    config::read_resources(&[source], Notation::Toml, &Passwords::Refuse)
+        .expect("the tariff is valid")
+        .resources
+}
+
+fn plain_tariff(setup: Money, per_minute: Money) -> Resource {
+    let rates = vec![Rate {
+        incoming: false,
+        prefix: "+31".into(),
+        per_minute: per_minute.into(),
+        setup: setup.into(),
+        ..Default::default()
+    }]
+    .into();
+    let tariff = Tariff {
+        name: tariff(),
+        currency: "EUR".to_owned(),
+        increments: [1, 1],
+        rates,
+        ..Default::default()
+    };
+    Resource::Tariff(tariff)
 }
 
 /// The name of the paying tenant.

@@ -253,6 +253,10 @@ impl fmt::Display for Variety {
         match self.prepaid {
             Some(Prepaid::Calls(calls)) => write!(f, ", {calls} calls are paid")?,
             Some(Prepaid::Time) => f.write_str(", calls are paid by the second")?,
+            Some(Prepaid::Minimums(calls)) => {
+                write!(f, ", {calls} calls are paid, by a minimum charge")?
+            }
+            Some(Prepaid::Bands) => f.write_str(", calls are paid by the second, in time bands")?,
             None => {}
         }
         if let Some(Redirects {

@@ -7,6 +7,7 @@ use super::oracle::Rate;
 use super::parties::{Device, Hosts, PASSWORD, codecs};
 use super::script::{Feature, Features};
 use super::tone::Tone;
+use crate::resale;
 use crate::services::Services;
 
 /// The route from one of the tenant's numbers to a person.
@@ -291,6 +292,16 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
     let rate = |prefix: &str, rate: Rate| {
         let per_minute = amount(60 * Rate::per_second(is_repriced));
         let is_incoming = rate == Rate::Incoming;
+        if hosts.has(Feature::Resold) {
+            let keys = format!("prefix = '{prefix}', incoming = {is_incoming}");
+            return resale::rates(
+                &hosts.name(),
+                &keys,
+                rate.setup(),
+                Rate::per_second(is_repriced),
+                rate.minimum(),
+            );
+        }
         format!(
             "{{ prefix = '{prefix}', incoming = {is_incoming}, setup = '{}', per_minute = '{per_minute}' }}",
             amount(rate.setup())
@@ -307,6 +318,9 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
                 .map(|prefix| rate(prefix, Rate::Outgoing)),
         );
         rates.push(rate(&Number::ported(party), Rate::Ported));
+    }
+    if hosts.has(Feature::Resold) {
+        return resale::toml(&hosts.name(), &rates.join(", "));
     }
     format!(
         "[[tariff]]\nname = '{}'\ncurrency = 'EUR'\nincrements = [1, 1]\nrates = [{}]\n",

@@ -46,7 +46,7 @@ impl WithinCredit {
 
     /// Whether an emergency call ended when the tenant had no money left. It reserves none, and is charged what is free.
     fn is_emergency_without_money(&self, cdr: &Cdr) -> bool {
-        matches!(self.prepaid, Prepaid::Calls(_))
+        matches!(self.prepaid, Prepaid::Calls(_) | Prepaid::Minimums(_))
             && number_in(cdr.facts.to.as_bytes())
                 .is_some_and(|number| self.variety.is_emergency(number))
             && cdr.events.iter().any(|event| event == "balance-used-up")
@@ -57,7 +57,10 @@ impl WithinCredit {
         let lasted = cdr
             .answered_at
             .map(|answered| u64::try_from(cdr.ended_at.0 - answered.0).unwrap_or(0));
-        let cost = lasted.map_or(0, |ms| self.prepaid.cost(ms));
+        let cost = cdr
+            .answered_at
+            .zip(lasted)
+            .map_or(0, |(at, ms)| self.prepaid.cost(at, ms));
         if amount == Some(cost) || (amount == Some(0) && self.is_emergency_without_money(cdr)) {
             return None;
         }

@@ -311,6 +311,7 @@ pub static PLANTS: &[Plant] = &[
     plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70")
         .within(CONVERSATIONS),
     plant("last-second-free", "a second that has begun is not charged", "I-71").within(CONVERSATIONS),
+    plant("band-ignored", "the rate of a time band never applies", "I-71").within(CONVERSATIONS),
     plant("events-forgotten", "a successor drops the committed events of a call", "I-72")
         .within(CONVERSATIONS),
     plant("menu-key-forgotten", "the key that a caller has chosen is not recorded", "I-72").within(CONVERSATIONS),

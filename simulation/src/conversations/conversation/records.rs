@@ -193,6 +193,7 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
         .find(|change| change.action == Feature::Reprice);
     Some(CarrierLeg {
         rate: leg.rate?,
+        is_resold: cx.hosts.has(Feature::Resold),
         is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
         duration: (
             ended.since(answered).saturating_sub(short_by),

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{PRICED, Verdict};
 use crate::invariants::Exception;
+use crate::resale;
 
 /// A rate of a tenant's tariff. The set-up fees differ so much that an amount shows its rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,17 @@ pub(crate) struct CarrierLeg {
     pub duration: (Duration, Duration),
     /// Whether the changed tariff applies; `None` if it changed while the leg was set up.
     pub is_repriced: Option<bool>,
+    /// Whether its tariff has a time band and minimum charges.
+    pub is_resold: bool,
+}
+
+/// What a record charges.
+#[derive(Clone, Copy)]
+struct Charge {
+    amount: u64,
+    duration: Duration,
+    /// The [factor](resale::peak_factor) at the time of its answer.
+    peak_factor: u64,
 }
 
 /// The legs whose duration is checked.
@@ -43,6 +55,11 @@ impl Rate {
         }
     }
 
+    /// The least that a leg costs by a resold tariff.
+    pub const fn minimum(self) -> u64 {
+        self.setup() + 250
+    }
+
     pub const fn per_second(is_repriced: bool) -> u64 {
         if is_repriced { 30 } else { 20 }
     }
@@ -52,14 +69,28 @@ impl CarrierLeg {
     fn describe(&self) -> String {
         let (min, max) = self.duration;
         let per_second = Rate::per_second(self.is_repriced == Some(true));
+        let terms = if self.is_resold {
+            format!(
+                " (doubled in the band, and at least {})",
+                self.rate.minimum()
+            )
+        } else {
+            String::new()
+        };
         format!(
-            "{} + {per_second} a second for {min:?} to {max:?}",
+            "{} + {per_second} a second for {min:?} to {max:?}{terms}",
             self.rate.setup()
         )
     }
 
     /// Whether a record with this amount and duration can be for this leg.
-    fn explains(&self, (amount, duration): (u64, Duration), durations: Durations) -> bool {
+    fn explains(&self, charge: Charge, durations: Durations) -> bool {
+        let duration = charge.duration;
+        let (factor, minimum) = if self.is_resold {
+            (charge.peak_factor, self.rate.minimum())
+        } else {
+            (1, 0)
+        };
         let seconds = (duration.as_millis() as u64).div_ceil(1_000).max(1);
         let tariffs = self
             .is_repriced
@@ -71,7 +102,8 @@ impl CarrierLeg {
             Durations::None => false,
         };
         tariffs.iter().any(|is_repriced| {
-            amount == self.rate.setup() + seconds * Rate::per_second(*is_repriced)
+            let for_time = seconds * factor * Rate::per_second(*is_repriced);
+            charge.amount == minimum.max(self.rate.setup() + for_time)
         }) && (is_in_bounds || !is_checked)
     }
 }
@@ -84,16 +116,18 @@ pub(crate) fn judge_prices(
     context: &str,
     verdict: &mut Verdict,
 ) {
-    let read = |record: &&Value| {
-        (
-            millionths(&record["amount"]).unsigned_abs(),
-            Duration::from_millis(record["duration_ms"].as_u64().unwrap_or(0)),
-        )
+    let read = |record: &&Value| Charge {
+        amount: millionths(&record["amount"]).unsigned_abs(),
+        duration: Duration::from_millis(record["duration_ms"].as_u64().unwrap_or(0)),
+        peak_factor: record["answered_at"]
+            .as_str()
+            .and_then(trunk::parse_time)
+            .map_or(1, resale::peak_factor),
     };
-    let charges: Vec<(u64, Duration)> = records
+    let charges: Vec<Charge> = records
         .iter()
         .map(read)
-        .filter(|(amount, _)| *amount > 0)
+        .filter(|charge| charge.amount > 0)
         .collect();
     if pair_up(legs, &charges, Durations::All) {
         return;
@@ -114,6 +148,10 @@ pub(crate) fn judge_prices(
             .to_string()
             .contains("lost with most of its nodes")
     });
+    let charges: Vec<(u64, Duration)> = charges
+        .iter()
+        .map(|charge| (charge.amount, charge.duration))
+        .collect();
     let expected: Vec<String> = legs.iter().map(CarrierLeg::describe).collect();
     verdict.fail_unless(
         is_lost.then_some(Exception::Storm),
@@ -125,10 +163,10 @@ pub(crate) fn judge_prices(
     );
 }
 
-fn wrong_count(legs: &[CarrierLeg], charges: &[(u64, Duration)], rate: Rate) -> Option<String> {
+fn wrong_count(legs: &[CarrierLeg], charges: &[Charge], rate: Rate) -> Option<String> {
     let charged = charges
         .iter()
-        .filter(|(amount, _)| amount / 100_000 == rate.setup() / 100_000)
+        .filter(|charge| charge.amount / 100_000 == rate.setup() / 100_000)
         .count();
     let legs = legs.iter().filter(|leg| leg.rate == rate);
     if charged > legs.clone().count() {
@@ -139,7 +177,7 @@ fn wrong_count(legs: &[CarrierLeg], charges: &[(u64, Duration)], rate: Rate) -> 
 }
 
 /// Whether each charge has a leg of its own, and each certain leg a charge.
-fn pair_up(legs: &[CarrierLeg], charges: &[(u64, Duration)], durations: Durations) -> bool {
+fn pair_up(legs: &[CarrierLeg], charges: &[Charge], durations: Durations) -> bool {
     let Some((leg, others)) = legs.split_first() else {
         return charges.is_empty();
     };
@@ -180,6 +218,7 @@ mod tests {
             is_certain: true,
             duration: (time, time),
             is_repriced: Some(false),
+            is_resold: false,
         };
         let records: Vec<Value> = records
             .iter()

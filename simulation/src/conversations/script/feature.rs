@@ -198,6 +198,8 @@ features! {
     Reprice = ("reprice", Action, 12),
     /// The operator deletes the trunk with its numbers and flows, and applies them again later.
     Delete = ("delete", Action, 6),
+    /// Its tariff is another one plus a margin, with a time band and minimum charges. It has a random stream of its own.
+    Resold = ("resold", Trunk, 0),
 }
 
 impl Feature {

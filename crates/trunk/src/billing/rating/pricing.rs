@@ -3,6 +3,7 @@
 use std::ops::Deref;
 
 use machine::WallTime;
+use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::billing::rating::jurisdiction::Jurisdiction;
@@ -319,6 +320,9 @@ impl<'a> Pricing<'a> {
         let origin = self.match_origins(rate, call.caller)?;
         let mut band = None;
         if let Some(name) = &rate.band {
+            if planted("band-ignored") {
+                return None;
+            }
             if self.schedule(name)?.at(call.at) != Opening::Open {
                 return None;
             }
