@@ -732,3 +732,84 @@ fn caps_count_the_last_hour_and_the_last_24_hours() {
         "without credit nothing is taken from a balance"
     );
 }
+
+/// The band `peak`. A test begins at 08:00 in UTC.
+fn peak(hours: &str) -> Resource {
+    Resource::Schedule(Box::new(trunk::Schedule {
+        name: name("peak"),
+        hours: vec![trunk::Hours::parse(hours).expect("hours")],
+        ..Default::default()
+    }))
+}
+
+/// The tariff `cost`, in which a minute costs 0.03 outside the band.
+fn cost(at_peak: &str) -> Resource {
+    let rate = |price: &str| Rate {
+        prefix: "+31".into(),
+        per_minute: money(price).into(),
+        ..Default::default()
+    };
+    let mut in_band = rate(at_peak);
+    in_band.band = Some(name("peak"));
+    let mut tariff = Tariff {
+        name: name("cost"),
+        currency: "EUR".to_owned(),
+        rates: vec![rate("0.03"), in_band].into(),
+        ..Default::default()
+    };
+    tariff.bands = vec![name("peak")];
+    Resource::Tariff(tariff)
+}
+
+/// A tenant that pays twice the cost: 0.001 a second, 0.01 from 08:01 on, and at least 0.08.
+fn resold(credit: &str) -> Prepaid {
+    let mut prepaid = Prepaid::of_today(Some(credit), tariff([1, 1], "0", "0"));
+    let mut retail = Tariff {
+        name: name("nl"),
+        currency: "EUR".to_owned(),
+        ..Default::default()
+    };
+    retail.base = Some(name("cost"));
+    retail.margin_percent = trunk::Percent::parse("100");
+    retail.minimum = Some(money("0.08").into());
+    for resource in [peak("08:01-18:00"), cost("0.3"), Resource::Tariff(retail)] {
+        prepaid.put(resource);
+    }
+    prepaid
+}
+
+#[test]
+fn a_call_that_rings_into_a_dearer_band_lasts_as_long_as_its_money() {
+    assert_eq!(
+        resold("0.079").call(1, NUMBER).1,
+        refused(LimitedBy::Credit, "house")
+    );
+    let mut prepaid = resold("0.2");
+    prepaid.pass(55_000);
+    let call = prepaid.admitted();
+    assert_eq!(prepaid.figures().1, "0.08");
+    prepaid.pass(10_000);
+    prepaid.answer(call);
+    assert_eq!(prepaid.figures().1, "0.2");
+    prepaid.talk(call, 60);
+    let (_, cdr) = prepaid.cluster.state.cdrs().next().unwrap();
+    let price = cdr.price.as_ref().unwrap();
+    assert_eq!(
+        (price.billed_s, price.band.as_deref()),
+        (Some(20), Some("peak"))
+    );
+    assert_eq!(prepaid.billed(), 200_000);
+}
+
+#[test]
+fn a_call_keeps_its_rate_when_the_base_or_the_band_changes() {
+    for change in [cost("3"), peak("20:00-21:00")] {
+        let mut prepaid = resold("100");
+        prepaid.pass(60_000);
+        let call = prepaid.answered();
+        prepaid.put(change);
+        prepaid.reload();
+        prepaid.talk(call, 100);
+        assert_eq!(prepaid.figures(), ("-1".to_owned(), "0".to_owned()));
+    }
+}

@@ -163,3 +163,42 @@ async fn records_are_paged_back_from_the_newest() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_tenant_reads_final_prices_and_neither_base_nor_margin() {
+    let api = start_api().await;
+    api.applied(
+        "[[tariff]]\nname = 'retail'\ncurrency = 'EUR'\nbase = 'nl'\nmargin_percent = 50\n\
+         rates = [{ prefix = '+49', per_minute = '0.04' }]\n\
+         [[trunk]]\nname = 'three'\ntenant = 'b'\ntariff = 'retail'\n",
+    )
+    .await;
+    let token = json!({"name": "b", "role": "admin", "tenant": "b"}).to_string();
+    let made = api
+        .request("POST", "/v1/tokens", "application/json", &token)
+        .await
+        .json();
+    let head = format!(
+        "Host: a\r\nAuthorization: Bearer {}\r\nConnection: close",
+        made["secret"].as_str().unwrap()
+    );
+    let get = async |path: &str| {
+        api.raw(&format!(
+            "GET /v1/tariffs/{path} HTTP/1.1\r\n{head}\r\n\r\n"
+        ))
+        .await
+    };
+
+    let page = get("retail/rates?final_prices=false").await;
+    assert_eq!(column(&page, "per_minute"), "0.04 0.015 0.075");
+    let expected = json!({"name": "retail", "currency": "EUR", "increments": [1, 1], "trunk_fee": "0", "number_fee": "0", "rate_count": 3});
+    assert_eq!(page.json()["tariff"], expected);
+    assert_eq!(column(&get("retail/rates?after=2").await, "prefix"), "+316");
+    for path in ["nl/rates", "retail", "retail?format=csv", "retail/history"] {
+        assert!(matches!(get(path).await.status, 403 | 404), "{path}");
+    }
+    assert_eq!(
+        column(&api.get("/v1/tariffs/retail/rates").await, "prefix"),
+        "+49"
+    );
+}

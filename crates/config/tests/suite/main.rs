@@ -7,4 +7,5 @@ mod node_mistakes;
 mod priced_by_hand;
 mod print_and_parse;
 mod round_trip;
+mod tariff_terms;
 mod without_effect;

@@ -11,6 +11,8 @@ pub(super) fn tables() -> Vec<Table> {
         trunk(),
         tariff(),
         rates(),
+        tariff_terms(),
+        rate_terms(),
         deck_rates(),
         jurisdiction_rates(),
     ]
@@ -331,5 +333,59 @@ fn jurisdiction_rates() -> Table {
             "indeterminate",
             [("'0.6'", "0.01"), ("'1.2'", "0.02")],
             move |setting| to_new_york(setting, "anonymous"),
+        )
+}
+
+/// Two schedules that are always open.
+const BANDS: &str =
+    "[[schedule]]\nname = 'a'\ntime_zone = 'UTC'\n[[schedule]]\nname = 'b'\ntime_zone = 'UTC'\n";
+
+fn tariff_terms() -> Table {
+    let with = |keys: &'static str| {
+        move |setting: &str| {
+            let cheap = NL.replace("'nl'", "'cheap'");
+            let dear = NL.replace("'nl'", "'dear'").replace("0.60", "1.20");
+            price(&format!(
+                "{setting}name = 'nl'\ncurrency = 'EUR'\n{keys}\n{cheap}{dear}{BANDS}"
+            ))
+        }
+    };
+    let plain = with("rates = [{ prefix = '+31', per_minute = '0.60' }]");
+    let resold = with("base = 'cheap'");
+    // The first carrier is at a loss only if its own margin counts.
+    let called = |setting: &str| {
+        let carriers =
+            CARRIERS.replace("name = 'carrier'\n", "name = 'carrier'\ntariff = 'cost'\n");
+        let cost = format!("{setting}name = 'cost'\ncurrency = 'EUR'\nbase = 'nl'\n");
+        last(&mut from_it(
+            &format!("{IT}tariff = 'nl'\nrefuse_loss = true\n{NL}{cost}{carriers}"),
+            "",
+        ))
+    };
+    Table::new("[[tariff]]")
+        .key("country_increments", [("{ '+32' = [60, 60] }", "0.61 EUR"), ("{ '+31' = [60, 60] }", "1.2 EUR")], plain)
+        .key("minimum", [("'0.5'", "0.61 EUR"), ("'1'", "1 EUR")], plain)
+        .key("origin_groups", [("{ near = ['+31'] }", "1 EUR"), ("{ near = ['+32'] }", "unknown")],
+            with("rates = [{ prefix = '+31', setup = 1, origins = ['near'] }]"))
+        .key("bands", [("['a', 'b']", "1 EUR"), ("['b', 'a']", "2 EUR")],
+            with("rates = [{ prefix = '+31', setup = 1, band = 'a' }, { prefix = '+31', setup = 2, band = 'b' }]"))
+        .key("base", [("'cheap'", "0.61 EUR"), ("'dear'", "1.22 EUR")], with(""))
+        .key("margin_percent", [("-10", CALLED), ("10", "INVITE to 198.51.100.2")], called)
+        .key("margin_per_minute", [("0", "0.61 EUR"), ("0.6", "1.22 EUR")], resold)
+}
+
+fn rate_terms() -> Table {
+    let costs = |setting: &str| {
+        let other = "[[tariff.rates]]\nprefix = '+31'\nsetup = 2\nband = 'b'\neffective_from = 1970-01-01\n";
+        price(&format!(
+            "{BANDS}{TARIFF_NL}bands = ['a', 'b']\n{other}{setting}prefix = '+31'\nsetup = 1\n"
+        ))
+    };
+    Table::new("[[tariff.rates]]")
+        .key("band", [("'a'", "1 EUR"), ("'b'", "2 EUR")], costs)
+        .key(
+            "minimum",
+            [("0.5", "1 EUR"), ("3", "3 EUR")],
+            move |setting| costs(&format!("{setting}band = 'a'\n")),
         )
 }
