@@ -14,7 +14,7 @@ use crate::problem::Problem;
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct FormField {
     key: &'static str,
-    /// text, integer, boolean, texts, integers, map, secret, json, table, or tables for a list of tables
+    /// text, integer, boolean, texts, integers, map, lists (a map of lists), secret, json, table, or tables for a list of tables
     input: &'static str,
     /// What it takes, in words
     takes: String,

@@ -107,7 +107,7 @@ declare namespace Api {
     [field: string]: unknown; seq: number; id: string; linked_id: Maybe<string>; from: string; to: string;
     trunk: Maybe<string>; gateway: Maybe<string>; direction: string; started_at: string; ended_at: string;
     duration_ms: number; sip_status: number; reason: string; hangup_by: string; amount: Maybe<string>;
-    currency: Maybe<string>; cost: Maybe<string>; cost_currency: Maybe<string>; billed_s: Maybe<number>;
+    currency: Maybe<string>; cost: Maybe<string>; cost_currency: Maybe<string>; billed_s: Maybe<number>; band?: string;
     destination: Maybe<string>; mos: Maybe<number>; codec_a: Maybe<string>; packets_lost: Maybe<number>;
     packets_a: Maybe<number>; packets_b: Maybe<number>; loss_percent_a?: Maybe<number>; loss_percent_b?: Maybe<number>;
     jitter_ms_a?: Maybe<number>; jitter_ms_b?: Maybe<number>; bad_audio?: Maybe<"caller" | "callee" | "both">;
@@ -126,7 +126,7 @@ declare namespace Api {
   interface Finding { check: string; result: string; found: string; advice: Maybe<string> }
   interface Way {
     trunk: string; called: string; refused: Maybe<{ status: number; reason: string }>;
-    price: Maybe<{ amount: Maybe<string>; currency: string; tariff: string; destination: Maybe<string> }>;
+    price: Maybe<{ amount: Maybe<string>; currency: string; tariff: string; destination: Maybe<string>; band?: string }>;
     targets: { party: string; uri: string; why: string; price: Maybe<string>; is_down: boolean; is_demoted: boolean }[];
     portability: { number: string; result: string }[]; schedules: { name: string; is_open: boolean; local_time: string }[];
   }
@@ -137,11 +137,14 @@ declare namespace Api {
   interface Rate {
     prefix: string; destination?: string; per_minute?: string; setup?: string; increments?: number[]; origins?: string[];
     effective_from?: string; effective_until?: string; blocked?: boolean; incoming?: boolean; intrastate?: string;
-    indeterminate?: string;
+    indeterminate?: string; band?: string; minimum?: string;
   }
   interface Tariff {
     name: string; currency: string; increments: number[]; trunk_fee: string; number_fee: string; rate_count: number;
+    base?: string; margin_percent?: string; margin_per_minute?: string; minimum?: string;
+    country_increments?: Record<string, number[]>; origin_groups?: Record<string, string[]>;
   }
+  interface Band { name: string; time_zone: string; hours: string[]; holidays: string[] }
   interface Reading {
     format: string; sheet: Maybe<string>; sheets: string[]; rows: number; bad_rows: number; roles: string[];
     columns: { column: string; heading: string; role: Maybe<string>; examples: string[] }[]; problems: string[];

@@ -16,7 +16,7 @@ use crate::schema::visit::{Diagnostic, Rule, Visit};
 pub struct FormField {
     /// Its key in its table.
     pub key: &'static str,
-    /// text, integer, boolean, texts, integers, map, secret, json, table or tables.
+    /// text, integer, boolean, texts, integers, map, lists (a map of lists), secret, json, table or tables.
     pub input: &'static str,
     /// What it takes, in words.
     pub takes: String,

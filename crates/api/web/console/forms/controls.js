@@ -29,7 +29,7 @@ export function control(field, value, usual, set) {
     list.addEventListener("change", () => set(list.value || undefined));
     return list;
   }
-  const isLong = ["texts", "map", "json"].includes(input) || key === "note";
+  const isLong = ["texts", "map", "lists", "json"].includes(input) || key === "note";
   const placeholder = input === "json" ? toText(input, usual) : shown(usual).replace("{}", "");
   const box = isLong ? el("textarea", { rows: 1, placeholder, spellcheck: "false" }) : el("input", { placeholder, autocomplete: "off", spellcheck: "false" });
   box.value = toText(input, value);
@@ -43,6 +43,7 @@ export function control(field, value, usual, set) {
  */
 export function advice({ input, choices }, usual) {
   if (input === "map") return "One `name = value` on each line.";
+  if (input === "lists") return "Here, write one `name = first, second` on each line, without quotes or brackets.";
   if (input === "json") return "As JSON.";
   if (input !== "texts" || choices.length) return "";
   return Array.isArray(usual) && usual.length ? "One on each line, or `none`." : "One on each line.";
@@ -60,7 +61,7 @@ function checkboxes(choices, value, set) {
 function toText(input, value) {
   if (value === undefined || value === null) return "";
   if (input === "texts") return value.join("\n") || "none";
-  if (input === "map") return Object.entries(value).map(([key, it]) => `${key} = ${it}`).join("\n");
+  if (input === "map" || input === "lists") return Object.entries(value).map(([key, it]) => `${key} = ${it}`).join("\n");
   return input === "json" ? JSON.stringify(value) : shown(value);
 }
 
@@ -77,7 +78,10 @@ function fromText({ input, key, takes }, text) {
   if (input === "integer") return integer(text);
   if (input === "integers") return parts(/[\s,/]/).map(integer);
   if (input === "texts") return parts(BY_LINE.includes(key) ? /\n/ : /[\n,]/);
-  if (input === "map") return Object.fromEntries(parts(/\n/).map((it) => it.split(/\s*=\s*(.*)/)).map(([name, it]) => [name, it ?? ""]));
+  const entries = parts(/\n/).map((it) => it.split(/\s*=\s*(.*)/)).map(([name, it]) => [name, it ?? ""]);
+  if (input === "map") return Object.fromEntries(entries);
+  const item = takes.endsWith("numbers") ? integer : String;
+  if (input === "lists") return Object.fromEntries(entries.map(([name, items]) => [name, items.split(/[\s,/]+/).filter(Boolean).map((it) => item(it))]));
   if (input !== "json") return text;
   try {
     return JSON.parse(text);

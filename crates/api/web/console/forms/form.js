@@ -14,7 +14,7 @@ import { setAt, valueAt } from "./values.js";
 /** @typedef {import("../lib/api.js").Resource} Resource */
 
 /** @type {Record<string, string>} Keys that name another resource, and its kind. */
-const REFERENCES = { tenant: "tenants", trunk: "trunks", tariff: "tariffs", region: "regions", during: "schedules", outside: "schedules" };
+const REFERENCES = { tenant: "tenants", trunk: "trunks", tariff: "tariffs", region: "regions", during: "schedules", outside: "schedules", base: "tariffs", band: "schedules" };
 
 /** @type {Record<string, string>} The settings that are lists of targets, and their help. */
 export const TARGET_LISTS = {

@@ -33,7 +33,10 @@ export const KINDS = {
   tariffs: {
     title: "tariff",
     hasPage: true,
-    common: { name: "Name", currency: "Currency", increments: "Increments", trunk_fee: "Monthly fee a trunk", number_fee: "Monthly fee a number" },
+    common: {
+      name: "Name", currency: "Currency", base: "Based on", margin_percent: "Margin in percent", increments: "Increments",
+      minimum: "Minimum charge", trunk_fee: "Monthly fee a trunk", number_fee: "Monthly fee a number",
+    },
   },
   flows: { title: "flow", common: { name: "Name", tenant: "Customer", steps: "Steps", fallout: "Hand back to" } },
   groups: { title: "group", hasPage: true, common: { name: "Name", tenant: "Customer", strategy: "Strategy" } },

@@ -5,7 +5,7 @@ import { go, path } from "../lib/dom.js";
 import { editor } from "./editor.js";
 
 /** The keys that say which calls a rate is for. With another `effective_from`, it is added beside the old one. */
-const IDENTITY = ["prefix", "incoming", "origins"];
+const IDENTITY = ["prefix", "incoming", "origins", "band"];
 
 /** @type {(tariff: string, rate: Maybe<Api.Rate>) => Promise<HTMLElement>} */
 export async function rateEditor(tariff, rate) {

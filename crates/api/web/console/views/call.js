@@ -122,6 +122,7 @@ function past(it, page) {
     ["Destination", it.destination],
     ["Price", money(it.amount, it.currency) ?? "none"],
     ["Billed", figure(it.billed_s, "s")],
+    ["Time band", it.band],
     ["Cost", money(it.cost, it.cost_currency)],
     ["MOS", figure(it.mos, "", 1)],
     ["Codec", it.codec_a],

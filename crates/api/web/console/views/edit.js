@@ -46,7 +46,10 @@ export default async function view({ params: { kind, name }, query }) {
     );
   }
   /** @param {Resource} now Of a tariff, only the keys that were changed are sent, so that others' changes stay. */
-  const changed = (now) => Object.fromEntries(fields.map((it) => [it.key, now[it.key] ?? it.default]).filter(([it, to]) => String(to) !== String(value[String(it)])));
+  function changed(now) {
+    const differing = fields.filter((it) => JSON.stringify(now[it.key] ?? it.default) !== JSON.stringify(value[it.key] ?? it.default));
+    return Object.fromEntries(differing.map((it) => [it.key, now[it.key] ?? it.default]));
+  }
   const isReadOnly = !may("admin");
   return [
     heading(

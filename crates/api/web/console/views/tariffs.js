@@ -18,6 +18,7 @@ export default function view(page) {
       columns: [
         ["Name", (it) => named("tariffs", it.name)],
         ["Currency", (it) => it.currency],
+        ["Based on", (it) => named("tariffs", it.base)],
         ["Rates", (it) => figure(it.rate_count), "number"],
         ["Increments", (it) => it.increments.join("/"), "number wide"],
         ["Fee a trunk", (it) => money(it.trunk_fee), "number wide"],

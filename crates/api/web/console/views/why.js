@@ -43,7 +43,7 @@ function way({ called, refused, price, targets, portability, schedules }) {
   return [
     verdict,
     facts([
-      ["Price of three minutes", price && `${money(price.amount, price.currency) ?? "no rate"} by ${price.tariff}${price.destination ? `, ${price.destination}` : ""}`],
+      ["Price of three minutes", price && `${money(price.amount, price.currency) ?? "no rate"} by ${price.tariff}${price.destination ? `, ${price.destination}` : ""}${price.band ? `, during ${price.band}` : ""}`],
       ["Portability", portability.map((it) => `${it.number}: ${it.result}`).join("; ")],
       ["Schedules", schedules.map((it) => `${it.name} is ${it.is_open ? "open" : "closed"} at ${it.local_time}`).join("; ")],
     ]),
