@@ -77,6 +77,8 @@ async function exportAll(wanted, progress) {
     rows.push(...items);
     isMore = items.length === 5000;
   }
-  if (rows.length) save("calls.csv", csv(rows, DERIVED));
+  // Only some records have these, so they must not move the other columns.
+  const bands = rows.some((row) => "band" in row || "cost_band" in row) ? ["band", "cost_band"] : [];
+  if (rows.length) save("calls.csv", csv(rows, [...DERIVED, ...bands]));
   else toast("No call matches.");
 }

@@ -20,7 +20,7 @@ export default async function view(page) {
   /** @type {Api.List<Api.Rate> & {tariff: Api.Tariff, bands?: Api.Band[]}} */
   const found = await get(rates, { search, after, final_prices, limit: PAGE_ROWS });
   const { currency, increments, trunk_fee, number_fee, rate_count, base, minimum, country_increments, origin_groups } = found.tariff;
-  const hasTerms = !!(base ?? minimum ?? country_increments ?? origin_groups);
+  const hasTwoViews = isProvider() && !!(final_prices ?? base ?? minimum ?? country_increments ?? origin_groups);
   /** @param {Api.Rate} it */
   const buttons = (it) => [
     link("Edit", own + queryString({ rate: JSON.stringify(it) }), "button"),
@@ -36,7 +36,6 @@ export default async function view(page) {
     heading(
       isProvider() ? name : "Prices",
       isProvider() ? "Tariff" : `Tariff ${name}`,
-      final_prices ? link("Own rates", own, "button") : isProvider() && hasTerms && link("Final prices", `${own}?final_prices=true`, "button"),
       isProvider() && downloadButton("Export CSV", `${name}.csv`, own, { format: "csv" }),
       admin && [link("Import", `import/rates${queryString({ tariff: name })}`, "button"), editButton("tariffs", name)],
       deleteButton("tariffs", name),
@@ -45,11 +44,14 @@ export default async function view(page) {
     el("div", { class: "tiles" }, tile(base ? "Own rates" : "Rates", figure(rate_count)), tile("Monthly fee a trunk", money(trunk_fee, currency)), tile("Monthly fee a number", money(number_fee, currency))),
     terms(found.tariff),
     found.bands && bands(found.bands),
-    filters(page, [{ key: "search", label: "Destination or number", type: "search" }]),
+    filters(page, [
+      { key: "search", label: "Destination or number", type: "search" },
+      hasTwoViews && { key: "final_prices", label: "Show", choices: [["", "Own rates"], ["true", "Final prices"]] },
+    ]),
     list(page, {
       name: "Rates",
       load: async () => found,
-      none: base ? "All its rates are inherited. Final prices lists them." : "This tariff has no rates yet.",
+      none: base ? "All its rates are inherited. Show the final prices to see them." : "This tariff has no rates yet.",
       columns: [
         ["Prefix", (it) => [it.prefix, it.incoming && [" ", badge("incoming")]]],
         ["Destination", (it) => it.destination, "text"],
