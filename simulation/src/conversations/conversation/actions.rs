@@ -152,6 +152,11 @@ fn press(conversation: &mut Conversation, cx: &mut Context<'_>, index: usize) ->
     else {
         return false;
     };
+    if let Some(route) = &mut conversation.route
+        && !route.admit_key(cx.now)
+    {
+        return false;
+    }
     let is_for_customer = conversation.legs[index].role != Role::Customer;
     if let Some(key) = audio::expect_digit(conversation, cx, is_for_customer, &format!("{mode:?}"))
     {

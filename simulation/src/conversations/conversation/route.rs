@@ -32,6 +32,8 @@ pub(super) struct Route {
     /// The furthest position in the menu.
     position: Duration,
     key_at: Instant,
+    /// Until when a key of the script may be taking the caller out of the menu.
+    key_acts_until: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +59,7 @@ impl Route {
             stages: vec![(Stage::Start, now)],
             position: Duration::ZERO,
             key_at: now + MENU_PART * 4,
+            key_acts_until: now,
         }
     }
 
@@ -82,7 +85,7 @@ impl Route {
     /// Whether the caller stays at its step until it presses a key, the bot closes or the agent answers.
     pub fn waits_for_party(&self, now: Instant) -> bool {
         match self.stage() {
-            (Stage::Menu, _) => now < self.began + MENU_PART * 3,
+            (Stage::Menu, _) => (self.key_acts_until..self.began + MENU_PART * 3).contains(&now),
             (Stage::Bot, since) => now < since + BOT_DURATION,
             (Stage::Hunt, _) => self.features.has(Feature::Queue),
             (Stage::Start | Stage::Ringing, _) => false,
@@ -93,6 +96,15 @@ impl Route {
     pub fn is_queued_since(&self, at: Instant) -> bool {
         let (stage, since) = self.stage();
         self.index == 0 && self.features.has(Feature::Queue) && stage == Stage::Hunt && since < at
+    }
+
+    /// Notes a key of the script. Returns false if it must wait, since any key can end a menu.
+    pub fn admit_key(&mut self, now: Instant) -> bool {
+        if self.is_detained && self.stage().0 == Stage::Menu {
+            return false;
+        }
+        self.key_acts_until = now + Duration::from_secs(1);
+        true
     }
 
     pub fn enter(&mut self, now: Instant, stage: Stage) {
