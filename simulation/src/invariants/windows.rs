@@ -90,13 +90,15 @@ impl CountedOnce {
         // A redirect forwards an emergency call to a longer number, which is an ordinary one.
         let is_emergency = !is_linked
             && number_in(to.as_bytes()).is_some_and(|number| self.variety.is_emergency(number));
+        // A tenant's call to a deleted number leaves by a gateway of plain calls, whose redirect may forward it.
+        let is_plain = number_in(to.as_bytes())
+            .and_then(conversations::conversation_of)
+            .is_none();
         // The attempts of a call that was lost with its shard are unknown.
         if (has_tried || reason.ends_with("lost with most of its nodes"))
             && !is_emergency
             && !conversations::is_name(trunk)
-            && number_in(to.as_bytes())
-                .and_then(conversations::conversation_of)
-                .is_none()
+            && (is_plain || trunk == forwarder().as_str())
         {
             let numbers = if is_linked {
                 &mut self.forwarded
@@ -172,6 +174,15 @@ impl Invariant for CountedOnce {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn i1_a_tenants_call_counts_only_at_the_trunk_that_forwards_it() {
+        let mut check = CountedOnce::new(&Plan::default());
+        check.count(1, ("tenant-west", "+3130999020001", ""), true, false);
+        check.count(2, ("forwarder", "+31309990200011", ""), true, true);
+        assert!(check.admitted.is_empty());
+        assert_eq!(check.forwarded, BTreeSet::from([2]));
+    }
 
     #[test]
     fn i1_a_call_that_counts_twice_or_not_at_all_is_found() {
