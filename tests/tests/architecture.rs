@@ -36,6 +36,8 @@ const LAYERS: &[(u8, &[&str])] = &[
 const SAME_LAYER: &[(&str, &str)] = &[
     // The traits of `env` use the time types of `machine`.
     ("env", "machine"),
+    // Only the send queue of a socket shows whether an upload makes progress.
+    ("connect", "syscall"),
     // The stored types are a separate crate so that `cluster` does not depend on the call's logic.
     ("call", "record"),
 ];

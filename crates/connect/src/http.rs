@@ -43,14 +43,7 @@ impl<In: Transport> Connector<In> for SeveralAddresses {
         if chained.is_some() || addresses.len() < 2 {
             return Ok(chained.map(Either::A));
         }
-        let timeout = time_left(details.timeout)?.unwrap_or(Duration::MAX);
-        let stream = connect_blocking(addresses, timeout)
-            .map_err(|error| to_error(error, Timeout::Connect))?;
-        let config = details.config;
-        stream.set_nonblocking(false)?;
-        stream.set_nodelay(config.no_delay())?;
-        let buffers = LazyBuffers::new(config.input_buffer_size(), config.output_buffer_size());
-        Ok(Some(Either::B(Connection { stream, buffers })))
+        Ok(Some(Either::B(Connection::open(details)?)))
     }
 }
 
@@ -76,9 +69,22 @@ fn connect_blocking(addresses: &[SocketAddr], timeout: Duration) -> io::Result<T
 
 /// A TCP connection for ureq, which does not export its own type for one.
 #[derive(Debug)]
-struct Connection {
-    stream: TcpStream,
-    buffers: LazyBuffers,
+pub(crate) struct Connection {
+    pub stream: TcpStream,
+    pub buffers: LazyBuffers,
+}
+
+impl Connection {
+    pub fn open(details: &ConnectionDetails) -> Result<Connection, Error> {
+        let timeout = time_left(details.timeout)?.unwrap_or(Duration::MAX);
+        let stream = connect_blocking(&details.addrs, timeout)
+            .map_err(|error| to_error(error, Timeout::Connect))?;
+        let config = details.config;
+        stream.set_nonblocking(false)?;
+        stream.set_nodelay(config.no_delay())?;
+        let buffers = LazyBuffers::new(config.input_buffer_size(), config.output_buffer_size());
+        Ok(Connection { stream, buffers })
+    }
 }
 
 impl Transport for Connection {
@@ -121,7 +127,7 @@ impl Transport for Connection {
 }
 
 /// `None` if there is no limit.
-fn time_left(timeout: NextTimeout) -> Result<Option<Duration>, Error> {
+pub(crate) fn time_left(timeout: NextTimeout) -> Result<Option<Duration>, Error> {
     if timeout.after.is_zero() {
         return Err(Error::Timeout(timeout.reason));
     }

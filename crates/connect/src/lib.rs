@@ -2,6 +2,7 @@
 //! resolver, and checks no address: its callers do.
 
 mod http;
+mod progress;
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,6 +15,7 @@ use futures::stream::FuturesUnordered;
 use tokio::net::TcpStream;
 
 pub use http::{agent, agent_with};
+pub use progress::{Progress, agent_with_progress};
 
 /// A connection to the first of these addresses that accepts one. It has no timeout.
 ///

@@ -40,5 +40,5 @@ pub use packet::{FrameFilter, packet_socket};
 pub use recv::{RecvBatch, recv_batch};
 pub use ring::{Destination, Ring};
 pub use send::{Sender, send_batch};
-pub use socket::{receive_buffer, set_receive_buffer, watch_readable};
+pub use socket::{receive_buffer, set_receive_buffer, unacknowledged_bytes, watch_readable};
 pub use thread_clock::ThreadClock;

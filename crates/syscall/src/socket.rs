@@ -1,4 +1,4 @@
-//! A socket's receive buffer (socket(7)), and its registration for readability.
+//! A socket's receive buffer (socket(7)), its send queue, and its registration for readability.
 
 use std::io;
 use std::mem;
@@ -56,6 +56,26 @@ pub fn receive_buffer(socket: BorrowedFd<'_>) -> io::Result<usize> {
         return Err(io::Error::last_os_error());
     }
     Ok(value.unsigned_abs() as usize / 2)
+}
+
+/// The bytes that have been written to a TCP socket, and that its peer has not acknowledged (`SIOCOUTQ` in tcp(7)).
+///
+/// # Errors
+/// Not a connected socket.
+pub fn unacknowledged_bytes(socket: BorrowedFd<'_>) -> io::Result<u64> {
+    let mut value: libc::c_int = 0;
+    // SAFETY: this request writes one int, and the pointer names one.
+    let result = unsafe {
+        libc::ioctl(
+            socket.as_raw_fd(),
+            libc::TIOCOUTQ,
+            ptr::from_mut(&mut value),
+        )
+    };
+    if result != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(u64::from(value.unsigned_abs()))
 }
 
 fn set_int(socket: BorrowedFd<'_>, option: libc::c_int, value: libc::c_int) -> io::Result<()> {
