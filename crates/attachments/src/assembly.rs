@@ -8,10 +8,10 @@ use crate::audio::{Audio, FRAME_BYTES, Source, Span, WAVE_HEADER_BYTES};
 use crate::checksum::{Checksum, HashingReader};
 use crate::erasure;
 use crate::frame_set::FrameSet;
-use crate::names::{final_name, folder_of, late_name, span_of};
+use crate::names::{assembled_name, final_name, folder_of, is_part_or_marker, late_name, span_of};
 use crate::ogg_opus::OggOpus;
 use crate::spool::{Segment, Spool};
-use crate::store::Store;
+use crate::store::{Store, is_refusal, put_or_keep};
 
 /// The assembly of one recording.
 pub(crate) struct Assembly<'a> {
@@ -28,19 +28,39 @@ impl Assembly<'_> {
     ///
     /// Another node may have written the file without audio that had to wait in this node's spool. That audio is added to a WAV
     /// file. An Opus file would have to be encoded twice, so the audio that it lacks becomes a second file.
-    pub fn run(&self, segments: &[Segment]) -> io::Result<()> {
+    /// So does that of a WAV file which may not be replaced.
+    ///
+    /// Returns whether the storage refuses to delete the parts.
+    pub fn run(&self, segments: &[Segment]) -> io::Result<bool> {
         let mut names = self.store.list(&folder_of(self.name))?;
-        let spans = Span::all(&names, segments);
+        names.retain(|name| is_part_or_marker(&final_name(name)));
+        let is_marked = !names.is_empty() && names.contains(&self.marker_of(&names)?);
+        let spans = Span::all(if is_marked { &[] } else { &names[..] }, segments);
         if !spans.is_empty() {
             self.store_audio(&spans)?;
         }
-        names.retain(|name| span_of(&final_name(name)).is_some());
-        if !names.is_empty()
-            && let Err(error) = self.store.delete_all(&names)
-        {
-            tracing::warn!(recording = self.name, %error, "the parts of a finished recording can't be deleted; check the storage's permissions");
+        let Err(left) = self.store.delete_all(&names) else {
+            return Ok(false);
+        };
+        if !is_marked {
+            tracing::warn!(recording = self.name, error = %left.error, "the parts of a finished recording can't be deleted; check the storage's permissions");
+            if is_refusal(&left.error) {
+                put_or_keep(self.store, &self.marker_of(&names)?, &[])?;
+            }
         }
-        Ok(())
+        Ok(is_refusal(&left.error))
+    }
+
+    /// The marker that spares all nodes from comparing exactly these parts with the file again.
+    fn marker_of(&self, names: &[String]) -> io::Result<String> {
+        let mut parts: Vec<&str> = names
+            .iter()
+            .map(String::as_str)
+            .filter(|name| span_of(name).is_some())
+            .collect();
+        parts.sort_unstable();
+        let digest = Checksum::of_reader(parts.concat().as_bytes())?;
+        Ok(assembled_name(self.name, &digest.to_string()))
     }
 
     fn store_audio(&self, spans: &[Span]) -> io::Result<()> {
@@ -53,7 +73,7 @@ impl Assembly<'_> {
                         .store_wave(spans, Mode::Create)?
                         .save(self.store, self.name);
                 }
-                (None, true) => return self.store_opus(self.name, spans, Mode::Create),
+                (None, true) => return self.store_opus(spans, None),
                 (Some(length), false) => self.complete_wave(length, spans)?,
                 (Some(length), true) => self.complete_opus(length, spans)?,
             }
@@ -66,7 +86,7 @@ impl Assembly<'_> {
             recording = self.name,
             "late audio of a deleted recording is discarded"
         );
-        erasure::remove_files(self.store, self.name)
+        erasure::remove_marked(self.store, self.name)
     }
 
     fn write(&self, name: &str, file: impl Read, length: u64, mode: Mode) -> io::Result<Checksum> {
@@ -86,24 +106,93 @@ impl Assembly<'_> {
         Ok(())
     }
 
-    fn store_wave(&self, spans: &[Span], mode: Mode) -> io::Result<Checksum> {
+    /// A WAV file of these spans, and its length.
+    fn wave<'s>(&'s self, spans: &'s [Span]) -> (io::Chain<io::Cursor<Vec<u8>>, Audio<'s>>, u64) {
         let frames = Span::end_of(spans);
         let file =
             io::Cursor::new(wave_header(frames)).chain(Audio::new(self.store, self.spool, spans));
-        self.write(
-            self.name,
-            file,
-            WAVE_HEADER_BYTES + frames * FRAME_BYTES,
-            mode,
-        )
+        (file, WAVE_HEADER_BYTES + frames * FRAME_BYTES)
     }
 
-    /// Writes the existing file of `length` bytes again, unless it has all of these spans.
+    fn store_wave(&self, spans: &[Span], mode: Mode) -> io::Result<Checksum> {
+        let (file, length) = self.wave(spans);
+        self.write(self.name, file, length, mode)
+    }
+
+    /// Stores what the existing file of `length` bytes lacks of these spans.
     fn complete_wave(&self, length: u64, spans: &[Span]) -> io::Result<()> {
         let frames = length.saturating_sub(WAVE_HEADER_BYTES) / FRAME_BYTES;
         if self.wave_contains(frames, spans)? {
             return self.complete_checksum(length);
         }
+        match self.replace_wave(length, frames, spans) {
+            Err(error) if is_refusal(&error) && self.store.length(self.name)? == Some(length) => {}
+            result => return result,
+        }
+        self.complete_checksum(length)?;
+        let mut missing = Vec::new();
+        for span in spans {
+            if self.fills_gap(frames, span)? {
+                missing.push(span.clone());
+            }
+        }
+        let Some(first) = missing.first() else {
+            return Ok(());
+        };
+        let checksum = Checksum::of_reader(self.wave(&missing).0)?;
+        self.store_late(first.frames.start, checksum, |name| {
+            let (mut file, length) = self.wave(&missing);
+            self.store.put(name, &mut file, length)
+        })
+    }
+
+    /// Whether a span has audio where the existing file is silent or has ended. A mere difference is no gap, since the audio
+    /// of two nodes can overlap.
+    fn fills_gap(&self, frames: u64, span: &Span) -> io::Result<bool> {
+        if span.frames.end > frames {
+            return Ok(true);
+        }
+        let stored = Span {
+            frames: span.frames.clone(),
+            source: Source::Wave(self.name.to_owned()),
+        };
+        let stored = stored.read(self.store, self.spool)?;
+        let audio = span.read(self.store, self.spool)?;
+        let mut pairs = stored
+            .chunks(GAP_BYTES_MIN)
+            .zip(audio.chunks(GAP_BYTES_MIN));
+        Ok(pairs.any(|(old, new)| old != new && old.iter().all(|byte| *byte == 0)))
+    }
+
+    /// Stores a late file with this checksum by `put`. If a locked file with other audio has its name, it takes that of the
+    /// next frame.
+    fn store_late(
+        &self,
+        mut offset: u64,
+        checksum: Checksum,
+        mut put: impl FnMut(&str) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut name = late_name(self.name, offset);
+        while let Err(error) = put(&name) {
+            if !is_refusal(&error) {
+                return Err(error);
+            }
+            let length = self.store.length(&name)?.ok_or(error)?;
+            if Checksum::calculate(self.store, &name, length)? == checksum {
+                break;
+            }
+            offset += 1;
+            name = late_name(self.name, offset);
+        }
+        tracing::warn!(
+            file = name,
+            "audio arrived after its recording was written, and is stored in a separate file"
+        );
+        checksum.save(self.store, &name)
+    }
+
+    /// Writes the existing file of `length` bytes and so many `frames` again, with these spans.
+    fn replace_wave(&self, length: u64, frames: u64, spans: &[Span]) -> io::Result<()> {
         let mut merged = Vec::new();
         let mut position = 0;
         // The existing file fills the gap before each span. The final `None` stands for the gap after the last one.
@@ -182,29 +271,23 @@ impl Assembly<'_> {
         if frames < LATE_FRAMES_MIN {
             return Ok(());
         }
-        let name = late_name(self.name, missing[0].frames.start);
-        self.store_opus(&name, &missing, Mode::Replace)?;
-        tracing::warn!(
-            file = name,
-            "audio arrived after its recording was written, and is stored in a separate file"
-        );
-        Ok(())
+        self.store_opus(&missing, Some(missing[0].frames.start))
     }
 
-    fn store_opus(&self, name: &str, spans: &[Span], mode: Mode) -> io::Result<()> {
+    /// Stores the first file, or a late one.
+    fn store_opus(&self, spans: &[Span], late_offset: Option<u64>) -> io::Result<()> {
         match self.scratch {
             Some(directory) => {
-                self.encode_and_store(name, spans, mode, tempfile::tempfile_in(directory)?)
+                self.encode_and_store(spans, late_offset, tempfile::tempfile_in(directory)?)
             }
-            None => self.encode_and_store(name, spans, mode, io::Cursor::new(Vec::new())),
+            None => self.encode_and_store(spans, late_offset, io::Cursor::new(Vec::new())),
         }
     }
 
     fn encode_and_store(
         &self,
-        name: &str,
         spans: &[Span],
-        mode: Mode,
+        late_offset: Option<u64>,
         mut file: impl Read + Write + Seek,
     ) -> io::Result<()> {
         let mut out = BufWriter::new(&mut file);
@@ -214,7 +297,16 @@ impl Assembly<'_> {
         out.into_inner().map_err(io::IntoInnerError::into_error)?;
         let length = file.stream_position()?;
         file.rewind()?;
-        self.write(name, file, length, mode)?.save(self.store, name)
+        let Some(offset) = late_offset else {
+            return self
+                .write(self.name, file, length, Mode::Create)?
+                .save(self.store, self.name);
+        };
+        let checksum = Checksum::of_reader(&mut file)?;
+        self.store_late(offset, checksum, |name| {
+            file.rewind()?;
+            self.store.put(name, &mut file, length)
+        })
     }
 }
 
@@ -303,3 +395,5 @@ const RANGES_MAX: usize = 500;
 const HEAD_BYTES: u64 = 16 << 10;
 /// Less audio than these 2 s does not get a file of its own. A takeover loses as much.
 const LATE_FRAMES_MIN: u64 = 16_000;
+/// 10 ms.
+const GAP_BYTES_MIN: usize = 320;

@@ -1,7 +1,4 @@
-//! Lists the recordings in the storage, a page at a time and with bounded work.
-//!
-//! A storage lists by name, and a page is ordered by time. So each day is read in batches of consecutive names, and each batch
-//! is sorted. A day that fits one batch is in exact order.
+//! Lists the recordings in the storage, a page at a time: by the day of their call, and within it by the time of storing.
 
 use std::io;
 
@@ -9,8 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use machine::WallTime;
 
-use crate::names::{DAY_MS, day_of, recording_of};
-use crate::store::{Object, Store};
+use crate::index::{Entry, Index, Position};
+use crate::names::{DAY_MS, day_of};
+use crate::store::Store;
 
 /// Which recordings to list.
 #[derive(Clone, Debug, Default)]
@@ -28,79 +26,71 @@ pub struct ListFilter {
 pub struct Cursor {
     /// `YYYY-MM-DD/`.
     day: String,
-    /// The name before the batch.
-    start: String,
-    /// The last name of a batch that has been begun; `None` if it reaches the end of the day.
-    end: Option<String>,
-    /// The time and the name of the batch's last file that has been listed.
-    last: Option<(i64, String)>,
+    /// The day's last file that has been listed.
+    last: Option<Position>,
 }
 
 impl Cursor {
     /// A text that needs no escaping in a URL.
     pub fn encode(&self) -> String {
-        URL_SAFE_NO_PAD
-            .encode(serde_json::json!([self.day, self.start, self.end, self.last]).to_string())
+        let last = self
+            .last
+            .as_ref()
+            .map(|last| (last.modified.0, &*last.name));
+        // A node of release 0.5 expects the bounds of a batch of names in the middle.
+        URL_SAFE_NO_PAD.encode(serde_json::json!([self.day, "", null, last]).to_string())
     }
 
     /// Reads what [`Cursor::encode`] has written.
     pub fn decode(text: &str) -> Option<Cursor> {
-        let (day, start, end, last) =
+        let (day, start, (), last): (String, String, (), Option<(i64, String)>) =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-        Some(Cursor {
-            day,
-            start,
-            end,
-            last,
-        })
+        let last = last.map(|(ms, name)| Position {
+            modified: WallTime(ms),
+            name: name.into(),
+        });
+        start.is_empty().then_some(Cursor { day, last })
     }
 }
 
 /// The reading of one page.
 pub(crate) struct Catalog<'a> {
-    store: &'a dyn Store,
-    filter: &'a ListFilter,
-    scans: usize,
+    pub store: &'a dyn Store,
+    pub index: &'a Index,
+    pub filter: &'a ListFilter,
 }
 
-impl<'a> Catalog<'a> {
-    pub const fn new(store: &'a dyn Store, filter: &'a ListFilter) -> Catalog<'a> {
-        Catalog {
-            store,
-            filter,
-            scans: 0,
-        }
-    }
-
+impl Catalog<'_> {
     /// At most `limit` files, newest first, and where the next page begins. A page can be short or empty and have a successor.
     pub fn page(
-        mut self,
+        &self,
         after: Option<&Cursor>,
         limit: usize,
-    ) -> io::Result<(Vec<Object>, Option<Cursor>)> {
+    ) -> io::Result<(Vec<Entry>, Option<Cursor>)> {
         let mut files = Vec::new();
-        for day in self.days(after)? {
+        for (searched, day) in self.days(after)?.into_iter().enumerate() {
+            let folder = match &self.filter.tenant {
+                Some(tenant) => format!("{day}{tenant}/"),
+                None => day.clone(),
+            };
             let mut cursor = match after {
                 Some(after) if after.day == day => after.clone(),
-                _ => Cursor {
-                    day,
-                    ..Cursor::default()
-                },
+                _ => Cursor { day, last: None },
             };
-            loop {
-                if self.scans >= SCANS_MAX {
+            if searched >= DAYS_MAX {
+                return Ok((files, Some(cursor)));
+            }
+            // One more shows whether there is a next page.
+            let wanted = (limit - files.len()).saturating_add(1);
+            for file in self
+                .index
+                .newest(self.store, &folder, cursor.last.as_ref(), wanted)?
+            {
+                if files.len() >= limit {
                     return Ok((files, Some(cursor)));
                 }
-                for file in self.read_batch(&mut cursor)? {
-                    if files.len() >= limit {
-                        return Ok((files, Some(cursor)));
-                    }
-                    cursor.last = Some((file.modified.0, file.name.clone()));
-                    files.push(file);
-                }
-                let Some(end) = cursor.end.take() else { break };
-                cursor.start = end;
-                cursor.last = None;
+                cursor.last = Some(Position::of(&file.object));
+                files.push(file);
             }
         }
         Ok((files, None))
@@ -121,53 +111,7 @@ impl<'a> Catalog<'a> {
         days.sort_by(|a, b| b.cmp(a));
         Ok(days)
     }
-
-    /// The files of the cursor's batch that have not been listed, newest first. Sets the batch's end.
-    fn read_batch(&mut self, cursor: &mut Cursor) -> io::Result<Vec<Object>> {
-        let prefix = match &self.filter.tenant {
-            Some(tenant) => format!("{}{tenant}/", cursor.day),
-            None => cursor.day.clone(),
-        };
-        // A batch that has been begun keeps its bounds, although calls have added files since.
-        let objects_max = if cursor.last.is_some() {
-            2 * BATCH_OBJECTS
-        } else {
-            BATCH_OBJECTS
-        };
-        let mut objects: Vec<Object> = Vec::new();
-        loop {
-            let after = objects.last().map_or(&cursor.start, |object| &object.name);
-            let more = self.store.scan(&prefix, after, SCAN_OBJECTS)?;
-            self.scans += 1;
-            let is_last = more.len() < SCAN_OBJECTS;
-            objects.extend(more);
-            let Some(reached) = objects.last().map(|object| object.name.clone()) else {
-                break;
-            };
-            if is_last || cursor.end.as_ref().is_some_and(|end| reached >= *end) {
-                break;
-            }
-            if objects.len() >= objects_max {
-                cursor.end = Some(reached);
-                break;
-            }
-        }
-        objects.retain(|object| {
-            let key = (object.modified.0, &object.name);
-            recording_of(&object.name).is_some()
-                && cursor.end.as_ref().is_none_or(|end| object.name <= *end)
-                && cursor
-                    .last
-                    .as_ref()
-                    .is_none_or(|(time, name)| key < (*time, name))
-        });
-        objects.sort_by(|a, b| (b.modified, &b.name).cmp(&(a.modified, &a.name)));
-        Ok(objects)
-    }
 }
 
-/// As many as one request to S3 returns.
-const SCAN_OBJECTS: usize = 1_000;
-const BATCH_OBJECTS: usize = 5 * SCAN_OBJECTS;
-/// A page begins no further batch after so many scans.
-const SCANS_MAX: usize = 60;
+/// The most days that one page searches.
+const DAYS_MAX: usize = 60;

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use ring::digest::{Context, SHA256};
 
 use crate::names::checksum_name;
-use crate::store::Store;
+use crate::store::{Store, put_or_keep};
 
 /// The SHA-256 of a file. It is printed in hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,13 +32,16 @@ impl Checksum {
         Ok(Checksum::of(hash))
     }
 
+    /// Reads something to its end.
+    pub(crate) fn of_reader(reader: impl Read) -> io::Result<Checksum> {
+        let mut reader = HashingReader::new(reader);
+        io::copy(&mut reader, &mut io::sink())?;
+        Ok(reader.finish())
+    }
+
     pub(crate) fn save(self, store: &dyn Store, file: &str) -> io::Result<()> {
         let line = format!("{self}  {file}\n");
-        store.put(
-            &checksum_name(file),
-            &mut line.as_bytes(),
-            line.len() as u64,
-        )
+        put_or_keep(store, &checksum_name(file), line.as_bytes()).map(drop)
     }
 
     /// Withdraws the checksum of a file that is about to change. It writes, since a storage may refuse deletions.

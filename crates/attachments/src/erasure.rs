@@ -3,32 +3,40 @@
 use std::io;
 
 use crate::names::{
-    checksum_name, final_name, folder_of, marker_name, recording_of, span_of, stem_of,
+    checksum_name, final_name, folder_of, is_part_or_marker, kept_name, marker_name, recording_of,
+    stem_of,
 };
-use crate::store::{Object, Store};
+use crate::store::{Object, Store, is_refusal, put_or_keep};
 
 /// Deletes a recording with its late files, parts and checksums. After a failure it can be repeated, and parts that
 /// are left are discarded like any late audio.
 pub(crate) fn erase(store: &dyn Store, recording: &str) -> io::Result<()> {
-    let marker = marker_name(recording);
-    store.put(&marker, &mut MARKER.as_bytes(), MARKER.len() as u64)?;
-    let result = remove_files(store, recording);
-    // The recording stays, so its late audio must still be stored. An empty marker does not count.
-    if let Err(error) = &result
-        && error.kind() == io::ErrorKind::PermissionDenied
-        && store.delete(&marker).is_err()
-    {
-        store.put(&marker, &mut io::empty(), 0)?;
-    }
-    result?;
+    put_or_keep(store, &marker_name(recording), MARKER.as_bytes())?;
+    remove_marked(store, recording)?;
     remove_parts(store, recording)
 }
 
-/// Whether a recording has been deleted on request.
+/// Deletes the files of a recording that has a marker. If the storage refuses, the recording stays and must still get its
+/// late audio, so the marker is withdrawn in the first way that the storage allows.
+pub(crate) fn remove_marked(store: &dyn Store, recording: &str) -> io::Result<()> {
+    let marker = marker_name(recording);
+    let result = remove_files(store, recording);
+    if result.as_ref().is_err_and(is_refusal)
+        && store.delete(&marker).is_err()
+        && !put_or_keep(store, &marker, &[])?
+    {
+        put_or_keep(store, &kept_name(recording), &[])?;
+    }
+    result
+}
+
+/// Whether a recording has been deleted on request. An empty marker does not count.
 pub(crate) fn is_erased(store: &dyn Store, recording: &str) -> io::Result<bool> {
-    Ok(store
-        .length(&marker_name(recording))?
-        .is_some_and(|length| length > 0))
+    if matches!(store.length(&marker_name(recording))?, None | Some(0)) {
+        return Ok(false);
+    }
+    // A later deletion may have succeeded, when the lock had expired.
+    Ok(store.length(&kept_name(recording))?.is_none() || store.length(recording)?.is_none())
 }
 
 /// The files of a recording: the first, and then the late ones in order.
@@ -40,7 +48,7 @@ pub(crate) fn files_of(store: &dyn Store, recording: &str) -> io::Result<Vec<Obj
 }
 
 /// Deletes the first file last, since a recording is found by it.
-pub(crate) fn remove_files(store: &dyn Store, recording: &str) -> io::Result<()> {
+fn remove_files(store: &dyn Store, recording: &str) -> io::Result<()> {
     // A crash can leave a hidden temporary file.
     if let Some((folder, call)) = stem_of(recording).rsplit_once('/') {
         for file in store.scan(&format!("{folder}/.{call}"), "", FILES_MAX)? {
@@ -60,12 +68,8 @@ pub(crate) fn remove_files(store: &dyn Store, recording: &str) -> io::Result<()>
 
 fn remove_parts(store: &dyn Store, recording: &str) -> io::Result<()> {
     let mut names = store.list(&folder_of(recording))?;
-    names.retain(|name| span_of(&final_name(name)).is_some());
-    if names.is_empty() {
-        Ok(())
-    } else {
-        store.delete_all(&names)
-    }
+    names.retain(|name| is_part_or_marker(&final_name(name)));
+    store.delete_all(&names).map_err(|left| left.error)
 }
 
 const MARKER: &str =

@@ -72,6 +72,8 @@ pub(crate) struct ProbeSteps {
     pub writes: bool,
     /// Look for parts that a dead node has left.
     pub searches: bool,
+    /// The number of this probe in the process.
+    pub number: u64,
 }
 
 /// The result of a successful job.
@@ -85,4 +87,6 @@ pub struct Outcome {
     pub(crate) nodes: Vec<u64>,
     /// The recordings that have parts.
     pub(crate) unassembled: Vec<String>,
+    /// Whether the storage has refused to replace a probe, or to delete the parts of a file.
+    pub(crate) is_locked: bool,
 }

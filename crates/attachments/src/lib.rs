@@ -9,6 +9,7 @@ mod catalog;
 mod checksum;
 mod erasure;
 mod frame_set;
+mod index;
 mod inputs;
 mod job;
 #[cfg(test)]
@@ -21,6 +22,7 @@ mod probe;
 mod recordings;
 mod replication;
 mod retention;
+mod retention_schedule;
 mod spool;
 mod status;
 mod store;
@@ -44,7 +46,9 @@ pub use pool::start_pool;
 pub use recordings::{Membership, RecordingSettings, Recordings, SendFrame};
 pub use spool::{Spool, SpoolDirectory};
 pub use status::Status;
-pub use store::{Bucket, BucketError, BucketSettings, Credentials, Directory, Object, Store};
+pub use store::{
+    Bucket, BucketError, BucketSettings, Credentials, Directory, Object, Store, Undeleted,
+};
 
 /// The services of a node.
 pub struct Services {

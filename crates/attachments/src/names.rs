@@ -9,6 +9,9 @@ pub(crate) const PARTS: &str = "parts/";
 /// The folder in which each node writes the object `node-ID` to test the storage.
 pub const PROBES: &str = ".banyan/";
 
+/// The folder of the probes of nodes that may not replace their object.
+pub(crate) const SINGLE_USE_PROBES: &str = ".banyan/probes/";
+
 /// The folder of checksums and deletion markers. Below it, each has the name of its file, and a suffix.
 pub(crate) const METADATA: &str = ".banyan/files/";
 
@@ -23,6 +26,9 @@ pub(crate) const TEMPORARY_SUFFIX: &str = ".banyan-tmp";
 /// The start of the day in a name that begins with `YYYY-MM-DD/`.
 pub(crate) fn day_of(name: &str) -> Option<WallTime> {
     let (text, _) = name.split_once('/')?;
+    if text.len() != 10 {
+        return None;
+    }
     let mut numbers = text.split('-').map(|number| number.parse().ok());
     let day = WallTime::midnight(numbers.next()??, numbers.next()??, numbers.next()??)?;
     (day.to_rfc3339().get(..10) == Some(text)).then_some(day)
@@ -51,22 +57,18 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
     name.split('/').nth(1).filter(|folder| *folder != PROVIDER)
 }
 
-/// The name of a second Opus file for audio that came too late for the first, and that begins at the frame `offset`.
+/// The name of a second file for audio that came too late for the first, and that begins at the frame `offset`.
 pub(crate) fn late_name(recording: &str, offset: u64) -> String {
-    format!(
-        "{}.late-{offset:012}.opus",
-        recording.trim_end_matches(".opus")
-    )
+    let (stem, extension) = recording.split_at(stem_of(recording).len());
+    format!("{stem}late-{offset:012}.{extension}")
 }
 
-/// The recording that a file belongs to, if it has a name of `DATE/TENANT/CALL.wav`, `.opus` or `.late-OFFSET.opus`.
+/// The recording that a file belongs to, if its name is `DATE/TENANT/CALL` or `CALL.late-OFFSET`, with `.wav` or `.opus`.
 pub fn recording_of(file: &str) -> Option<String> {
-    let name = match file
-        .strip_suffix(".opus")
-        .and_then(|stem| stem.rsplit_once(".late-"))
-    {
+    let (stem, extension) = file.rsplit_once('.')?;
+    let name = match stem.rsplit_once(".late-") {
         Some((stem, offset)) if offset.len() == 12 && offset.parse::<u64>().is_ok() => {
-            format!("{stem}.opus")
+            format!("{stem}.{extension}")
         }
         _ => file.to_owned(),
     };
@@ -88,12 +90,18 @@ pub(crate) fn marker_name(recording: &str) -> String {
     format!("{METADATA}{recording}.deleted")
 }
 
+/// The name of the marker of a refused deletion whose own marker can't be removed.
+pub(crate) fn kept_name(recording: &str) -> String {
+    format!("{METADATA}{recording}.kept")
+}
+
 /// The file that a checksum or a marker belongs to.
 pub(crate) fn file_of_metadata(name: &str) -> Option<&str> {
     let name = name.strip_prefix(METADATA)?;
     let file = name
         .strip_suffix(".sha256")
-        .or_else(|| name.strip_suffix(".deleted"))?;
+        .or_else(|| name.strip_suffix(".deleted"))
+        .or_else(|| name.strip_suffix(".kept"))?;
     recording_of(file).is_some().then_some(file)
 }
 
@@ -105,6 +113,16 @@ pub(crate) fn folder_of(recording: &str) -> String {
 /// The name of a part.
 pub(crate) fn part_name(recording: &str, offset: u64, frames: u64) -> String {
     format!("{}{offset:012}-{frames}", folder_of(recording))
+}
+
+/// The name of the marker of parts that are in their file, but can't be deleted. `digest` identifies the set of parts.
+pub(crate) fn assembled_name(recording: &str, digest: &str) -> String {
+    format!("{}{digest}.assembled", folder_of(recording))
+}
+
+/// Whether a name in a recording's folder of parts is Banyan's.
+pub(crate) fn is_part_or_marker(name: &str) -> bool {
+    span_of(name).is_some() || name.ends_with(".assembled")
 }
 
 /// The recording whose parts are in a folder.

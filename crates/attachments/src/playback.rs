@@ -12,19 +12,21 @@ use crate::audio::FRAMES_PER_MS;
 use crate::catalog::{Catalog, Cursor, ListFilter};
 use crate::checksum::Checksum;
 use crate::erasure;
+use crate::index::{Entry, Index};
 use crate::names::{call_of, day_of};
 use crate::store::{Counted, Object, Store};
 
 /// Uses the storage on the caller's thread. A storage that hangs holds only a limited number of them.
 pub struct Playback {
     store: Counted,
+    index: Index,
     readers: Semaphore,
 }
 
 /// A file of a finished recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredFile {
-    /// `DATE/TENANT/CALL.wav`, `.opus` or `.late-OFFSET.opus`.
+    /// `DATE/TENANT/CALL` or `CALL.late-OFFSET`, with `.wav` or `.opus`.
     pub name: String,
     /// Its size in bytes.
     pub length: u64,
@@ -75,10 +77,8 @@ impl StoredFile {
 
     /// Where the audio of a late file begins.
     pub fn late_offset_ms(&self) -> Option<u64> {
-        let (_, offset) = self
-            .file_name()
-            .strip_suffix(".opus")?
-            .rsplit_once(".late-")?;
+        let (stem, _) = self.file_name().rsplit_once('.')?;
+        let (_, offset) = stem.rsplit_once(".late-")?;
         Some(offset.parse::<u64>().ok()? / FRAMES_PER_MS)
     }
 }
@@ -90,11 +90,16 @@ impl Playback {
     pub(crate) fn new(store: Arc<dyn Store>) -> Playback {
         Playback {
             store: Counted::new(store),
+            index: Index::default(),
             readers: Semaphore::new(Playback::READERS_MAX),
         }
     }
 
-    /// The number of responses from the storage so far. It stands still while the storage hangs.
+    pub(crate) const fn index(&self) -> &Index {
+        &self.index
+    }
+
+    /// A count of the responses and the progress of the storage. It stands still while the storage hangs.
     pub fn responses(&self) -> u64 {
         self.store.responses()
     }
@@ -136,8 +141,9 @@ impl Playback {
                 Some(tenant) => vec![format!("{day}{tenant}/")],
                 None => self.store.list(day)?,
             };
+            folders.retain(|folder| call_of(&format!("{folder}{call}.wav")).is_some());
             folders.sort();
-            searched += folders.len();
+            searched += folders.len().max(1);
             let names = folders
                 .iter()
                 .flat_map(|folder| ["wav", "opus"].map(|end| format!("{folder}{call}.{end}")));
@@ -161,8 +167,18 @@ impl Playback {
         limit: usize,
     ) -> io::Result<(Vec<ListedFile>, Option<Cursor>)> {
         let _reader = self.acquire_reader()?;
-        let (objects, next) = Catalog::new(&self.store, filter).page(after, limit)?;
-        Ok((self.with_checksums(objects)?, next))
+        let catalog = Catalog {
+            store: &self.store,
+            index: &self.index,
+            filter,
+        };
+        let (entries, next) = catalog.page(after, limit)?;
+        let files = if self.store.is_paid_by_request() {
+            self.with_checksums_in_parallel(&entries)?
+        } else {
+            self.with_checksums(&entries)?
+        };
+        Ok((files, next))
     }
 
     /// The first file of a recording, which has its name, and the late ones.
@@ -171,7 +187,15 @@ impl Playback {
     /// The storage fails.
     pub fn files_of(&self, recording: &str) -> io::Result<Vec<ListedFile>> {
         let _reader = self.acquire_reader()?;
-        self.with_checksums(erasure::files_of(&self.store, recording)?)
+        let objects = self.index.files_of(&self.store, recording)?;
+        let entries: Vec<Entry> = objects
+            .into_iter()
+            .map(|object| Entry {
+                object,
+                is_cached: false,
+            })
+            .collect();
+        self.with_checksums(&entries)
     }
 
     /// The checksum that was stored with a file. Releases up to 0.4 stored none.
@@ -234,20 +258,44 @@ impl Playback {
         Ok(files)
     }
 
-    fn with_checksums(&self, objects: Vec<Object>) -> io::Result<Vec<ListedFile>> {
-        let listed = |Object {
-                          name,
-                          length,
-                          modified,
-                      }| {
-            let checksum = Checksum::load(&self.store, &name)?;
-            Ok(ListedFile {
-                file: StoredFile { name, length },
+    /// Leaves out the files that have been deleted since the index has read them. Those have no checksum.
+    fn with_checksums(&self, entries: &[Entry]) -> io::Result<Vec<ListedFile>> {
+        let mut files = Vec::new();
+        for entry in entries {
+            let Object {
+                name,
+                length,
                 modified,
-                checksum,
-            })
-        };
-        objects.into_iter().map(listed).collect()
+            } = entry.object.clone();
+            let checksum = Checksum::load(&self.store, &name)?;
+            if checksum.is_some() || !entry.is_cached || self.store.length(&name)?.is_some() {
+                files.push(ListedFile {
+                    file: StoredFile { name, length },
+                    modified,
+                    checksum,
+                });
+            }
+        }
+        Ok(files)
+    }
+
+    fn with_checksums_in_parallel(&self, entries: &[Entry]) -> io::Result<Vec<ListedFile>> {
+        std::thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for share in entries.chunks(entries.len().div_ceil(PAGE_THREADS).max(1)) {
+                let work = move || self.with_checksums(share);
+                threads.push(std::thread::Builder::new().spawn_scoped(scope, work)?);
+            }
+            let mut files = Vec::new();
+            for thread in threads {
+                files.extend(
+                    thread
+                        .join()
+                        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?,
+                );
+            }
+            Ok(files)
+        })
     }
 
     fn acquire_reader(&self) -> io::Result<SemaphorePermit<'_>> {
@@ -259,3 +307,5 @@ impl Playback {
 
 /// Each takes two requests.
 const SEARCHED_FOLDERS_MAX: usize = 200;
+/// The requests to S3 that one page makes at once.
+const PAGE_THREADS: usize = 10;

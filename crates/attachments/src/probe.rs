@@ -7,14 +7,23 @@ use std::time::Duration;
 use machine::Instant;
 
 use crate::job::{Outcome, ProbeSteps};
-use crate::names::{PARTS, PROBES, recording_in};
-use crate::store::Store;
+use crate::names::{PARTS, PROBES, SINGLE_USE_PROBES, recording_in};
+use crate::recordings::RecordingSettings;
+use crate::store::{Store, put_or_keep};
 
 /// Decides when to probe, and keeps the result. Only probes judge the storage, so that one recording that can't be stored
 /// does not hold up the others.
 #[derive(Default)]
 pub(crate) struct Prober {
     is_paid_by_request: bool,
+    /// Whether each write leaves an object, since the storage replaces none.
+    is_locked: bool,
+    probes: u64,
+    /// The last [`Store::progress`], and when it has changed.
+    progress: u64,
+    progress_at: Option<Instant>,
+    /// The recordings whose parts are in their file but can't be deleted, each with the time of the attempt.
+    locked_parts: BTreeMap<String, Instant>,
     /// When the last probe began.
     began_at: Option<Instant>,
     is_running: bool,
@@ -41,11 +50,16 @@ impl Prober {
     }
 
     /// Takes the other live nodes, and fails a probe that is overdue. A directory can block for ever.
-    pub fn check(&mut self, now: Instant, peers: &[u64]) {
+    pub fn check(&mut self, now: Instant, peers: &[u64], progress: u64) {
+        if progress != self.progress {
+            self.progress = progress;
+            self.progress_at = Some(now);
+        }
         self.peers = peers.to_vec();
         self.unseen.retain(|node, _| peers.contains(node));
-        let is_overdue =
-            self.is_running && self.began_at.is_some_and(|at| now.since(at) >= TIMEOUT);
+        // On a slow link, a probe waits behind the uploads.
+        let waits_since = self.began_at.max(self.progress_at);
+        let is_overdue = self.is_running && waits_since.is_some_and(|at| now.since(at) >= TIMEOUT);
         if is_overdue && self.failure.is_none() {
             self.failure = Some(io::Error::new(
                 io::ErrorKind::TimedOut,
@@ -56,6 +70,16 @@ impl Prober {
 
     pub const fn request_probe(&mut self) {
         self.is_requested = true;
+    }
+
+    /// The storage has refused to delete the parts of a finished recording.
+    pub fn add_locked_parts(&mut self, now: Instant, recording: String) {
+        self.locked_parts.insert(recording, now);
+    }
+
+    /// Whether it is too early for another attempt to delete a recording's parts.
+    pub fn has_locked_parts(&self, recording: &str) -> bool {
+        self.locked_parts.contains_key(recording)
     }
 
     pub fn poll(&mut self, now: Instant) -> Option<ProbeSteps> {
@@ -73,23 +97,29 @@ impl Prober {
         self.is_running = true;
         self.began_at = Some(now);
         self.is_requested = false;
+        self.probes += 1;
         Some(ProbeSteps {
+            number: self.probes,
             writes: is_suspect
-                || !self.is_paid_by_request
+                || !(self.is_paid_by_request || self.is_locked)
                 || is_older(self.written_at, PAID_WRITE_INTERVAL),
             searches: is_older(self.searched_at, SEARCH_INTERVAL),
         })
     }
 
-    /// Takes the nodes that a probe has found. Returns whether the storage has recovered.
-    pub fn succeeded(&mut self, now: Instant, steps: ProbeSteps, nodes: &[u64]) -> bool {
+    /// Takes the result of a probe. Returns whether the storage has recovered.
+    pub fn succeeded(&mut self, now: Instant, steps: ProbeSteps, outcome: &Outcome) -> bool {
+        let nodes = &outcome.nodes;
         self.is_running = false;
         self.worked_at = self.began_at;
         if steps.writes {
             self.written_at = Some(now);
+            self.is_locked = outcome.is_locked;
         }
         if steps.searches {
             self.searched_at = Some(now);
+            self.locked_parts
+                .retain(|_, at| now.since(*at) < LOCKED_PARTS_INTERVAL);
         }
         self.unseen.retain(|node, _| !nodes.contains(node));
         for peer in self.peers.iter().filter(|peer| !nodes.contains(peer)) {
@@ -147,20 +177,42 @@ impl Prober {
     }
 }
 
-/// Probes the storage for the node with this id.
-pub(crate) fn run(store: &dyn Store, node: u64, steps: ProbeSteps) -> io::Result<Outcome> {
+/// The nodes that have ever probed this storage.
+pub(crate) fn nodes_in(store: &dyn Store) -> io::Result<Vec<u64>> {
+    let id_of = |name: &String| {
+        name.strip_prefix(PROBES)?
+            .strip_prefix("node-")?
+            .parse::<u64>()
+            .ok()
+    };
+    Ok(store.list(PROBES)?.iter().filter_map(id_of).collect())
+}
+
+/// Probes the storage for this node.
+pub(crate) fn run(
+    store: &dyn Store,
+    settings: &RecordingSettings,
+    steps: ProbeSteps,
+) -> io::Result<Outcome> {
     store.prepare()?;
-    let prefix = format!("{PROBES}node-");
+    let RecordingSettings { node, boot, .. } = settings;
+    let mut is_locked = false;
     if steps.writes {
-        let name = format!("{prefix}{node}");
-        store.put(&name, &mut CONTENT.as_bytes(), CONTENT.len() as u64)?;
+        let name = format!("{PROBES}node-{node}");
+        is_locked = !put_or_keep(store, &name, CONTENT.as_bytes())?;
         store.get(&name, None)?;
     }
-    let nodes = store
-        .list(PROBES)?
-        .iter()
-        .filter_map(|name| name.strip_prefix(&prefix)?.parse().ok())
-        .collect();
+    let nodes = nodes_in(store)?;
+    if is_locked {
+        // Only a new object distinguishes a lock from a missing right to write.
+        let name = format!(
+            "{SINGLE_USE_PROBES}node-{node}-{boot:016x}-{}",
+            steps.number
+        );
+        put_or_keep(store, &name, CONTENT.as_bytes())?;
+        // If it stays, retention deletes it later.
+        let _ = store.delete(&name);
+    }
     let folders = if steps.searches {
         store.list(PARTS)?
     } else {
@@ -173,6 +225,7 @@ pub(crate) fn run(store: &dyn Store, node: u64, steps: ProbeSteps) -> io::Result
     Ok(Outcome {
         nodes,
         unassembled,
+        is_locked,
         ..Outcome::default()
     })
 }
@@ -184,7 +237,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(10);
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(1);
 const PAID_INTERVAL: Duration = Duration::from_secs(60);
-/// A bucket with versioning keeps each write.
+/// A bucket with versioning or a lock keeps each write.
 const PAID_WRITE_INTERVAL: Duration = Duration::from_secs(3_600);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(45);
 const UNSEEN_MAX: Duration = Duration::from_secs(15);
+const LOCKED_PARTS_INTERVAL: Duration = Duration::from_secs(86_400);

@@ -6,21 +6,30 @@ use std::io;
 use machine::WallTime;
 
 use crate::names::{
-    DAY_MS, METADATA, PARTS, call_of, day_of, file_of_metadata, final_name, recording_in,
-    recording_of, span_of,
+    DAY_MS, METADATA, PARTS, SINGLE_USE_PROBES, call_of, day_of, file_of_metadata, final_name,
+    is_part_or_marker, recording_in, recording_of,
 };
-use crate::store::Store;
+use crate::store::{BATCH_OBJECTS, Store};
 
 /// One pass of deletions.
 pub(crate) struct Deletion<'a> {
     store: &'a dyn Store,
     /// The number of folders that could not be listed, and of objects that could not be deleted.
     failures: u64,
+    /// The objects for the next request.
+    batch: Vec<String>,
+    /// Whether it only looks for the first objects to delete.
+    is_dry_run: bool,
 }
 
 impl<'a> Deletion<'a> {
     pub const fn new(store: &'a dyn Store) -> Deletion<'a> {
-        Deletion { store, failures: 0 }
+        Deletion {
+            store,
+            failures: 0,
+            batch: Vec::new(),
+            is_dry_run: false,
+        }
     }
 
     /// Deletes the recordings of the days that ended at least `keep_days` ago. Returns the number of failures.
@@ -30,6 +39,30 @@ impl<'a> Deletion<'a> {
         keep_days: u32,
         has_ended: &dyn Fn(&str) -> bool,
     ) -> u64 {
+        self.visit(now, keep_days, has_ended);
+        self.failures
+    }
+
+    /// The objects of the first folder in which [`Deletion::expire`] would delete any.
+    pub fn first_expired(
+        mut self,
+        now: WallTime,
+        keep_days: u32,
+        has_ended: &dyn Fn(&str) -> bool,
+    ) -> Vec<String> {
+        self.is_dry_run = true;
+        self.visit(now, keep_days, has_ended);
+        self.batch
+    }
+
+    /// Deletes the probes that a lock has kept. Those that it still keeps are no failure.
+    pub fn delete_probes(&self) {
+        if let Ok(names) = self.store.list(SINGLE_USE_PROBES) {
+            let _ = self.store.delete_all(&names);
+        }
+    }
+
+    fn visit(&mut self, now: WallTime, keep_days: u32, has_ended: &dyn Fn(&str) -> bool) {
         let age_ms = (i64::from(keep_days) + 1) * DAY_MS;
         let is_old = |name: &str| day_of(name).is_some_and(|day| day.0 + age_ms <= now.0);
         for day in self.list("").iter().filter(|day| is_old(day)) {
@@ -37,6 +70,7 @@ impl<'a> Deletion<'a> {
                 self.delete_in(tenant, |name| recording_of(name).is_some());
             }
         }
+        self.flush();
         for day in self
             .list(METADATA)
             .iter()
@@ -50,10 +84,10 @@ impl<'a> Deletion<'a> {
             if recording_in(&folder)
                 .is_some_and(|name| is_old(&name) && call_of(&name).is_some_and(has_ended))
             {
-                self.delete_in(&folder, |name| span_of(name).is_some());
+                self.delete_in(&folder, is_part_or_marker);
             }
         }
-        self.failures
+        self.flush();
     }
 
     /// A file that could not be deleted keeps its checksum. That failure has been counted.
@@ -69,30 +103,48 @@ impl<'a> Deletion<'a> {
 
     fn delete_in(&mut self, folder: &str, is_ours: impl Fn(&str) -> bool) {
         for name in self.list(folder) {
-            if is_ours(&final_name(&name))
-                && let Err(error) = self.store.delete(&name)
-            {
-                self.fail(&name, &error);
+            if is_ours(&final_name(&name)) {
+                self.batch.push(name);
+            }
+            if self.batch.len() >= BATCH_OBJECTS {
+                self.flush();
             }
         }
     }
 
+    fn flush(&mut self) {
+        if self.is_dry_run || self.batch.is_empty() {
+            return;
+        }
+        let batch = std::mem::take(&mut self.batch);
+        if let Err(left) = self.store.delete_all(&batch) {
+            self.fail(&batch[0], &left.error, left.count);
+        }
+    }
+
+    /// The entries in order, so that all nodes begin with the same folder.
     fn list(&mut self, folder: &str) -> Vec<String> {
+        if self.is_dry_run && !self.batch.is_empty() {
+            return Vec::new();
+        }
         match self.store.list(folder) {
-            Ok(names) => names,
+            Ok(mut names) => {
+                names.sort_unstable();
+                names
+            }
             Err(error) => {
-                self.fail(folder, &error);
+                self.fail(folder, &error, 1);
                 Vec::new()
             }
         }
     }
 
-    /// Only the first failure of a pass is logged.
-    fn fail(&mut self, name: &str, error: &io::Error) {
+    /// Only the first failure of a pass is logged, with its folder or the first name of its batch.
+    fn fail(&mut self, name: &str, error: &io::Error, count: u64) {
         if self.failures == 0 {
             tracing::warn!(name, %error, "recordings can't be deleted; check the storage's permissions and locks");
         }
-        self.failures += 1;
+        self.failures += count;
     }
 }
 

@@ -24,10 +24,10 @@ use crate::names::{call_of, folder_of, part_name};
 use crate::playback::Playback;
 use crate::probe::{self, Prober};
 use crate::replication::Replication;
-use crate::retention::Deletion;
+use crate::retention_schedule::RetentionSchedule;
 use crate::spool::{Owner, Segment, Spool};
 use crate::status::Status;
-use crate::store::Store;
+use crate::store::{Store, put_or_keep};
 use writer::Inbox;
 pub use writer::SendFrame;
 
@@ -47,6 +47,7 @@ pub struct Recordings {
     /// Notified when a lane may have a job, in the order of [`Lane::ALL`].
     job_ready: [Condvar; 3],
     status: Mutex<Status>,
+    retention: Mutex<RetentionSchedule>,
     retention_failures: AtomicU64,
 }
 
@@ -145,6 +146,7 @@ impl Recordings {
             queues: Mutex::new(queues),
             job_ready: Default::default(),
             status: Mutex::default(),
+            retention: Mutex::default(),
             retention_failures: AtomicU64::new(0),
         }))
     }
@@ -194,9 +196,9 @@ impl Recordings {
             single_copies,
         } = &mut *queues;
         *members = Some(membership.replicating.clone());
-        prober.check(now, &membership.probing);
+        prober.check(now, &membership.probing, self.store.progress());
         for recording in unassembled.drain(..) {
-            if call_of(&recording).is_some_and(has_ended) {
+            if !prober.has_locked_parts(&recording) && call_of(&recording).is_some_and(has_ended) {
                 backlog.adopt(recording);
             }
         }
@@ -237,6 +239,7 @@ impl Recordings {
         drop(inputs);
 
         *lock(&self.status) = status;
+        self.playback.index().expire(now);
         self.report_events();
         for recording in reported {
             tracing::warn!(
@@ -274,7 +277,7 @@ impl Recordings {
                 if intact.frames > 0 {
                     let bytes = intact.read(spool)?;
                     let name = part_name(recording, intact.offset, intact.frames);
-                    store.put(&name, &mut bytes.as_slice(), bytes.len() as u64)?;
+                    put_or_keep(store, &name, &bytes)?;
                 }
                 segment.remove(spool);
                 Ok(Outcome {
@@ -291,7 +294,8 @@ impl Recordings {
                     .map(|segment| segment.intact_part(spool))
                     .collect::<io::Result<_>>()?;
                 let scratch = self.settings.scratch.as_deref();
-                Assembly {
+                self.playback.index().announce(recording);
+                let is_locked = Assembly {
                     store,
                     spool,
                     scratch,
@@ -305,10 +309,11 @@ impl Recordings {
                 }
                 Ok(Outcome {
                     torn_frames,
+                    is_locked,
                     ..Outcome::default()
                 })
             }
-            Work::Probe(steps) => probe::run(store, self.settings.node, *steps),
+            Work::Probe(steps) => probe::run(store, &self.settings, *steps),
         }
     }
 
@@ -326,7 +331,7 @@ impl Recordings {
                 let mut queues = lock(&self.queues);
                 match result {
                     Ok(outcome) => {
-                        if queues.prober.succeeded(now, steps, &outcome.nodes) {
+                        if queues.prober.succeeded(now, steps, &outcome) {
                             queues.backlog.retry_all();
                         }
                         queues.unassembled.extend(outcome.unassembled);
@@ -337,7 +342,16 @@ impl Recordings {
             }
         };
         let error = match result {
-            Ok(Outcome { torn_frames, .. }) => {
+            Ok(Outcome {
+                torn_frames,
+                is_locked,
+                ..
+            }) => {
+                if is_locked {
+                    lock(&self.queues)
+                        .prober
+                        .add_locked_parts(now, recording.clone());
+                }
                 lock(&self.queues)
                     .backlog
                     .succeeded(lane, &recording, torn_frames > 0);
@@ -377,11 +391,16 @@ impl Recordings {
         self.spool.sync();
     }
 
-    /// Deletes the recordings that are older than `keep_days` at `now`.
-    pub fn expire(&self, now: WallTime, has_ended: &dyn Fn(&str) -> bool) {
+    /// Deletes the recordings that are older than `keep_days` at `now`, unless another node does. It is called once a minute.
+    pub fn expire(&self, now: WallTime, membership: &Membership, has_ended: &dyn Fn(&str) -> bool) {
         if self.settings.keep_days > 0 {
-            let failures =
-                Deletion::new(&*self.store).expire(now, self.settings.keep_days, has_ended);
+            let failures = lock(&self.retention).run(
+                now,
+                &*self.store,
+                &self.settings,
+                &membership.probing,
+                has_ended,
+            );
             self.retention_failures.store(failures, Ordering::Relaxed);
         }
     }

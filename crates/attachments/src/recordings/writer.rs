@@ -94,6 +94,9 @@ impl Recordings {
         };
         for message in frame.messages {
             let recording = &message.recording;
+            if matches!(message.body, Body::Claim { .. }) {
+                self.playback.index().announce(recording);
+            }
             match message.body {
                 Body::Audio(chunk) => self.spool_copy(now, replication, sender, recording, &chunk),
                 Body::End { end } => lock(&self.inputs).raise_earlier_end(recording, end),

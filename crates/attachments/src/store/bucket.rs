@@ -3,10 +3,12 @@
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use connect::Progress;
+use futures::StreamExt as _;
 use machine::WallTime;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
@@ -16,10 +18,11 @@ use object_store::{
     RetryConfig,
 };
 use thiserror::Error;
-use ureq::http::Uri;
 
 use super::http::BlockingClient;
-use super::{Credentials, Object, Store};
+use super::root::{Location, Root};
+use super::{BATCH_OBJECTS, Credentials, Object, Store, Undeleted, delete_singly};
+use crate::names::PROBES;
 
 /// A bucket of an S3-compatible server.
 pub struct Bucket {
@@ -30,15 +33,18 @@ pub struct Bucket {
     without_checksums: Option<AmazonS3>,
     /// Whether uploads use `without_checksums`.
     lacks_checksums: AtomicBool,
-    /// Empty, or ends with `/`.
-    prefix: String,
-    /// Whether the server has rejected `If-None-Match` in a write.
-    lacks_conditions: AtomicBool,
+    /// The ways to read the URL. Requests for single objects use the first.
+    roots: Vec<Root>,
+    /// The index of the one that has proved right.
+    confirmed_root: OnceLock<usize>,
+    /// For how many more files `If-None-Match` is left out, because the server has rejected it.
+    unconditional_writes: AtomicU32,
+    progress: Progress,
 }
 
 /// The `s3` keys of `[recording]`.
 pub struct BucketSettings<'a> {
-    /// `https://HOST/BUCKET`, or `https://BUCKET.HOST`.
+    /// `https://HOST/BUCKET`, or `https://BUCKET.HOST`, and optionally a folder.
     pub url: &'a str,
     /// The region that signatures name.
     pub region: &'a str,
@@ -89,12 +95,16 @@ impl Bucket {
             retry_timeout: RETRY_TIME_MAX,
             ..RetryConfig::default()
         };
-        let mut builder = builder_for_url(settings.url)
+        let progress = Progress::default();
+        let locations = Location::all(settings.url).ok_or(BucketError::Url)?;
+        let mut builder = locations
+            .first()
             .ok_or(BucketError::Url)?
+            .configure(AmazonS3Builder::new())
             .with_region(settings.region)
             .with_allow_http(true)
             .with_retry(retry)
-            .with_http_connector(BlockingClient::new(authorities));
+            .with_http_connector(BlockingClient::new(authorities, progress.clone()));
         builder = settings.credentials.configure(builder)?;
         builder = match settings.encryption {
             None => builder,
@@ -102,35 +112,89 @@ impl Bucket {
             Some(key) => builder.with_sse_kms_encryption(key),
         };
         let prefix = Path::parse(settings.prefix).map_err(|_| BucketError::Prefix)?;
-        let prefix = if prefix.as_ref().is_empty() {
-            String::new()
-        } else {
-            format!("{prefix}/")
-        };
         let plain = builder.clone().build()?;
         builder = builder.with_credentials(plain.credentials().clone());
         if settings.sends_checksum != Some(false) {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
         let client = builder.clone().build()?;
+        let mut roots = Vec::new();
+        for location in &locations {
+            let folders = location.folder.parts().chain(prefix.parts());
+            roots.push(Root {
+                client: location.configure(builder.clone()).build()?,
+                prefix: folders
+                    .map(|folder| folder.as_ref().to_owned() + "/")
+                    .collect(),
+            });
+        }
         let single_deletes = builder.with_disable_bulk_delete(true).build()?;
         Ok(Bucket {
             client,
             single_deletes,
             without_checksums: settings.sends_checksum.is_none().then_some(plain),
             lacks_checksums: AtomicBool::new(false),
-            prefix,
-            lacks_conditions: AtomicBool::new(false),
+            roots,
+            confirmed_root: OnceLock::new(),
+            unconditional_writes: AtomicU32::new(0),
+            progress,
         })
     }
 
-    /// `Path::from` would escape the `~` in the names of parts.
     fn path(&self, name: &str) -> io::Result<Path> {
-        Path::parse(format!("{}{name}", self.prefix)).map_err(io::Error::other)
+        self.roots[0].path(name)
     }
 
-    fn name<'a>(&self, path: &'a Path) -> &'a str {
-        path.as_ref().strip_prefix(&self.prefix).unwrap_or_default()
+    /// The root whose listing shows the nodes' probes; until there is one, the first.
+    fn root(&self) -> io::Result<&Root> {
+        if let [only] = &self.roots[..] {
+            return Ok(only);
+        }
+        if let Some(index) = self.confirmed_root.get() {
+            return Ok(&self.roots[*index]);
+        }
+        let mut fallback = Ok(&self.roots[0]);
+        for (index, root) in self.roots.iter().enumerate() {
+            match list_in(root, PROBES) {
+                Ok(names) if names.iter().any(|name| name.starts_with(PROBES)) => {
+                    self.confirmed_root.get_or_init(|| index);
+                    return Ok(root);
+                }
+                Err(error) if index == 0 => fallback = Err(error),
+                // What is no bucket may give any error, or something that reads as an empty listing.
+                Ok(_) | Err(_) => {}
+            }
+        }
+        fallback
+    }
+
+    /// Sends one DeleteObjects, and returns the errors of single objects.
+    fn delete_batch(&self, names: &[String]) -> io::Result<Vec<io::Error>> {
+        let root = self.root()?;
+        let paths: Vec<Path> = names
+            .iter()
+            .map(|name| root.path(name))
+            .collect::<io::Result<_>>()?;
+        let mut results = root
+            .client
+            .delete_stream(futures::stream::iter(paths).map(Ok).boxed());
+        block_on(async {
+            let mut errors = Vec::new();
+            while let Some(result) = results.next().await {
+                let Err(error) = result else { continue };
+                // `object_store` has the kind of failure only in its message.
+                let text = error.to_string();
+                if !text.contains("failed for key") {
+                    return Err(error);
+                }
+                if is_transient(&text) {
+                    errors.push(io::Error::other(error));
+                } else if !text.contains("NoSuchKey") {
+                    errors.push(io::Error::new(io::ErrorKind::PermissionDenied, error));
+                }
+            }
+            Ok(errors)
+        })
     }
 
     /// Sends a request with or without a checksum, as last worked. If the server rejects that, it tries the other way.
@@ -144,7 +208,7 @@ impl Bucket {
         } else {
             (&self.client, plain)
         };
-        match send(first) {
+        match repeat_if_unsupported(|| send(first)) {
             Err(error) if is_unsupported(&error) => {
                 let sent = send(second)?;
                 self.set_lacks_checksums(!lacks_checksums);
@@ -167,14 +231,17 @@ impl Bucket {
 
     /// Uploads a short object unless it exists, as far as the server can tell.
     fn put_new(&self, client: &AmazonS3, path: &Path, payload: &PutPayload) -> io::Result<()> {
-        if !self.lacks_conditions.load(Ordering::Relaxed) {
-            match block_on(client.put_opts(path, payload.clone(), PutMode::Create.into())) {
+        let left = self.unconditional_writes.load(Ordering::Relaxed);
+        if left == 0 {
+            let send = || block_on(client.put_opts(path, payload.clone(), PutMode::Create.into()));
+            match repeat_if_unsupported(send) {
                 Err(error) if is_unsupported(&error) => {}
                 result => return result.map(drop),
             }
         }
         block_on(client.put(path, payload.clone()))?;
-        self.lacks_conditions.store(true, Ordering::Relaxed);
+        let left = left.checked_sub(1).unwrap_or(UNCONDITIONAL_WRITES);
+        self.unconditional_writes.store(left, Ordering::Relaxed);
         Ok(())
     }
 
@@ -247,30 +314,22 @@ impl Store for Bucket {
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let listing = block_on(self.client.list_with_delimiter(Some(&self.path(folder)?)))?;
-        let objects = listing
-            .objects
-            .iter()
-            .map(|object| self.name(&object.location).to_owned());
-        let folders = listing
-            .common_prefixes
-            .iter()
-            .map(|path| format!("{}/", self.name(path)));
-        Ok(objects.chain(folders).collect())
+        list_in(self.root()?, folder)
     }
 
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
-        let prefix = format!("{}{prefix}", self.prefix);
-        let offset = (!after.is_empty()).then(|| format!("{}{after}", self.prefix));
+        let root = self.root()?;
+        let prefix = format!("{}{prefix}", root.prefix);
+        let offset = (!after.is_empty()).then(|| format!("{}{after}", root.prefix));
         let mut options = PaginatedListOptions {
             offset,
             ..PaginatedListOptions::default()
         };
         let mut objects = Vec::new();
         loop {
-            let page = block_on(self.client.list_paginated(Some(&prefix), options.clone()))?;
+            let page = block_on(root.client.list_paginated(Some(&prefix), options.clone()))?;
             for object in page.result.objects {
-                let name = self.name(&object.location).to_owned();
+                let name = root.name(&object.location).to_owned();
                 if name.as_str() > after {
                     let modified = WallTime(object.last_modified.timestamp_millis());
                     objects.push(Object {
@@ -299,20 +358,19 @@ impl Store for Bucket {
         }
     }
 
-    fn delete_all(&self, names: &[String]) -> io::Result<()> {
-        let paths: Vec<Path> = names
-            .iter()
-            .map(|name| self.path(name))
-            .collect::<io::Result<_>>()?;
-        let deleted = self
-            .client
-            .delete_stream(futures::stream::iter(paths).map(Ok).boxed());
-        if block_on(deleted.try_collect::<Vec<Path>>()).is_err() {
-            for name in names {
-                self.delete(name)?;
+    fn delete_all(&self, names: &[String]) -> Result<(), Undeleted> {
+        let mut errors = Vec::new();
+        for batch in names.chunks(BATCH_OBJECTS) {
+            match self.delete_batch(batch) {
+                Ok(refused) => errors.extend(refused),
+                Err(_) => errors.extend(delete_singly(self, batch)),
             }
         }
-        Ok(())
+        Undeleted::check(errors)
+    }
+
+    fn progress(&self) -> u64 {
+        self.progress.count()
     }
 
     fn is_paid_by_request(&self) -> bool {
@@ -320,29 +378,25 @@ impl Store for Bucket {
     }
 }
 
-/// The bucket is the last name of the URL's path or, if it has none, the first label of its host.
-fn builder_for_url(url: &str) -> Option<AmazonS3Builder> {
-    let url = url.trim_end_matches('/');
-    let uri: Uri = url.parse().ok()?;
-    if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.query().is_some() {
-        return None;
+fn list_in(root: &Root, folder: &str) -> io::Result<Vec<String>> {
+    let listing = block_on(root.client.list_with_delimiter(Some(&root.path(folder)?)))?;
+    let objects = listing
+        .objects
+        .iter()
+        .map(|object| root.name(&object.location).to_owned());
+    let folders = listing
+        .common_prefixes
+        .iter()
+        .map(|path| format!("{}/", root.name(path)));
+    Ok(objects.chain(folders).collect())
+}
+
+/// One rejection does not show that a server lacks a feature.
+fn repeat_if_unsupported<T>(send: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    match send() {
+        Err(error) if is_unsupported(&error) => send(),
+        result => result,
     }
-    let builder = AmazonS3Builder::new();
-    if uri.path() != "/" {
-        let (endpoint, bucket) = url.rsplit_once('/')?;
-        return Some(builder.with_endpoint(endpoint).with_bucket_name(bucket));
-    }
-    let host = uri.host()?;
-    if host.parse::<std::net::IpAddr>().is_ok() {
-        return None;
-    }
-    let (bucket, _) = host.split_once('.')?;
-    Some(
-        builder
-            .with_endpoint(url)
-            .with_bucket_name(bucket)
-            .with_virtual_hosted_style_request(true),
-    )
 }
 
 fn send_parts(
@@ -363,16 +417,35 @@ fn send_parts(
 /// its message.
 fn is_unsupported(error: &io::Error) -> bool {
     let text = error.to_string();
-    // S3 also responds with 400 to a damaged or slow upload, and to expired credentials.
-    let is_transient = [
+    (text.contains("400 Bad Request") && !is_transient(&text))
+        || text.contains("501 Not Implemented")
+}
+
+/// Whether a message has a status with which some servers refuse to change a locked object.
+fn is_lock(text: &str) -> bool {
+    let statuses = [
+        "400 Bad Request",
+        "405 Method Not Allowed",
+        "412 Precondition Failed",
+        "423 Locked",
+    ];
+    statuses.iter().any(|status| text.contains(status)) && !is_transient(text)
+}
+
+/// Whether a message has the code of an error that passes. Most of these come with 400.
+fn is_transient(text: &str) -> bool {
+    let codes = [
         "BadDigest",
-        "IncompleteBody",
-        "RequestTimeout",
         "ExpiredToken",
-    ]
-    .iter()
-    .any(|code| text.contains(code));
-    (text.contains("400 Bad Request") && !is_transient) || text.contains("501 Not Implemented")
+        "IncompleteBody",
+        "InternalError",
+        "InvalidToken",
+        "RequestTimeout",
+        "SlowDown",
+        "Throttling",
+        "TokenRefreshRequired",
+    ];
+    codes.iter().any(|code| text.contains(code))
 }
 
 fn read_exactly(body: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
@@ -394,6 +467,7 @@ fn block_on<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Re
         object_store::Error::PermissionDenied { .. } => {
             io::Error::new(io::ErrorKind::PermissionDenied, error)
         }
+        _ if is_lock(&error.to_string()) => io::Error::new(io::ErrorKind::PermissionDenied, error),
         _ => io::Error::other(error),
     })
 }
@@ -401,3 +475,5 @@ fn block_on<T>(request: impl Future<Output = object_store::Result<T>>) -> io::Re
 /// Longer files are uploaded in parts of this size: about four minutes of WAV.
 pub(super) const UPLOAD_PART_BYTES: u64 = 8 << 20;
 const RETRY_TIME_MAX: Duration = Duration::from_secs(3);
+/// After so many files, a server that has rejected `If-None-Match` gets it again.
+const UNCONDITIONAL_WRITES: u32 = 100;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Object, Store};
+use super::{Object, Store, Undeleted};
 
 /// A storage with the number of its successful requests.
 pub(crate) struct Counted {
@@ -22,10 +22,10 @@ impl Counted {
     }
 
     pub fn responses(&self) -> u64 {
-        self.responses.load(Ordering::Relaxed)
+        self.responses.load(Ordering::Relaxed) + self.store.progress()
     }
 
-    fn count<T>(&self, result: io::Result<T>) -> io::Result<T> {
+    fn count<T, E>(&self, result: Result<T, E>) -> Result<T, E> {
         self.responses
             .fetch_add(result.is_ok().into(), Ordering::Relaxed);
         result
@@ -61,7 +61,19 @@ impl Store for Counted {
         self.count(self.store.delete(name))
     }
 
-    fn delete_all(&self, names: &[String]) -> io::Result<()> {
+    fn delete_all(&self, names: &[String]) -> Result<(), Undeleted> {
         self.count(self.store.delete_all(names))
+    }
+
+    fn find(&self, folder: &str, names: &[String]) -> io::Result<Vec<Object>> {
+        self.count(self.store.find(folder, names))
+    }
+
+    fn folder_version(&self, folder: &str) -> Option<i64> {
+        self.store.folder_version(folder)
+    }
+
+    fn is_paid_by_request(&self) -> bool {
+        self.store.is_paid_by_request()
     }
 }

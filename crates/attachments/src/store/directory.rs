@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
 use machine::WallTime;
@@ -20,6 +21,8 @@ pub struct Directory {
     /// A local file with the path of the directory that this node has used last.
     last_used: PathBuf,
     is_shared: bool,
+    /// The number of files that have been written or inspected.
+    progress: AtomicU64,
 }
 
 impl Directory {
@@ -30,6 +33,7 @@ impl Directory {
             root,
             last_used,
             is_shared,
+            progress: AtomicU64::new(0),
         }
     }
 
@@ -104,6 +108,26 @@ impl Directory {
         io::Error::new(io::ErrorKind::NotConnected, text)
     }
 
+    /// The length and time of a file, if there is one.
+    fn inspect(&self, name: &str) -> io::Result<Option<(u64, WallTime)>> {
+        let metadata = match fs::metadata(self.root.join(name)) {
+            // A foreign file may have the name of a tenant's folder.
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory && self.root.is_dir() => {
+                None
+            }
+            result => if_exists(result)?,
+        };
+        let Some(metadata) = metadata else {
+            return Ok(None);
+        };
+        self.progress.fetch_add(1, Ordering::Relaxed);
+        let ms = metadata
+            .mtime()
+            .saturating_mul(1_000)
+            .saturating_add(metadata.mtime_nsec() / 1_000_000);
+        Ok(Some((metadata.len(), WallTime(ms))))
+    }
+
     /// Writes a temporary file, which `rename` gives its name.
     fn write(
         &self,
@@ -132,7 +156,7 @@ impl Directory {
             Ok(file) => file,
             // Most files are not the first in their folder.
             Err(_) => {
-                fs::create_dir_all(folder)?;
+                create_folder(folder)?;
                 create()?
             }
         };
@@ -146,6 +170,7 @@ impl Directory {
             .set_permissions(Permissions::from_mode(0o640))?;
         file.as_file().sync_data()?;
         rename(file, &path)?;
+        self.progress.fetch_add(1, Ordering::Relaxed);
         if !name.starts_with(PARTS) {
             // The other copies of the audio are deleted next. Some network file systems can't sync a folder.
             let _ = File::open(folder).and_then(|folder| folder.sync_all());
@@ -156,7 +181,7 @@ impl Directory {
 
 impl Store for Directory {
     fn put(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
-        self.write(name, body, length, |file, path| Ok(file.persist(path)?))
+        self.write(name, body, length, persist)
     }
 
     fn create(&self, name: &str, body: &mut dyn Read, length: u64) -> io::Result<()> {
@@ -165,17 +190,17 @@ impl Store for Directory {
                 Ok(file) => Ok(file),
                 Err(_) if path.try_exists()? => Err(io::ErrorKind::AlreadyExists.into()),
                 // Some network file systems have neither an exclusive rename nor hard links.
-                Err(failure) => Ok(failure.file.persist(path)?),
+                Err(failure) => persist(failure.file, path),
             }
         })
     }
 
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
-        let Some(metadata) = if_exists(fs::metadata(self.root.join(name)))? else {
+        let Some((length, _)) = self.inspect(name)? else {
             self.check_still_mounted()?;
             return Ok(None);
         };
-        Ok(Some(metadata.len()))
+        Ok(Some(length))
     }
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
@@ -212,16 +237,36 @@ impl Store for Directory {
     }
 
     fn scan(&self, prefix: &str, after: &str, limit: usize) -> io::Result<Vec<Object>> {
-        walk(self, prefix, after, limit, |name| {
-            let Some(metadata) = if_exists(fs::metadata(self.root.join(name)))? else {
-                return Ok(None);
-            };
-            let ms = metadata
-                .mtime()
-                .saturating_mul(1_000)
-                .saturating_add(metadata.mtime_nsec() / 1_000_000);
-            Ok(Some((metadata.len(), WallTime(ms))))
-        })
+        walk(self, prefix, after, limit, |name| self.inspect(name))
+    }
+
+    fn find(&self, _: &str, names: &[String]) -> io::Result<Vec<Object>> {
+        let mut found = Vec::new();
+        for name in names {
+            if let Some((length, modified)) = self.inspect(name)? {
+                found.push(Object {
+                    name: name.clone(),
+                    length,
+                    modified,
+                });
+            }
+        }
+        Ok(found)
+    }
+
+    fn folder_version(&self, folder: &str) -> Option<i64> {
+        // Opening it makes an NFS client renew the attributes in its cache.
+        let metadata = File::open(self.root.join(folder)).ok()?.metadata().ok()?;
+        Some(
+            metadata
+                .ctime()
+                .wrapping_mul(1_000_000_000)
+                .wrapping_add(metadata.ctime_nsec()),
+        )
+    }
+
+    fn progress(&self) -> u64 {
+        self.progress.load(Ordering::Relaxed)
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
@@ -251,6 +296,40 @@ impl Store for Directory {
             fs::write(&self.last_used, self.root.as_os_str().as_encoded_bytes())?;
         }
         self.save_identity()
+    }
+}
+
+/// Creates a folder and its parents. Each gives its group the rights that its parent does, whatever the umask, since nodes may
+/// run as different users of one group.
+fn create_folder(folder: &Path) -> io::Result<()> {
+    let Some(parent) = folder.parent() else {
+        return Ok(());
+    };
+    if folder.is_dir() {
+        return Ok(());
+    }
+    create_folder(parent)?;
+    match fs::create_dir(folder) {
+        Err(_) if folder.is_dir() => return Ok(()),
+        result => result?,
+    }
+    let mode = fs::metadata(folder)?.mode() | (fs::metadata(parent)?.mode() & 0o2070);
+    // Some network file systems have no modes.
+    let _ = fs::set_permissions(folder, Permissions::from_mode(mode));
+    Ok(())
+}
+
+fn persist(file: NamedTempFile, path: &Path) -> io::Result<File> {
+    match file.persist(path) {
+        Ok(file) => Ok(file),
+        // A folder that allows no deletion allows no rename either.
+        Err(failure)
+            if failure.error.kind() == io::ErrorKind::PermissionDenied
+                && fs::hard_link(failure.file.path(), path).is_ok() =>
+        {
+            Ok(failure.file.into_file())
+        }
+        Err(failure) => Err(failure.error),
     }
 }
 

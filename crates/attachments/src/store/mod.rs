@@ -5,6 +5,8 @@ mod counted;
 mod credentials;
 mod directory;
 mod http;
+mod listing;
+mod root;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +16,7 @@ use std::time::Duration;
 
 use machine::WallTime;
 
+use crate::names::{recording_of, stem_of};
 pub use bucket::{Bucket, BucketError, BucketSettings};
 pub(crate) use counted::Counted;
 pub use credentials::Credentials;
@@ -45,15 +48,40 @@ pub trait Store: Send + Sync {
         })
     }
 
+    /// Those of these files that exist. Their names are in order, and begin with `folder`.
+    fn find(&self, folder: &str, names: &[String]) -> io::Result<Vec<Object>> {
+        let mut found = Vec::new();
+        let mut rest = names;
+        // Calls of the same time have adjacent names, so one request finds many.
+        while let Some(first) = rest.first() {
+            let mut objects = self.scan(folder, stem_of(first), BATCH_OBJECTS)?;
+            let covered = match objects.get(BATCH_OBJECTS - 1) {
+                Some(last) => rest.partition_point(|name| *name <= last.name).max(1),
+                None => rest.len(),
+            };
+            objects.retain(|object| rest.binary_search(&object.name).is_ok());
+            found.append(&mut objects);
+            rest = &rest[covered..];
+        }
+        Ok(found)
+    }
+
+    /// A number that changes whenever a folder gains or loses an entry, if the storage has one.
+    fn folder_version(&self, _folder: &str) -> Option<i64> {
+        None
+    }
+
     /// Deletes an object, if there is one. A lock or a missing permission is `PermissionDenied`.
     fn delete(&self, name: &str) -> io::Result<()>;
 
-    /// Deletes several objects, and stops at the first failure.
-    fn delete_all(&self, names: &[String]) -> io::Result<()> {
-        for name in names {
-            self.delete(name)?;
-        }
-        Ok(())
+    /// Deletes as many of these objects as it can.
+    fn delete_all(&self, names: &[String]) -> Result<(), Undeleted> {
+        Undeleted::check(delete_singly(self, names))
+    }
+
+    /// A count that grows while requests transfer data, which distinguishes a slow storage from one that hangs.
+    fn progress(&self) -> u64 {
+        0
     }
 
     /// Sets up a new storage. It is called before each probe. A storage that is not mounted is `NotConnected`.
@@ -78,6 +106,64 @@ pub struct Object {
     pub modified: WallTime,
 }
 
+/// The objects that [`Store::delete_all`] has left.
+#[derive(Debug)]
+pub struct Undeleted {
+    /// Their number.
+    pub count: u64,
+    /// The first error.
+    pub error: io::Error,
+}
+
+impl Undeleted {
+    fn check(errors: Vec<io::Error>) -> Result<(), Undeleted> {
+        let count = errors.len() as u64;
+        match errors.into_iter().next() {
+            Some(error) => Err(Undeleted { count, error }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether the storage works, but does not allow an object to be replaced or deleted.
+pub(crate) fn is_refusal(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::PermissionDenied
+            | io::ErrorKind::AlreadyExists
+            | io::ErrorKind::ReadOnlyFilesystem
+    )
+}
+
+/// Stores an object that an earlier attempt or another node may have stored. Returns false if that one can't be replaced.
+pub(crate) fn put_or_keep(store: &dyn Store, name: &str, bytes: &[u8]) -> io::Result<bool> {
+    match store.put(name, &mut &*bytes, bytes.len() as u64) {
+        Ok(()) => Ok(true),
+        Err(error) if is_refusal(&error) && matches!(store.length(name), Ok(Some(_))) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns an error for each object that is left.
+fn delete_singly<S: Store + ?Sized>(store: &S, names: &[String]) -> Vec<io::Error> {
+    let mut errors = Vec::new();
+    let mut failures_in_row = 0;
+    for name in names {
+        // In an outage, each further request would wait for its timeout.
+        if failures_in_row >= FAILURES_IN_ROW_MAX {
+            errors.push(io::ErrorKind::Interrupted.into());
+            continue;
+        }
+        let error = store.delete(name).err();
+        failures_in_row = match &error {
+            Some(error) if !is_refusal(error) => failures_in_row + 1,
+            _ => 0,
+        };
+        errors.extend(error);
+    }
+    errors
+}
+
 /// [`Store::scan`] by listing folders. `inspect` gives an object's length and time, unless it has disappeared.
 fn walk<S: Store + ?Sized>(
     store: &S,
@@ -93,28 +179,42 @@ fn walk<S: Store + ?Sized>(
         && let Some(name) = pending.pop()
     {
         if name.is_empty() || name.ends_with('/') {
-            let mut names = store.list(&name)?;
+            let mut names = match store.list(&name) {
+                Err(error) if is_refusal(&error) && name.len() > prefix.len() => {
+                    tracing::warn!(folder = name, %error, "a list of recordings lacks a folder; if it has any, check its permissions");
+                    continue;
+                }
+                result => result?,
+            };
             let holds_after = |name: &str| name.ends_with('/') && after.starts_with(name);
             names.retain(|name| {
                 name.starts_with(prefix) && (name.as_str() > after || holds_after(name))
             });
             names.sort_unstable();
             pending.extend(names.into_iter().rev());
-        } else if let Some((length, modified)) = inspect(&name)? {
-            objects.push(Object {
+            continue;
+        }
+        match inspect(&name) {
+            Ok(Some((length, modified))) => objects.push(Object {
                 name,
                 length,
                 modified,
-            });
+            }),
+            Err(error) if recording_of(&name).is_some() => return Err(error),
+            // A foreign file may be a link that can't be followed.
+            Ok(None) | Err(_) => {}
         }
     }
     Ok(objects)
 }
 
-/// The time allowed for a request that sends `length` bytes: 5 s, and a second for each 100 kB.
+/// The least time that a server has to respond to `length` bytes: 5 s, and a second for each 100 kB.
 pub(crate) const fn request_timeout(length: u64) -> Duration {
     Duration::from_secs(5 + length / 100_000)
 }
 
 /// The most that one [`Store::get`] returns.
 const GET_BYTES_MAX: u64 = 16 << 20;
+/// As many as one request to S3 lists or deletes.
+pub(crate) const BATCH_OBJECTS: usize = 1_000;
+const FAILURES_IN_ROW_MAX: u32 = 3;

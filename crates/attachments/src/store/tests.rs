@@ -404,3 +404,105 @@ fn a_url_names_its_bucket_in_the_path_or_in_the_host() {
         );
     }
 }
+
+#[test]
+fn a_url_names_a_folder_in_a_bucket_or_a_bucket_behind_a_proxy() {
+    let server = Server::start(|head| match head {
+        _ if head.starts_with("get /calls?") && head.contains("prefix=site%2fown%2f") => (
+            200,
+            "<R><CommonPrefixes><Prefix>site/own/.banyan/files/</Prefix></CommonPrefixes></R>",
+        ),
+        _ if head.starts_with("get /proxy/calls?") => (
+            200,
+            "<R><CommonPrefixes><Prefix>own/.banyan/files/</Prefix></CommonPrefixes></R>",
+        ),
+        _ => (404, ""),
+    });
+    for path in ["calls/site", "proxy/calls"] {
+        let url = format!("http://{}/{path}", server.address);
+        let settings = BucketSettings {
+            prefix: "own",
+            ..settings(&url, &server.keys)
+        };
+        let bucket = Bucket::new(&settings, &[]).unwrap();
+        assert_eq!(bucket.list(".banyan/").unwrap(), [".banyan/files/"]);
+        assert_eq!(bucket.length("a").unwrap(), None);
+        assert!(
+            server
+                .last_head()
+                .starts_with(&format!("head /{path}/own/a "))
+        );
+    }
+}
+
+#[test]
+fn a_listing_skips_keys_that_are_no_paths() {
+    let server = Server::start(|_| {
+        let mut listing = String::new();
+        for key in [
+            ".", "a/../b", "/a", "a/", "a//b", "a&#x1;", "a\tb", "", "r&amp;d",
+        ] {
+            listing += &format!(
+                "<Contents><Key>{key}</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>\
+                 <CommonPrefixes><Prefix>{key}/</Prefix></CommonPrefixes>"
+            );
+        }
+        (200, &*format!("<R>{listing}</R>").leak())
+    });
+    assert_eq!(server.bucket("").list("").unwrap(), ["r&d", "r&d/"]);
+    let found = server
+        .bucket("")
+        .find("", &["a".to_owned(), "r&d".to_owned()]);
+    assert_eq!(found.unwrap().len(), 1);
+}
+
+#[test]
+fn one_rejection_turns_off_neither_conditions_nor_checksums() {
+    static REQUESTS: Mutex<u32> = Mutex::new(0);
+    let server = Server::start(|_| {
+        let mut requests = lock(&REQUESTS);
+        *requests += 1;
+        (if *requests % 2 == 1 { 400 } else { 200 }, "")
+    });
+    let bucket = server.bucket("");
+    bucket.put("first", &mut &b"data"[..], 4).unwrap();
+    bucket.create("second", &mut &b"data"[..], 4).unwrap();
+    let head = server.last_head();
+    assert!(
+        head.contains("if-none-match") && head.contains("x-amz-checksum"),
+        "{head}"
+    );
+}
+
+#[test]
+fn a_bucket_that_demands_conditional_writes_gets_them() {
+    let server = Server::start(|head| match head {
+        _ if head.contains("?uploads") => (200, "<Result><UploadId>7</UploadId></Result>"),
+        _ if head.contains("?partnumber") => (200, ""),
+        _ if head.contains("if-none-match: *") => (200, "<Result><ETag>1</ETag></Result>"),
+        _ => (403, ""),
+    });
+    for length in [1, UPLOAD_PART_BYTES + 1] {
+        server
+            .bucket("")
+            .put("name", &mut std::io::repeat(1), length)
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_locked_object_does_not_split_a_batch_of_deletions() {
+    let server = Server::start(|_| {
+        (
+            200,
+            "<DeleteResult><Error><Key>7</Key><Code>AccessDenied</Code><Message>locked</Message></Error></DeleteResult>",
+        )
+    });
+    let names: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
+    let left = server.bucket("").delete_all(&names).unwrap_err();
+    assert_eq!(
+        (left.count, left.error.kind()),
+        (1, ErrorKind::PermissionDenied)
+    );
+    assert_eq!(server.requests(), ["post /calls?delete"]);
+}

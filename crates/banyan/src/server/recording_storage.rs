@@ -143,7 +143,9 @@ fn expire(node: &NodeHandle, recordings: &Recordings) {
     loop {
         std::thread::sleep(EXPIRY_POLL);
         if let Some(now) = node.clocks().reached() {
-            recordings.expire(now, &|id| node.has_call_ended(id));
+            recordings.expire(now, &node.recording_membership(), &|id| {
+                node.has_call_ended(id)
+            });
             std::thread::sleep(EXPIRY_POLL * (POLLS_PER_SWEEP - 1));
         }
     }

@@ -1,5 +1,9 @@
 //! Checksums, lists and deletions, on a real directory.
 
+mod large_days;
+mod locks;
+mod turns;
+
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::ops::Range;
@@ -15,7 +19,9 @@ use crate::assembly::Assembly;
 use crate::names::part_name;
 use crate::retention::Deletion;
 use crate::store::Object;
-use crate::{Cursor, Directory, ListFilter, Playback, SpoolDirectory, Store, lock};
+use crate::{
+    Cursor, Directory, ListFilter, Playback, RecordingSettings, SpoolDirectory, Store, lock,
+};
 
 const WAVE: &str = "2026-03-01/shop/00000000000000a1.wav";
 const OPUS: &str = "2026-03-01/shop/00000000000000a1.opus";
@@ -83,6 +89,7 @@ impl Storage {
             name,
         }
         .run(&[])
+        .map(drop)
     }
 
     fn add_file(&self, name: &str, modified_s: u64) {
@@ -150,9 +157,27 @@ impl Store for Storage {
         self.directory.scan(prefix, after, limit)
     }
 
+    fn find(&self, folder: &str, names: &[String]) -> io::Result<Vec<Object>> {
+        self.directory.find(folder, names)
+    }
+
+    fn folder_version(&self, folder: &str) -> Option<i64> {
+        self.directory.folder_version(folder)
+    }
+
     fn delete(&self, name: &str) -> io::Result<()> {
         self.before("delete", name)?;
         self.directory.delete(name)
+    }
+}
+
+fn settings(node: u64) -> RecordingSettings {
+    RecordingSettings {
+        node,
+        boot: 1,
+        spool_bytes_max: 0,
+        scratch: None,
+        keep_days: 10,
     }
 }
 
@@ -450,4 +475,20 @@ fn a_page_ends_after_a_bounded_number_of_days() {
         pages,
         [vec![], vec![], vec!["1999-01-01/shop/00000000000000a1.wav"]]
     );
+}
+
+#[test]
+fn new_folders_give_their_group_the_rights_that_the_directory_does() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let storage = Storage::new();
+    fs::set_permissions(storage.path(""), fs::Permissions::from_mode(0o770)).unwrap();
+    storage.record(WAVE, 0).unwrap();
+    for folder in ["parts", "2026-03-01/shop", ".banyan/files/2026-03-01/shop"] {
+        let mode = fs::metadata(storage.path(folder))
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o070, 0o070, "{folder}");
+    }
 }
