@@ -334,6 +334,13 @@ impl Parts {
             bytes,
         );
         let syncs = status.syncs;
+        let (main_rounds, _) = self.site.cluster.cluster().shards().rounds_led();
+        counter(
+            out,
+            "log_rounds_total",
+            "rounds of the main group that this node has led",
+            main_rounds,
+        );
         counter(
             out,
             "log_syncs_total",

@@ -105,6 +105,7 @@ fn measure(options: &Options, shape: Shape<'_>, is_recorded: bool) -> Result<Fig
     let busiest_ms = most(|node| node.main_ms);
     let calls_per_ms = window.calls() / window.seconds / 1e3;
     let datagrams = window.last.link_datagrams - window.first.link_datagrams;
+    let rounds = sum(|node| node.rounds);
     let waits = &window.agent_waits_ms;
     Ok(vec![
         ("CPU ms a call, all nodes", Some(cpu_ms)),
@@ -115,7 +116,11 @@ fn measure(options: &Options, shape: Shape<'_>, is_recorded: bool) -> Result<Fig
             "cores of the busiest main thread",
             busiest_ms.map(|ms| ms * calls_per_ms),
         ),
-        ("rounds of the main group a call", most(|node| node.applied)),
+        (
+            "rounds of the main group a call",
+            (rounds > 0.0).then_some(rounds),
+        ),
+        ("  its log entries", most(|node| node.applied)),
         ("log syncs a call, all nodes", Some(sum(|node| node.syncs))),
         (
             "datagrams between nodes a call",
@@ -269,6 +274,8 @@ struct NodeReading {
     wakings: f64,
     /// The index in the main group's log.
     applied: f64,
+    /// Always 0 in release 0.5.
+    rounds: f64,
     syncs: f64,
 }
 
@@ -289,6 +296,7 @@ impl Reading {
                 main_ms: 1e3 * counters::main_thread_s(process)?,
                 wakings: counters::wakings(process)?,
                 applied: metric("banyan_log_applied_index")?,
+                rounds: metric("banyan_log_rounds_total").unwrap_or(0.0),
                 syncs: metric("banyan_log_syncs_total")?,
             };
             nodes.insert(node.id(), reading);
