@@ -92,7 +92,7 @@ frozen! { Progress = record::Progress {
 frozen! { LegState = record::LegState {
     dialog: DialogState, flow: Flow, local_sdp: Bytes, remote_sdp: Bytes, latched: Option<SocketAddr>,
     session_left_ms: Option<u32>
-} }
+} + is_offer_owed }
 
 frozen! { Confirm = record::Confirm {
     attempt: u16, status: u16, ingress: LegState, egress: LegState, delayed_offer: bool, answered_at: WallTime

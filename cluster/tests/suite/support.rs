@@ -366,6 +366,7 @@ pub fn leg(role: Role) -> LegState {
         remote_sdp: Bytes::from_static(b"v=0\r\nm=audio 20000 RTP/AVP 8\r\n"),
         latched: None,
         session_left_ms: None,
+        is_offer_owed: None,
     }
 }
 

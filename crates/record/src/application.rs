@@ -43,6 +43,7 @@ impl LegState {
             remote_sdp: remote_sdp.clone(),
             latched: None,
             session_left_ms: None,
+            is_offer_owed: None,
         }
     }
 }

@@ -82,4 +82,7 @@ pub struct LegState {
     /// The time until the session expires without a refresh (RFC 4028), in milliseconds from the commit.
     #[serde(index = 6, skip_serializing_if = "Option::is_none")]
     pub session_left_ms: Option<u32>,
+    /// Set while the peer has yet to accept `local_sdp`, after a move that `flow` does not show.
+    #[serde(index = 7, skip_serializing_if = "Option::is_none")]
+    pub is_offer_owed: Option<bool>,
 }

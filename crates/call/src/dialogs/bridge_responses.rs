@@ -240,6 +240,9 @@ impl Dialogs {
         };
         media.received(far, &theirs);
         media.sent(far, sent.body.clone());
+        if !sent.body.is_empty() {
+            far_leg.is_offer_owed = false;
+        }
         // Our request named our address, and the peer took it.
         far_leg.known_at = *sent.former_local.as_deref().unwrap_or(&far_leg.flow.local);
         if let (Some(received), Some(offered), Some(near_leg)) =

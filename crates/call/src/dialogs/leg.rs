@@ -82,6 +82,8 @@ pub(crate) struct Leg {
     pub(super) fallback: Fallback,
     /// Whether the peer has refused our last offer of another session or address.
     pub(super) has_refused_offer: bool,
+    /// Whether the peer has yet to accept our new media address, while it knows our SIP address.
+    pub(super) is_offer_owed: bool,
     pub(super) check: LegCheck,
     pub(super) lost_acks: Option<Box<LostAcks>>,
     next_hop_name: NextHopName,
@@ -103,6 +105,7 @@ impl Leg {
             binding: None,
             fallback: Fallback::Untried,
             has_refused_offer: false,
+            is_offer_owed: false,
             check: LegCheck::default(),
             lost_acks: None,
             next_hop_name,
@@ -122,6 +125,7 @@ impl Leg {
         );
         Leg {
             known_at: state.flow.local,
+            is_offer_owed: state.is_offer_owed == Some(true),
             ..Leg::new(side, dialog, cx.leg_flow(side, state))
         }
     }
@@ -185,6 +189,7 @@ impl Leg {
             local_sdp: media.ours.clone(),
             remote_sdp: media.theirs.clone(),
             latched: media.latched,
+            is_offer_owed: self.is_offer_owed.then_some(true),
             session_left_ms: left.map(|left| u32::try_from(left.as_millis()).unwrap_or(u32::MAX)),
         }
     }

@@ -45,16 +45,24 @@ impl Dialogs {
     /// Finds the legs that name another home, and rebuilds their SDP for this one. With new ports that is every leg: one may
     /// keep its SIP address, and after a delayed offer the record lacks the SDP that would show its old ports.
     pub fn legs_to_rehome(
-        &self,
+        &mut self,
         cx: &CallContext,
         media: &mut Media,
         has_new_ports: bool,
     ) -> Sides<bool> {
         Sides::from_fn(|side| {
-            let needs_rehoming = self.legs.get(side).is_some_and(|leg| {
-                has_new_ports || leg.known_at != leg.flow.local || !media.is_described(cx, side)
-            });
+            let Some(leg) = self.legs.get_mut(side) else {
+                return false;
+            };
+            let has_moved = leg.known_at != leg.flow.local;
+            let needs_rehoming =
+                has_new_ports || has_moved || leg.is_offer_owed || !media.is_described(cx, side);
             if needs_rehoming {
+                // Once the new SDP is committed, nothing else tells a successor at this home that the peer lacks it.
+                leg.is_offer_owed = !has_moved
+                    && !leg.flow.is_internal()
+                    && cx.may_reinvite(side)
+                    && cx.context().features().records_reinvite_details;
                 media.redescribe(cx, side);
             }
             needs_rehoming

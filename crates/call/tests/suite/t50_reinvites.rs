@@ -84,6 +84,30 @@ fn a_refresh_whose_200_is_lost_does_not_cross_the_offer_of_a_new_home() {
 }
 
 #[test]
+fn new_ports_at_a_known_address_are_offered_by_each_owner_until_they_are_accepted() {
+    let mut w = World::new();
+    connected(&mut w);
+    for address in [ELSEWHERE, OURS] {
+        w.adopt_at(address);
+        w.commit_all();
+    }
+    w.take_over();
+    w.commit_all();
+    let offers = w.take("INVITE");
+    assert_eq!(offers.len(), 2);
+    for offer in offers {
+        let peer = offer.to.to_string();
+        let answer = if peer == CALLER { OFFER } else { ANSWER };
+        let contact = format!("Contact: <sip:{peer}>\r\n");
+        w.receive(&peer, &response(&offer, "200 OK", "", &contact, answer));
+        w.commit_all();
+    }
+    w.take_over();
+    w.commit_all();
+    assert!(w.take("INVITE").is_empty());
+}
+
+#[test]
 fn a_late_answer_that_died_with_its_node_precedes_the_next_offer() {
     // RFC 3264 §4: no new offer while the callee's own has no answer.
     let mut w = World::with(&invite("", ""), |_, _| {});
