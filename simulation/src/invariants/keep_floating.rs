@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{Invariant, Sent, View, live_number};
+use super::{Invariant, Sent, View};
 
 use crate::guards::{Guards, Holding};
 use crate::plan::Plan;
@@ -31,7 +31,7 @@ struct KeptSafely {
     /// The calls in which a peer has sent BYE.
     hung_up: BTreeSet<u32>,
     /// For each call whose BYE was answered at a kept address: by which incarnation, and since when that has a lease.
-    answered: BTreeMap<u32, (call::Incarnation, Option<Instant>)>,
+    answered: BTreeMap<(u32, call::CallId), (call::Incarnation, Option<Instant>)>,
     /// Whether nothing but partitions and crashes happens, so that a node with a lease reaches the others at once.
     has_no_delays: bool,
 }
@@ -60,15 +60,10 @@ impl KeptSafely {
     /// Checks that calls end in the state soon after the node that answered their BYE has rejoined.
     fn unrecorded_end(&mut self, view: &View<'_>) -> Option<String> {
         let clusters = || view.nodes.iter().map(node::NodeHandle::cluster);
-        for (number, (answered_by, since)) in &mut self.answered {
+        for ((number, id), (answered_by, since)) in &mut self.answered {
             let rejoined = clusters()
                 .find(|cluster| cluster.booted().incarnation == *answered_by && cluster.may_send());
-            let is_live = |state: &cluster::State| {
-                state
-                    .live()
-                    .iter()
-                    .any(|call| live_number(call) == Some(*number))
-            };
+            let is_live = |state: &cluster::State| state.live().iter().any(|call| call.id() == *id);
             let is_still_live = rejoined.is_some_and(|cluster| cluster.read(is_live));
             *since = is_still_live.then(|| since.unwrap_or(view.at));
             if since.is_some_and(|since| view.at.since(since) > REPORTED_WITHIN) {
@@ -139,8 +134,14 @@ impl Invariant for KeptSafely {
         if self.variety.is_emergency(number) || sent.is_of_emergency_conversation() {
             return None;
         }
-        if self.has_no_delays && is_ok_to_bye(sent) {
-            self.answered.entry(number).or_insert((incarnation, None));
+        // Several calls can have one number.
+        if self.has_no_delays
+            && is_ok_to_bye(sent)
+            && let Some((id, _)) = call::route::call_of_tag(message.to_tag.as_bytes())
+        {
+            self.answered
+                .entry((number, id))
+                .or_insert((incarnation, None));
         }
         let is_reaction = self
             .peers_sent
