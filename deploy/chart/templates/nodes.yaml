@@ -57,6 +57,8 @@ spec:
       {{- end }}
       securityContext:
         fsGroup: 10001
+        # Otherwise each start visits every recording.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       containers:
