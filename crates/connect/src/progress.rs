@@ -146,6 +146,15 @@ impl Transport for WatchedConnection {
                         self.tick(timeout.for_write())?;
                     }
                 }
+                // A server may refuse a request without reading its body, and the response says why (RFC 9112 §9.5).
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+                    ) =>
+                {
+                    break;
+                }
                 Err(error) => self.handle_error(error, timeout.for_write())?,
             }
         }
@@ -186,6 +195,28 @@ mod tests {
     use ureq::{Agent, Error};
 
     use super::{Progress, agent_with_progress};
+
+    #[test]
+    fn a_refusal_before_the_end_of_an_upload_is_read() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            stream.read_exact(&mut [0; 1_000]).unwrap();
+            stream
+                .write_all(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
+                .unwrap();
+        });
+        let agent = agent_with_progress(
+            Agent::config_builder().proxy(None).build(),
+            Progress::default(),
+        );
+        let body = vec![0_u8; 16 << 20];
+        assert!(matches!(
+            agent.put(&url).send(&body[..]),
+            Err(Error::StatusCode(403))
+        ));
+    }
 
     #[test]
     fn an_upload_times_out_only_without_progress() {
