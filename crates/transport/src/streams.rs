@@ -92,6 +92,11 @@ pub trait Sink: Send + Sync + 'static {
         let _ = (peer, message);
         Vec::new()
     }
+    /// Whether the messages that have waited for a new connection may still leave from this address.
+    fn may_send_from(&self, local: SocketAddr) -> bool {
+        let _ = local;
+        true
+    }
     /// A complete message was received.
     fn message(&self, peer: Peer, message: Bytes) -> SourceStatus;
     /// The next message on this connection can't be framed; `head` is its header section. The connection is closed once
@@ -154,6 +159,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause where peers connect faster than handshakes may be made; they wait in the listener's queue.
 const HANDSHAKE_PAUSE: Duration = Duration::from_millis(5);
+/// Pause while a new connection may not send.
+const SEND_PAUSE: Duration = Duration::from_millis(10);
 /// The minimum interval between warnings about one peer's certificate.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of peers tracked for these warnings.
@@ -554,7 +561,15 @@ impl Shared {
         certificate: &ClientCertificate,
     ) -> Option<Refusal> {
         let deadline = self.spawn.sleep_until(self.clock.now() + self.limits.dial);
-        let opened = match select(Box::pin(self.establish(key, certificate)), deadline).await {
+        let opening = async {
+            let opened = self.establish(key, certificate).await;
+            // The address may have passed to another node meanwhile.
+            while opened.is_ok() && !self.sink.may_send_from(key.local) {
+                self.spawn.sleep_until(self.clock.now() + SEND_PAUSE).await;
+            }
+            opened
+        };
+        let opened = match select(Box::pin(opening), deadline).await {
             Either::Left((result, _)) => result,
             Either::Right(_) => Err(io::ErrorKind::TimedOut.into()),
         };

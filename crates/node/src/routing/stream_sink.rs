@@ -54,6 +54,11 @@ impl Sink for StreamSink {
         })
     }
 
+    fn may_send_from(&self, local: std::net::SocketAddr) -> bool {
+        self.switch()
+            .is_some_and(|switch| switch.transport.still_sends_from(local))
+    }
+
     fn asks_certificate(&self, peer: Peer) -> bool {
         self.context(peer).is_some_and(|context| {
             context

@@ -137,6 +137,16 @@ impl TransportLayer {
         !self.lease.may_send_from(flow.local) || lock(&self.held).awaits(flow.local)
     }
 
+    /// Whether a message that was admitted earlier may still leave from an address (I-7, I-33).
+    pub(crate) fn still_sends_from(&self, local: SocketAddr) -> bool {
+        let cluster = &self.site.cluster;
+        // A node that was evicted may get a lease before it has released its former homes.
+        let is_held = self.homes.at(local).is_none_or(|home| {
+            cluster.read(|state| state.holds(cluster.node(), home.id, home.epoch))
+        });
+        self.answers_unleased(local) || (self.lease.may_send_from(local) && is_held)
+    }
+
     /// Passes one message to its socket, its connection or another node, or holds it.
     fn dispatch(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
         match flow.transport {

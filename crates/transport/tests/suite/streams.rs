@@ -111,6 +111,24 @@ async fn a_connection_is_dialled_once_and_used_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_connection_that_opens_after_the_end_of_a_lease_waits_for_the_next() {
+    let mut world = World::start(StreamLimits::default());
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
+    world.streams.send(peer, Bytes::from_static(b"one"));
+    world.set_mute(true);
+    let mut far = world.accept_dial(true).await.expect("dialled");
+    let early = tokio::time::timeout(Duration::from_secs(1), far.read_exactly(3)).await;
+    assert!(early.is_err());
+    world.set_mute(false);
+    assert_eq!(far.read_exactly(3).await, b"one");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_half_closed_connection_carries_responses_but_no_requests() {
     // A telephone that started anew lost the calls of its first two seconds: they went to the former one.
     let mut world = World::start(StreamLimits::default());

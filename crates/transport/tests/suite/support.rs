@@ -64,6 +64,7 @@ impl World {
             sender,
             answer: Mutex::default(),
             closed: Mutex::default(),
+            is_mute: Mutex::default(),
         });
         let clock = clock();
         let streams = Streams::new(
@@ -128,6 +129,10 @@ impl World {
         self.counters.handshakes_failed.load(Ordering::Relaxed)
     }
 
+    pub fn set_mute(&self, is_mute: bool) {
+        *self.sink.is_mute.lock().expect("whole") = is_mute;
+    }
+
     pub fn dialled(&self) -> u64 {
         self.counters.dialled.load(Ordering::Relaxed)
     }
@@ -178,6 +183,7 @@ impl Far {
 }
 
 struct Notes {
+    is_mute: Mutex<bool>,
     sender: mpsc::UnboundedSender<SinkEvent>,
     answer: Mutex<Option<Streams>>,
     closed: Mutex<Vec<(Peer, ClosedBy)>>,
@@ -187,6 +193,10 @@ struct Notes {
 pub const ASKED: &str = "192.0.2.77:40000";
 
 impl Sink for Notes {
+    fn may_send_from(&self, _: SocketAddr) -> bool {
+        !*self.is_mute.lock().expect("whole")
+    }
+
     fn asks_certificate(&self, peer: Peer) -> bool {
         peer.remote == at(ASKED)
     }
