@@ -3,6 +3,7 @@
 use trunk::Pattern;
 
 use crate::cell::{self, is_in, quoted};
+use crate::entry_parts::{self, AREA_CODE, COUNTRY_CODE, EntryParts};
 use crate::error::{FileError, ReadError, RowError};
 use crate::options::{BlocklistOptions, Layout};
 use crate::reading::Reading;
@@ -21,9 +22,10 @@ pub fn read_blocklist(
     reserve: Reserve<'_>,
 ) -> Result<Vec<Pattern>, ReadError> {
     let vocabulary = Vocabulary {
-        roles: vec![ENTRY],
+        roles: vec![ENTRY, AREA_CODE, COUNTRY_CODE],
+        families: &[],
         role_of,
-        repeatable: &[],
+        repeatable: &[AREA_CODE, COUNTRY_CODE],
         needed: &[&[ENTRY]],
         refine,
         join: None,
@@ -32,11 +34,19 @@ pub fn read_blocklist(
         has_row_per_line,
         ..options.layout()
     };
-    let table = match Table::find(bytes, layout, &vocabulary, reading, reserve) {
+    let mut table = match Table::search(bytes, layout, &vocabulary, reading, reserve) {
         Err(ReadError::EmptyFile) => return Ok(Vec::new()),
         other => other?,
     };
+    if let Some(doubt) = table.doubt.take() {
+        return Err(doubt);
+    }
+    if options.sheet.is_none() {
+        table.warn_of_others(reading);
+    }
     let column = table.column(ENTRY).expect("a table has its needed roles");
+    let codes = EntryParts::of(&table, options.country_code.as_deref());
+    codes.check(&table, column)?;
     reserve(ENTRY_BYTES * table.rows().count()).map_err(FileError::Memory)?;
     let mut entries = Vec::new();
     for row in table.rows() {
@@ -51,12 +61,7 @@ pub fn read_blocklist(
             continue;
         }
         reading.rows += 1;
-        match entry(
-            row,
-            column,
-            table.heading(column).is_empty(),
-            options.country_code.as_deref(),
-        ) {
+        match entry(row, column, table.heading(column).is_empty(), &codes) {
             Ok(entry) => entries.push(entry),
             Err(why) => reading.refuse(row.line(), &why),
         }
@@ -74,6 +79,17 @@ pub fn read_blocklist(
     }
     entries.sort_unstable();
     entries.dedup();
+    // Such entries stay, because unwanted callers do send impossible numbers.
+    let step = entries.len() / CHECKED_MAX + 1;
+    if let Some(entry) = entries
+        .iter()
+        .step_by(step)
+        .find(|entry| !entry_parts::has_possible_length(**entry))
+    {
+        reading.warn(&format!(
+            "some entries, such as {entry}, have a length that no number of their country has"
+        ));
+    }
     Ok(entries)
 }
 
@@ -115,7 +131,7 @@ fn entry(
     row: Row<'_>,
     column: usize,
     may_be_a_list: bool,
-    country_code: Option<&str>,
+    codes: &EntryParts<'_>,
 ) -> Result<Pattern, RowError> {
     let text = row.get(column);
     let first = first_part(text);
@@ -150,7 +166,7 @@ fn entry(
             text: quoted(first),
         });
     }
-    Pattern::parse(first, country_code).map_err(RowError::invalid_entry)
+    codes.entry(first, row)
 }
 
 /// The parts of a cell before its `#` comment. Lists that are written by hand mix their separators.
@@ -194,6 +210,12 @@ fn role_of(heading: &str) -> Option<(&'static str, u8)> {
 
 /// Chooses the column of entries by the values, and by the headings if several columns have numbers.
 fn refine(table: &mut Table) -> Result<(), ReadError> {
+    // A list of prefixes may have only a column of codes.
+    for at in 0..table.width() {
+        if !table.is_given(at) && table.role(at) != Some(ENTRY) {
+            table.set(at, None);
+        }
+    }
     let named: Vec<usize> = table.all(ENTRY).collect();
     if named.iter().any(|at| table.is_given(*at)) {
         return Ok(());
@@ -256,6 +278,7 @@ const SERIAL_WORDS: &str =
 const ENTRY: &str = "entry";
 const HEADINGS: &str = "number numbers phone phonenumber telephone telephonenumber e164 tn msisdn caller callerid callernumber \
     calleridnumber cli ani prefix destination nummer rufnummer telefonnummer telefoonnummer numero telefono";
+const CHECKED_MAX: usize = 10_000;
 const SAMPLE_ROWS: usize = 100;
 /// The memory of an entry, until it is stored.
 const ENTRY_BYTES: usize = 64;

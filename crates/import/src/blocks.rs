@@ -99,10 +99,26 @@ impl<'a> Blocks<'a> {
     }
 
     fn at(&self, rate: &Rate, origin: &str, time: WallTime) -> Option<&'a Rate> {
-        match self
-            .tariff?
-            .rate(Rated::outgoing(&rate.prefix, origin, time))
-        {
+        let tariff = self.tariff?;
+        // A look-up takes a caller and no name, and sees no schedule.
+        if rate.band.is_some() || trunk::is_origin_name(origin) {
+            let is_same_block = |old: &&Rate| {
+                is_hand_made(old)
+                    && !self.copies.contains(old)
+                    && old.band == rate.band
+                    && origins(old).any(|listed| listed == origin)
+                    && old.effective_from <= Some(time)
+                    && old.effective_until.is_none_or(|end| time < end)
+            };
+            if let Some(block) = tariff
+                .rates
+                .of_prefix(&rate.prefix, rate.incoming)
+                .find(is_same_block)
+            {
+                return Some(block);
+            }
+        }
+        match tariff.rate(Rated::outgoing(&rate.prefix, origin, time)) {
             Charged::Blocked(block)
                 if is_hand_made(block) && !self.copies.contains(block) && !rate.incoming =>
             {

@@ -61,7 +61,10 @@ pub enum ReadError {
          converted"
     )]
     CurrencyMismatch { in_file: String, given: String },
-    #[error("{note}, and rows without their own would get {increments}: decide with --increments")]
+    #[error(
+        "{note}, and rows without their own would get {increments}: decide with --increments, \
+         or for some countries with --country-increments PREFIX=FIRST/NEXT"
+    )]
     NoteContradictsIncrements { note: String, increments: String },
     #[error("{note}, and the tariff's last import had {increments}: decide with --increments")]
     NoteContradictsKeptIncrements { note: String, increments: String },
@@ -140,6 +143,62 @@ pub enum ReadError {
          blocked={letter} or ignore={letter}"
     )]
     StatusWithFlags { column: String, letter: String },
+    #[error("{}", lines(.0))]
+    Several(Vec<ReadError>),
+    #[error(transparent)]
+    Merge(#[from] MergeError),
+    #[error("{cause}; {what} with {options}")]
+    ProposedRoles {
+        cause: String,
+        what: String,
+        options: String,
+    },
+    #[error("{note} names a charge: add it with {option}, or leave it out with {ignore}")]
+    NoteNamesCharge {
+        note: String,
+        option: String,
+        ignore: String,
+    },
+    #[error(
+        "{note} calls the file an amendment, and it would remove {removed} of the tariff's {all} \
+         prefixes: decide with --amend or --replace"
+    )]
+    MayBeAmendment {
+        note: String,
+        removed: usize,
+        all: usize,
+    },
+    #[error(
+        "the sheet {sheet} has {subject} that can't be applied ({cause}): correct that, or leave \
+         the sheet out with {ignore}"
+    )]
+    UnclearSheet {
+        sheet: Quoted,
+        subject: &'static str,
+        cause: Box<ReadError>,
+        ignore: String,
+    },
+    #[error("line {line}: {cause}")]
+    BadLine { line: u32, cause: RowError },
+    #[error("the terms outside the table concern too many rates: import the deck in parts")]
+    TooManyTerms,
+    #[error("{column} may hold {what}: decide with --column {role}={letter} or ignore={letter}")]
+    MaybePartOfNumber {
+        column: String,
+        what: &'static str,
+        role: &'static str,
+        letter: String,
+    },
+    #[error(
+        "all numbers in {column} are too short for their country: name the column of their area \
+         codes with --column area_code=COLUMN, or end prefixes with *"
+    )]
+    EntriesTooShort { column: String },
+}
+
+fn lines(doubts: &[ReadError]) -> String {
+    let lines: Vec<String> = doubts.iter().map(ToString::to_string).collect();
+    lines.join("\n")
 }
 
 /// Why the bytes of a file can't be read as sheets of cells.
@@ -250,6 +309,8 @@ pub enum OptionError {
     InvalidOriginGroup { name: String, cause: RowError },
     #[error("--origin-group: the groups have more than {max} prefixes")]
     OriginGroupsTooLarge { max: usize },
+    #[error("--column: give the price for all other callers as per_minute={letter}")]
+    PriceOfOtherCallers { letter: String },
 }
 
 /// Why a row, or one of its cells, is bad. The other rows are still read.
@@ -366,7 +427,7 @@ pub enum RowError {
     #[error("the prefix is missing")]
     MissingPrefix,
     #[error(
-        "the origin {text} is a name: give its prefixes with --origin-group '{group}=30 31 32'"
+        "the origin {text} is a name: give its prefixes with --origin-group '{group}=PREFIXES'"
     )]
     NamedOrigin { text: Quoted, group: String },
     #[error("the country code is missing")]
@@ -446,6 +507,26 @@ pub enum RowError {
          --column ignore={letter} leaves the column out"
     )]
     NotAUnit { text: Quoted, letter: String },
+    #[error("{text} can't be the name of a schedule")]
+    NotASchedule { text: Quoted },
+    #[error("the deck has more than {max} time bands")]
+    TooManyBands { max: usize },
+    #[error("it has a start or an end of its own")]
+    DatedTerm,
+    #[error("the deck has no destination {text}")]
+    UnknownDestination { text: Quoted },
+    #[error("the surcharge states no unit, and the prices are not in whole units for a minute")]
+    SurchargeWithoutUnit,
+    #[error("the origin is missing")]
+    MissingOrigin,
+    #[error("the same calls already have another value")]
+    ContradictingTerm,
+    #[error("{prefix} also has a price in the deck")]
+    AlsoPriced { prefix: String },
+    #[error("{column} may not be a surcharge for a minute")]
+    NotASurcharge { column: String },
+    #[error("{column} has no clear role")]
+    UnclearColumn { column: String },
 }
 
 impl RowError {

@@ -44,7 +44,7 @@ pub fn prices_to_csv(prices: PriceList) -> impl Iterator<Item = String> + Send +
             .unwrap_or_default()
     });
     let terms = if has_terms {
-        ",minimum,band,tariff_bands"
+        ",minimum_charge,time_band,tariff_bands"
     } else {
         ""
     };

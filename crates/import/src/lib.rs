@@ -14,6 +14,8 @@ mod countries;
 mod date;
 mod deck;
 mod delimited;
+mod doubts;
+mod entry_parts;
 mod error;
 mod export;
 mod merge;

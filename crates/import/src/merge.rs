@@ -158,6 +158,7 @@ pub fn merge(
                 .to_owned(),
         );
     }
+    add_bands(&mut tariff, deck);
     tariff.rates = rates.into();
     merger.check_rates_per_prefix(&tariff.rates)?;
     let imports = merger.imports(old, &tariff);
@@ -169,6 +170,15 @@ pub fn merge(
     changes.rates = tariff.rates.len();
     changes.first_scheduled = merger.first_scheduled().map(export::time);
     Ok((tariff, changes))
+}
+
+/// The tariff's own bands keep their order.
+fn add_bands(tariff: &mut Tariff, deck: &Deck) {
+    for band in &deck.bands {
+        if !tariff.bands.contains(band) {
+            tariff.bands.push(band.clone());
+        }
+    }
 }
 
 /// Explains how an export is taken that may not be the tariff's own. `kept` counts the old rates that stay.
@@ -274,12 +284,7 @@ impl<'a> Merger<'a> {
             let key = (entry.rate.incoming, entry.rate.prefix.as_str());
             listed.entry(key).or_default().push(entry);
         }
-        let start = deck.effective.or(deck
-            .entries
-            .iter()
-            .map(|entry| entry.rate.effective_from)
-            .min()
-            .flatten());
+        let start = deck.start();
         let dialled_directions = listed
             .keys()
             .filter(|(_, prefix)| is_dialled_form(prefix))
@@ -317,7 +322,7 @@ impl<'a> Merger<'a> {
         }
     }
 
-    /// The deck's entries for the prefix of a rate and one origin.
+    /// The deck's entries for the prefix and band of a rate, and one origin.
     fn entries<'s>(
         &'s self,
         rate: &'s Rate,
@@ -328,7 +333,8 @@ impl<'a> Merger<'a> {
             .get(&(rate.incoming, rate.prefix.as_str()))
             .into_iter()
             .flatten();
-        all.copied().filter(move |entry| entry.has_origin(origin))
+        all.copied()
+            .filter(move |entry| entry.has_origin(origin) && entry.rate.band == rate.band)
     }
 
     /// Appends what stays of an old rate.
@@ -585,6 +591,7 @@ fn in_force<'a>(before: &'a Rates, rate: &Rate, at: WallTime) -> Option<&'a Rate
     let origin = origins(rate).next()?;
     let applies = |old: &&Rate| {
         old.effective_from <= Some(at)
+            && old.band == rate.band
             && old.effective_until.is_none_or(|end| at < end)
             && origins(old).any(|listed| listed == origin)
     };
@@ -602,6 +609,7 @@ impl RateChanges {
                 rate.intrastate.unwrap_or(rate.per_minute),
                 rate.indeterminate.unwrap_or(rate.per_minute),
                 rate.setup,
+                rate.minimum.unwrap_or_default(),
             ]
         };
         let rest = |rate: &Rate| {

@@ -6,12 +6,13 @@ use trunk::{Name, Resources};
 
 use crate::budget::{Reserve, memory_of_numbers};
 use crate::cell::{self, is_in, quoted};
+use crate::doubts::Doubts;
 use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::NumberOptions;
 use crate::phone::{self, NumberParser};
 use crate::reading::Reading;
 use crate::sheet::Row;
-use crate::table::{Table, Vocabulary};
+use crate::table::{Table, Vocabulary, letter};
 use crate::{Progress, countries};
 
 /// One row of a list.
@@ -40,16 +41,23 @@ pub fn read_numbers(
     let roles = keys.iter().chain(&OWN_ROLES).copied().collect();
     let vocabulary = Vocabulary {
         roles,
+        families: &[],
         role_of,
         repeatable: &["note", "display_name", "country"],
         needed: &[&["e164"]],
         refine,
         join: None,
     };
-    let table = Table::find(bytes, options.layout(), &vocabulary, reading, reserve)?;
-    if options.country.is_none() {
-        check_north_american(&table)?;
+    let mut table = Table::search(bytes, options.layout(), &vocabulary, reading, reserve)?;
+    if options.sheet.is_none() {
+        table.warn_of_others(reading);
     }
+    let mut doubts = Doubts::default();
+    doubts.check(check_roles(&mut table, reading));
+    if options.country.is_none() {
+        doubts.check(check_north_american(&table));
+    }
+    doubts.finish(Ok(()))?;
     let owners = Owners::of(resources);
     let default = options
         .trunk
@@ -121,6 +129,83 @@ pub fn read_numbers(
         _ if seen.len() > NUMBERS_MAX => Err(ReadError::TooManyNumbers { max: NUMBERS_MAX }),
         _ => Ok(rows),
     }
+}
+
+/// Stops at unclear roles, and at an unused column that has the ends of ranges.
+fn check_roles(table: &mut Table, reading: &mut Reading) -> Result<(), ReadError> {
+    let unused = table.unused();
+    if let Some(doubt) = table.doubt.take() {
+        let range = unused.windows(2).find(|two| follows(table, two[0], two[1]));
+        return Err(match (doubt, range) {
+            (ReadError::MissingRole { .. }, Some(&[first, last])) => ReadError::ProposedRoles {
+                cause: "no column has the role e164".to_owned(),
+                what: "if each row is a range, name its ends".to_owned(),
+                options: format!(
+                    "--column e164={} --column range_end={}",
+                    letter(first),
+                    letter(last)
+                ),
+            },
+            (doubt, _) => doubt,
+        });
+    }
+    let first = table
+        .column("e164")
+        .expect("a table without a doubt has its needed roles");
+    if ["range_end", "quantity", "last"]
+        .iter()
+        .any(|role| table.column(role).is_some())
+    {
+        return Ok(());
+    }
+    for last in unused
+        .into_iter()
+        .filter(|last| follows(table, first, *last))
+    {
+        let doubt = ReadError::MaybePartOfNumber {
+            column: table.describe(last),
+            what: "the ends of ranges",
+            role: "range_end",
+            letter: letter(last),
+        };
+        // A fax number is near its main number too.
+        let heading = cell::words(table.heading(last)).concat();
+        let is_named = ["range", "block", "last"]
+            .iter()
+            .any(|word| heading.contains(word))
+            || heading.starts_with("end")
+            || heading.ends_with("end");
+        let mut rows = table.body().filter(|row| cell::is_numeric(row.get(last)));
+        let are_blocks = !heading.contains("fax")
+            && rows.all(|row| row.get(first).ends_with('0') && row.get(last).ends_with('9'));
+        if is_named || are_blocks {
+            return Err(doubt);
+        }
+        reading.warn(&format!("a column is not used, although {doubt}"));
+    }
+    Ok(())
+}
+
+/// Whether each number in the column `last` could end a range that begins in `first`, and some range has several.
+fn follows(table: &Table, first: usize, last: usize) -> bool {
+    let number = |text: &str| {
+        text.replace(|c: char| !c.is_ascii_digit(), "")
+            .parse::<u64>()
+            .ok()
+    };
+    let mut has_range = false;
+    for row in table
+        .body()
+        .filter(|row| has_digits_of_a_number(row.get(last)))
+    {
+        let ends = number(row.get(first)).zip(number(row.get(last)));
+        match ends.and_then(|(first, last)| last.checked_sub(first)) {
+            Some(0) => {}
+            Some(1..100_000) => has_range = true,
+            _ => return false,
+        }
+    }
+    has_range
 }
 
 /// Stops at a list whose numbers all have ten digits and are valid behind +1. Many are also valid as they stand.
@@ -314,7 +399,7 @@ impl<'a> Owners<'a> {
     }
 }
 
-fn role_of(heading: &str) -> Option<(&'static str, u8)> {
+pub(crate) fn role_of(heading: &str) -> Option<(&'static str, u8)> {
     let words = cell::words(heading.split(['(', '[']).next().unwrap_or_default());
     let name: String = words
         .iter()

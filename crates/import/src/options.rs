@@ -13,8 +13,11 @@ pub struct RateOptions {
     pub tariff: String,
     /// ISO 4217; left out: that of the file, or of the tariff
     pub currency: Option<String>,
-    /// Keep the rates of prefixes that the deck does not list
+    /// Keep the rates of prefixes that the deck does not list; `false` removes them even if it calls itself an amendment
     pub amend: bool,
+    /// Whether `amend` was given as `false`, and not left out
+    #[serde(skip)]
+    pub replace: bool,
     /// Let the deck replace and remove hand-made blocks too
     pub unblock: bool,
     /// Report what would change, and change nothing
@@ -43,8 +46,18 @@ pub struct RateOptions {
     pub increments: Option<String>,
     /// The country code that the prefixes lack, such as 1; `none` if they have it
     pub country_code: Option<String>,
-    /// The prefixes of origins that the deck names by a word: `EEA=30 31 32,UK=44`
+    /// The prefixes of origins that the deck names by a word: `Zone 1=41 44,Zone 2=90`
     pub origin_groups: Option<String>,
+    /// The increments of some prefixes' rows without any: `52=60/60,55=30/6`
+    pub country_increments: Option<String>,
+    /// What some callers pay more for a minute: `non-EEA=0.1,90 to 49 43=0.2`
+    pub surcharges: Option<String>,
+    /// The minimum charge of rows without one
+    pub minimum: Option<String>,
+    /// The set-up fee of rows without one
+    pub setup: Option<String>,
+    /// Sheets and lines of notes that do not apply: `Surcharges,7,Cover:3`
+    pub ignore: Option<String>,
     /// Which of several rows with the same prefix, origins and date applies: first, last, highest or lowest
     pub duplicates: Option<String>,
     /// Neither use nor keep the options of the tariff's last import
@@ -78,7 +91,7 @@ pub struct NumberOptions {
 pub struct BlocklistOptions {
     /// For entries without a plus: `+31`, or `+` if they have their country code.
     pub country_code: Option<String>,
-    /// The column of the entries, as `entry=B`.
+    /// Roles of columns, as `entry=B,area_code=A`.
     pub columns: Option<String>,
     /// The sheet of a workbook, or the member of an archive.
     pub sheet: Option<String>,

@@ -37,7 +37,7 @@ pub struct Reading {
 /// Something that holds for a whole deck.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct Assumption {
-    /// unit, currency, increments, layout or options
+    /// Such as unit, currency, increments, surcharges, layout or options
     pub subject: &'static str,
     /// What it is taken to be
     pub value: String,
@@ -74,7 +74,20 @@ impl Reading {
         }
     }
 
+    /// Adds a role with a name in it, such as `during:peak`, to those that a column can be given.
+    pub fn offer_role(&mut self, role: &str) {
+        if self.roles.len() < LISTED_MAX && !self.roles.iter().any(|known| known == role) {
+            self.roles.push(role.to_owned());
+        }
+    }
+
     pub(crate) fn assume(&mut self, subject: &'static str, value: &str, source: &str) {
+        let is_same = |known: &Assumption| {
+            known.subject == subject && known.value == value && known.source == source
+        };
+        if self.assumptions.len() == LISTED_MAX || self.assumptions.iter().any(is_same) {
+            return;
+        }
         self.assumptions.push(Assumption {
             subject,
             value: value.to_owned(),

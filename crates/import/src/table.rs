@@ -13,6 +13,8 @@ use crate::{Progress, Reserve, source, workbook};
 pub(crate) struct Vocabulary<'a> {
     /// All roles. A heading that equals a role has that role.
     pub(crate) roles: Vec<&'a str>,
+    /// The beginnings of roles that end in a name. Only the user gives those.
+    pub(crate) families: &'static [&'static str],
     /// The role of another heading, and its rank: of two columns, that of the lower rank gets the role.
     pub(crate) role_of: fn(&str) -> Option<(&'static str, u8)>,
     /// Roles that several columns may have.
@@ -36,6 +38,10 @@ pub(crate) struct Table {
     columns: Vec<Column>,
     /// The name of the layout, if the roles are not from headings.
     layout: Option<&'static str>,
+    /// What is unclear about its roles.
+    pub(crate) doubt: Option<ReadError>,
+    /// The file's other sheets, without the roles that the user gave.
+    pub(crate) others: Vec<Table>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -52,8 +58,21 @@ struct Column {
 type Given = [(String, String)];
 
 impl Table {
-    /// Finds the one table of a file.
-    pub(crate) fn find(
+    /// Warns of the other sheets that are more than a cover letter.
+    pub(crate) fn warn_of_others(&self, reading: &mut Reading) {
+        for other in self
+            .others
+            .iter()
+            .filter(|other| other.sheet.len() > NOTE_ROWS_MAX)
+        {
+            let name = quoted(other.name());
+            let rows = other.sheet.len();
+            reading.warn(&format!("the sheet {name} with {rows} rows is not read"));
+        }
+    }
+
+    /// Finds the one table of a file. The caller must report its `doubt`.
+    pub(crate) fn search(
         bytes: &[u8],
         layout: Layout<'_>,
         vocabulary: &Vocabulary<'_>,
@@ -67,6 +86,15 @@ impl Table {
             .map(|role| (*role).to_owned())
             .collect();
         let given = options::pairs("--column", layout.columns)?;
+        for (role, _) in &given {
+            if vocabulary
+                .families
+                .iter()
+                .any(|family| role.starts_with(family))
+            {
+                reading.offer_role(role);
+            }
+        }
         if let Some((role, _)) = given.iter().find(|(role, _)| !reading.roles.contains(role)) {
             return Err(OptionError::UnknownRole {
                 role: quoted(role),
@@ -86,11 +114,13 @@ impl Table {
             .map(|sheet| sheet.name().to_owned())
             .filter(|name| !name.is_empty())
             .collect();
+        let mut others = Vec::new();
         if !sheets.is_empty()
             && let Some(wanted) = layout.sheet
         {
             let wanted_lower = wanted.to_lowercase();
-            sheets.retain(|sheet| sheet.name().to_lowercase() == wanted_lower);
+            others
+                .extend(sheets.extract_if(.., |sheet| sheet.name().to_lowercase() != wanted_lower));
             if sheets.is_empty() {
                 return Err(OptionError::UnknownSheet {
                     sheet: quoted(wanted),
@@ -99,21 +129,21 @@ impl Table {
                 .into());
             }
         }
-        let mut tables: Vec<(Table, Result<(), ReadError>)> = sheets
+        let mut tables: Vec<Table> = sheets
             .into_iter()
             .map(|sheet| Table::of(sheet, &given, vocabulary))
             .collect();
         let is_candidate = |table: &Table| table.missing(vocabulary).is_none();
-        let candidates = tables.iter().filter(|(table, _)| is_candidate(table));
+        let candidates = tables.iter().filter(|table| is_candidate(table));
         let names: Vec<String> = candidates
-            .map(|(table, _)| table.sheet.name().to_owned())
+            .map(|table| table.sheet.name().to_owned())
             .collect();
         if names.len() > 1 {
             return Err(ReadError::SeveralTables {
                 sheets: listed(&names),
             });
         }
-        tables.sort_by_key(|(table, _)| {
+        tables.sort_by_key(|table| {
             (
                 is_candidate(table),
                 table
@@ -124,28 +154,17 @@ impl Table {
                 table.sheet.len(),
             )
         });
-        let (table, outcome) = tables.pop().ok_or(ReadError::EmptyFile)?;
+        let mut table = tables.pop().ok_or(ReadError::EmptyFile)?;
         table.report(reading);
-        outcome?;
-        for (other, _) in tables
-            .iter()
-            .filter(|(other, _)| other.sheet.len() > NOTE_ROWS_MAX)
-        {
-            let name = quoted(other.sheet.name());
-            let rows = other.sheet.len();
-            reading.warn(&format!("the sheet {name} with {rows} rows is not read"));
-        }
-        match table.missing(vocabulary) {
-            None => Ok(table),
-            Some(role) => Err(ReadError::MissingRole { role }),
-        }
+        others.extend(tables.into_iter().map(|other| other.sheet));
+        table.others = others
+            .into_iter()
+            .map(|sheet| Table::of(sheet, &[], vocabulary))
+            .collect();
+        Ok(table)
     }
 
-    fn of(
-        sheet: Sheet,
-        given: &Given,
-        vocabulary: &Vocabulary<'_>,
-    ) -> (Table, Result<(), ReadError>) {
+    pub(crate) fn of(sheet: Sheet, given: &Given, vocabulary: &Vocabulary<'_>) -> Table {
         let header = header(&sheet, given, vocabulary).map(|(at, _)| at);
         let width = sheet
             .rows(0)
@@ -172,12 +191,18 @@ impl Table {
             header,
             columns,
             layout: None,
+            doubt: None,
+            others: Vec::new(),
         };
         let outcome = table
             .assign_given_roles(given)
             .and_then(|()| (vocabulary.refine)(&mut table));
         let outcome = outcome.and_then(|()| table.resolve_repeated_roles(vocabulary));
-        (table, outcome)
+        let missing = table
+            .missing(vocabulary)
+            .map(|role| ReadError::MissingRole { role });
+        table.doubt = outcome.err().or(missing);
+        table
     }
 
     fn assign_given_roles(&mut self, given: &Given) -> Result<(), ReadError> {
@@ -241,7 +266,7 @@ impl Table {
         unmet.and_then(|roles| roles.first().copied())
     }
 
-    fn report(&self, reading: &mut Reading) {
+    pub(crate) fn report(&self, reading: &mut Reading) {
         reading.format = self.sheet.format().to_owned();
         reading.sheet = Some(self.sheet.name().to_owned()).filter(|name| !name.is_empty());
         reading.header_line = self.header.and_then(|at| self.sheet.row(at)).map(Row::line);
@@ -261,6 +286,11 @@ impl Table {
         reading.columns = columns
             .filter(|column| !column.heading.is_empty() || !column.examples.is_empty())
             .collect();
+    }
+
+    /// The name of its sheet.
+    pub(crate) fn name(&self) -> &str {
+        self.sheet.name()
     }
 
     /// The column of a role.

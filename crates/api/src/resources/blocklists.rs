@@ -55,7 +55,7 @@ pub(crate) struct FileQuery {
     mode: Option<String>,
     /// For entries without a plus: +31, or + if they have their country code
     country_code: Option<String>,
-    /// The column of the entries, by heading or letter: `entry=B`
+    /// Roles of columns, by heading or letter: `entry=C,country_code=A,area_code=B`
     columns: Option<String>,
     /// The sheet of a workbook, or the member of an archive
     sheet: Option<String>,
@@ -66,6 +66,9 @@ pub(crate) struct FileQuery {
     /// Report what would change, and change nothing
     #[serde(default)]
     dry_run: bool,
+    /// Load the good rows of a file that has bad ones
+    #[serde(default)]
+    skip_bad_rows: bool,
 }
 
 /// A page of a list.
@@ -90,6 +93,12 @@ pub(crate) struct BlocklistChange {
     removed: usize,
     /// The entries of the list afterwards
     total: usize,
+    /// With `skip_bad_rows`, the number of bad rows
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<usize>,
+    /// The first skipped rows, and likely mistakes in the file; absent if there are none
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<String>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -218,6 +227,7 @@ pub(crate) async fn load(
         separator: query.separator,
         encoding: query.encoding,
     };
+    let skips = query.skip_bad_rows;
     let is_packed = body.starts_with(b"PK");
     let permit = upload
         .permit_up_to(if is_packed {
@@ -232,19 +242,32 @@ pub(crate) async fn load(
             permit.reserve(bytes)
         });
         let entries = entries.map_err(|error| vec![error.to_string()])?;
-        if reading.problems.is_empty() {
-            return Ok(entries);
-        }
         reading.problems.truncate(PROBLEMS_MAX);
+        if reading.bad_rows == 0 || (skips && !entries.is_empty()) {
+            return Ok((entries, reading));
+        }
+        if !entries.is_empty()
+            && let Some(last) = reading.problems.last_mut()
+        {
+            last.push_str("; --skip-bad-rows loads the good rows");
+        }
         Err(reading.problems)
     });
-    let entries = entries.await?.map_err(Problem::invalid_file)?;
+    let (entries, reading) = entries.await?.map_err(Problem::invalid_file)?;
     if entries.is_empty() {
         return Err(Problem::bad_request(
             "the file has no entries, and nothing was changed",
         ));
     }
-    change(&node, &client, id, (mode, entries), query.dry_run).await
+    let Json(mut done) = change(&node, &client, id, (mode, entries), query.dry_run).await?;
+    let skipped = reading
+        .problems
+        .iter()
+        .map(|problem| format!("skipped {problem}"));
+    let warnings: Vec<String> = skipped.chain(reading.warnings).collect();
+    done.skipped = skips.then_some(reading.bad_rows);
+    done.warnings = (!warnings.is_empty()).then_some(warnings);
+    Ok(Json(done))
 }
 
 /// The plan for national numbers in a tenant's list, unless its trunks are in several countries.
@@ -333,6 +356,8 @@ async fn change(
         added,
         removed,
         total,
+        skipped: None,
+        warnings: None,
     }))
 }
 

@@ -47,6 +47,7 @@ impl<T> Input for Option<Extension<T>> {}
 impl<T> Input for ConnectInfo<T> {}
 impl<T> Input for Path<T> {}
 impl Input for axum::extract::Query<Vec<(String, String)>> {}
+impl Input for axum::extract::RawQuery {}
 impl Input for HeaderMap {}
 impl Input for Method {}
 impl Input for Bytes {}

@@ -67,9 +67,12 @@ pub struct LoadArgs {
     /// For entries without a plus: +31, or + if they have their country code
     #[arg(long, value_name = "CODE")]
     country_code: Option<String>,
-    /// The column of the entries, by its heading or letter
-    #[arg(long = "column", value_name = "entry=COLUMN")]
-    columns: Option<String>,
+    /// Give a column the role entry, area_code, country_code or ignore, by heading or letter
+    #[arg(long = "column", value_name = "ROLE=COLUMN")]
+    columns: Vec<String>,
+    /// Load the good rows of a file that has bad ones
+    #[arg(long)]
+    skip_bad_rows: bool,
     /// The sheet of a workbook, or the member of an archive
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
@@ -134,6 +137,7 @@ fn entries(client: &Client, Entries { list, entries }: &Entries, mode: &str) -> 
 fn load(client: &Client, args: &LoadArgs) -> Result {
     let body = std::fs::read(&args.file)
         .map_err(|error| Failure::Usage(format!("{}: {error}", args.file.display())))?;
+    let columns = args.columns.join(",");
     let query = [
         (
             "mode",
@@ -142,7 +146,8 @@ fn load(client: &Client, args: &LoadArgs) -> Result {
                 .or(args.remove.then_some("remove")),
         ),
         ("country_code", args.country_code.as_deref()),
-        ("columns", args.columns.as_deref()),
+        ("columns", (!columns.is_empty()).then_some(columns.as_str())),
+        ("skip_bad_rows", args.skip_bad_rows.then_some("true")),
         ("sheet", args.sheet.as_deref()),
         ("separator", args.separator.as_deref()),
         ("encoding", args.encoding.as_deref()),
@@ -229,8 +234,16 @@ fn report(list: &List, response: &Value, remark: &str) -> Result {
     let added = count("added");
     let removed = count("removed");
     let total = count("total");
+    let warnings = response["warnings"].as_array().into_iter().flatten();
+    for warning in warnings.filter_map(Value::as_str) {
+        eprintln!("warning: {}", warning.replace(char::is_control, " "));
+    }
+    let skipped = match count("skipped") {
+        0 => String::new(),
+        rows => format!(", {rows} bad row(s) skipped"),
+    };
     print_text(&format!(
-        "{}: {added} added, {removed} removed, {total} in all{remark}",
+        "{}: {added} added, {removed} removed, {total} in all{skipped}{remark}",
         list.list
     ));
     Ok(())

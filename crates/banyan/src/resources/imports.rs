@@ -99,9 +99,24 @@ pub struct RateArgs {
     /// The country code that the prefixes lack, such as 1; none if they have it
     #[arg(long, value_name = "CODE")]
     country_code: Option<String>,
-    /// The prefixes of an origin that the deck names by a word, such as 'EEA=30 31 32'
+    /// The prefixes of an origin that the deck names by a word, such as 'Zone 1=41 44'
     #[arg(long = "origin-group", value_name = "NAME=PREFIXES")]
     origin_groups: Vec<String>,
+    /// The increments of some prefixes' rows without any, such as 52=60/60
+    #[arg(long, value_name = "PREFIXES=FIRST/NEXT")]
+    country_increments: Vec<String>,
+    /// What some callers pay more for a minute, such as non-EEA=0.1 or '90 to 49 43=0.2'
+    #[arg(long = "surcharge", value_name = "ORIGIN=AMOUNT")]
+    surcharges: Vec<String>,
+    /// The minimum charge of rows without one
+    #[arg(long, value_name = "AMOUNT")]
+    minimum: Option<String>,
+    /// The set-up fee of rows without one
+    #[arg(long, value_name = "AMOUNT")]
+    setup: Option<String>,
+    /// Leave out a sheet by its name, or a note by its LINE or SHEET:LINE
+    #[arg(long, value_name = "PLACE")]
+    ignore: Vec<String>,
     /// Which of several rows with the same prefix, origin and date applies
     #[arg(long, value_name = "WHICH", value_parser = ["first", "last", "highest", "lowest"])]
     duplicates: Option<String>,
@@ -131,7 +146,10 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
             let query = [
                 ("tariff", Some(args.tariff.clone())),
                 ("currency", args.currency.clone()),
-                ("amend", flag(args.amend)),
+                (
+                    "amend",
+                    (args.amend || args.replace).then(|| args.amend.to_string()),
+                ),
                 ("unblock", flag(args.unblock)),
                 ("effective", args.effective.clone()),
                 ("increments", args.increments.clone()),
@@ -140,6 +158,11 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("decimal", args.decimal.clone()),
                 ("country_code", args.country_code.clone()),
                 ("origin_groups", joined(&args.origin_groups)),
+                ("country_increments", joined(&args.country_increments)),
+                ("surcharges", joined(&args.surcharges)),
+                ("minimum", args.minimum.clone()),
+                ("setup", args.setup.clone()),
+                ("ignore", joined(&args.ignore)),
                 ("duplicates", args.duplicates.clone()),
                 ("unit", args.unit.clone()),
                 ("forget_options", flag(args.forget_options)),
@@ -213,10 +236,13 @@ fn import(
     }
     match report.get("status") {
         None => Ok(()),
-        Some(_) if report.get("file").is_some() => Err(Failure::Usage(format!(
-            "{name}: {}",
-            text(&report["detail"])
-        ))),
+        Some(_) if report.get("file").is_some() => {
+            let doubts = report["detail"].as_str().unwrap_or_default().lines();
+            let lines: Vec<String> = doubts
+                .map(|doubt| format!("{name}: {}", doubt.replace(char::is_control, " ")))
+                .collect();
+            Err(Failure::Usage(lines.join("\nbanyan: ")))
+        }
         Some(_) => Err(client::failure(&report)),
     }
 }

@@ -3,8 +3,10 @@
 use super::notes::{self, NotedCurrency, Notes};
 use super::prices::Findings;
 use super::settled::Settled;
+use super::unit::Units;
 use super::{Deck, Target, increments, is_code, unit};
 use crate::cell::{clipped, quoted};
+use crate::doubts::Doubts;
 use crate::error::{OptionError, ReadError};
 use crate::money;
 use crate::options::RateOptions;
@@ -40,6 +42,20 @@ impl Assumptions<'_> {
         given.or_else(|| in_file.or(self.tariffs_currency()).map(str::to_owned))
     }
 
+    /// The units of the prices. After a doubt, they are taken as written.
+    pub(super) fn units(&self, doubts: &mut Doubts) -> Result<Units, ReadError> {
+        let currency = self.likely_currency();
+        let units =
+            |options: &RateOptions| Units::of(self.table, options, self.notes, currency.as_deref());
+        match doubts.check(units(self.options)) {
+            Some(units) => Ok(units),
+            None => units(&RateOptions {
+                unit: Some("whole".to_owned()),
+                ..self.options.clone()
+            }),
+        }
+    }
+
     /// Decides the deck's currency, and returns the one that its rates will have.
     pub(super) fn currency(
         &self,
@@ -59,8 +75,7 @@ impl Assumptions<'_> {
             .into());
         }
         let noted = self.notes.currency();
-        let of_note =
-            |noted: NotedCurrency| (noted.code.to_owned(), format!("line {}", noted.line));
+        let of_note = |noted: NotedCurrency<'_>| (noted.code.to_owned(), noted.note.place());
         let in_file = match (&findings.currency, noted) {
             (Some((sign, _)), Some(noted))
                 if sign != noted.code && money::is_compatible(sign, noted.code) =>
@@ -144,8 +159,8 @@ impl Assumptions<'_> {
             .is_some_and(|unit| !unit.eq_ignore_ascii_case("whole"))
     }
 
-    /// Reports the increments. Stops if some rates get the tariff's, and a note names others.
-    pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) -> Result<(), ReadError> {
+    /// Reports the increments.
+    pub(super) fn increments(&self, deck: &Deck, reading: &mut Reading) {
         let roles = ["increments", "first_increment", "next_increment"];
         let columns = roles.iter().filter_map(|role| self.table.column(role));
         let columns: Vec<String> = columns.map(|at| self.table.describe(at)).collect();
@@ -179,10 +194,16 @@ impl Assumptions<'_> {
             } else if self.options.increments.is_some() {
                 sources.push("--increments of the tariff's last import".to_owned());
             }
-            reading.assume("increments", &listed.join(", "), &sources.join(", "));
+            if self.options.country_increments.is_some() {
+                sources.push("--country-increments".to_owned());
+            }
+            // Notes and other sheets report their own.
+            if !sources.is_empty() {
+                reading.assume("increments", &listed.join(", "), &sources.join(", "));
+            }
         }
         if !has_rates_without {
-            return Ok(());
+            return;
         }
         let (pair, source) = match (deck.increments, self.target.tariff) {
             (Some(pair), _) => (pair, "the column tariff_increments"),
@@ -195,15 +216,6 @@ impl Assumptions<'_> {
             " in rows without any"
         };
         reading.assume("increments", &format!("{}{rows}", text(pair)), source);
-        match self.notes.about_increments_other_than(pair).first() {
-            Some(note) if self.options.increments.is_none() => {
-                Err(ReadError::NoteContradictsIncrements {
-                    note: note.text.clone(),
-                    increments: text(pair),
-                })
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Stops at a note that may contradict a kept option, unless the earlier file had it too.
@@ -213,16 +225,6 @@ impl Assumptions<'_> {
         settled: &mut Settled,
     ) -> Result<(), ReadError> {
         let table = self.table;
-        if let Some(used) = self.increments_from_option() {
-            for note in self.notes.about_increments_other_than(used) {
-                if !settled.settle(note.key, self.given.increments.is_some()) {
-                    return Err(ReadError::NoteContradictsKeptIncrements {
-                        note: note.text,
-                        increments: text(used),
-                    });
-                }
-            }
-        }
         if let Some(used) = &self.options.unit {
             let mut conflicts = Vec::new();
             if !findings.has_cents {
@@ -281,6 +283,17 @@ impl Assumptions<'_> {
                 ));
             }
         };
+        warn(
+            "surcharge",
+            given.surcharges.as_deref(),
+            options.surcharges.as_deref(),
+        );
+        warn(
+            "minimum",
+            given.minimum.as_deref(),
+            options.minimum.as_deref(),
+        );
+        warn("setup", given.setup.as_deref(), options.setup.as_deref());
         let of_tariff = self.target.tariff.map(|tariff| tariff.increments);
         if self
             .increments_from_option()
@@ -348,7 +361,7 @@ impl Assumptions<'_> {
     }
 }
 
-fn text([first, next]: [u32; 2]) -> String {
+pub(super) fn text([first, next]: [u32; 2]) -> String {
     format!("{first}/{next}")
 }
 

@@ -1,13 +1,14 @@
 //! The prefixes and origins of a row, from whichever columns a deck has for them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use trunk::SmolStr;
 
-use crate::cell::{self, is_blank, is_digits, is_in, quoted};
+use super::callers::{self, Groups};
+use crate::cell::{self, is_blank, is_digits, quoted};
 use crate::error::{OptionError, ReadError, RowError};
-use crate::options::{self, RateOptions};
+use crate::options::RateOptions;
 use crate::phone;
 use crate::prefix::{self, DIGITS_MAX, Part};
 use crate::sheet::Row;
@@ -26,7 +27,8 @@ pub(super) struct Destinations {
     end: Option<usize>,
     /// Whether a dash stands between a country code and the rest, and marks no range.
     dash_joins: bool,
-    groups: BTreeMap<String, Vec<String>>,
+    /// The names that origins may have.
+    pub(super) groups: Groups,
     /// The lines whose area code `0` is a digit: another row has their whole country for the same calls.
     zero_lines: BTreeSet<u32>,
 }
@@ -62,19 +64,6 @@ impl Destinations {
         if let Some(code) = code.filter(|code| trunk::calling_code_of(code) != Some(code)) {
             return Err(OptionError::InvalidCountryCode { code: quoted(code) }.into());
         }
-        let mut groups = BTreeMap::new();
-        for (name, list) in options::pairs("--origin-group", options.origin_groups.as_deref())? {
-            let list = prefix::list(&list, Part::Origin).map_err(|why| {
-                OptionError::InvalidOriginGroup {
-                    name: name.clone(),
-                    cause: why,
-                }
-            })?;
-            if groups.values().chain([&list]).map(Vec::len).sum::<usize>() > OF_A_ROW_MAX {
-                return Err(OptionError::OriginGroupsTooLarge { max: OF_A_ROW_MAX }.into());
-            }
-            groups.insert(cell::words(&name).concat(), list);
-        }
         let form = form(
             table,
             given.is_some() || table.column("exact_prefix").is_some(),
@@ -87,7 +76,7 @@ impl Destinations {
             code: code.map(str::to_owned),
             origins: table.column("origins"),
             exact: table.column("exact_prefix"),
-            groups,
+            groups: Groups::default(),
             zero_lines: zero_lines(table, form),
         })
     }
@@ -145,33 +134,24 @@ impl Destinations {
         if is_blank(text) || text == "*" {
             return Ok(Origins::Listed(Vec::new()));
         }
-        let name = if text.contains(char::is_alphabetic) {
-            cell::words(text).concat()
-        } else {
-            String::new()
-        };
-        let mut origins = match self.groups.get(&name) {
-            Some(group) => group
-                .iter()
-                .map(|prefix| international(prefix))
-                .collect::<Result<Vec<_>, RowError>>()?,
-            None if cell::parse_bool(row.get(self.exact))? => text
-                .split(',')
-                .map(|origin| exact(origin.trim()).map(str::to_owned))
-                .collect::<Result<_, RowError>>()?,
-            None if name == "local" => return Ok(Origins::Local),
-            None if is_in(ALL_CALLERS, &name) => Vec::new(),
-            None if !text.contains(char::is_numeric) => {
-                return Err(RowError::NamedOrigin {
-                    text: quoted(text),
-                    group: cell::clipped(text),
-                });
+        let is_name = text.contains(char::is_alphabetic);
+        if is_name && callers::key(text) == "local" && !self.groups.has(text) {
+            return Ok(Origins::Local);
+        }
+        if !cell::parse_bool(row.get(self.exact))? {
+            return Ok(Origins::Listed(self.groups.callers(text)?.into_origins()));
+        }
+        let mut origins = Vec::new();
+        for origin in text.split(',').map(str::trim) {
+            if trunk::is_origin_name(origin) {
+                origins.extend(self.groups.callers(origin)?.into_origins());
+            } else {
+                origins.push(exact(origin)?.to_owned());
             }
-            None => prefix::list(text, Part::Origin)?
-                .iter()
-                .map(|prefix| international(prefix))
-                .collect::<Result<_, RowError>>()?,
-        };
+            if origins.len() > OF_A_ROW_MAX {
+                return Err(RowError::TooManyPrefixesInRow { max: OF_A_ROW_MAX });
+            }
+        }
         origins.sort();
         origins.dedup();
         Ok(Origins::Listed(origins))
@@ -353,7 +333,7 @@ fn exchanges(npa: &str, nxx: Option<&str>) -> Result<Vec<String>, RowError> {
     Ok(all)
 }
 
-fn international(digits: &str) -> Result<String, RowError> {
+pub(super) fn international(digits: &str) -> Result<String, RowError> {
     if digits.len() > DIGITS_MAX {
         return Err(RowError::PrefixTooLong {
             text: quoted(digits),
@@ -372,5 +352,4 @@ fn exact(text: &str) -> Result<&str, RowError> {
     }
 }
 
-const OF_A_ROW_MAX: usize = 100_000;
-const ALL_CALLERS: &str = "all any default other others allother allothers row restofworld restoftheworld alle tous todos";
+pub(super) const OF_A_ROW_MAX: usize = 100_000;

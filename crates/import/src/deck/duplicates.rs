@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, EntryKind, origins, terms};
-use crate::error::RowError;
+use crate::error::{OptionError, RowError};
+use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 
 /// Which of two rows applies.
@@ -15,6 +16,18 @@ pub(super) enum Keep {
     Lowest,
 }
 
+impl Keep {
+    pub(super) fn given(options: &RateOptions) -> Result<Option<Keep>, OptionError> {
+        let words = [
+            ("first", Keep::First),
+            ("last", Keep::Last),
+            ("highest", Keep::Highest),
+            ("lowest", Keep::Lowest),
+        ];
+        options::choice("--duplicates", options.duplicates.as_deref(), &words)
+    }
+}
+
 /// Leaves each origin of a prefix and start to one entry. The order of the entries stays.
 pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mut Reading) {
     let key = |at: &usize| {
@@ -22,6 +35,7 @@ pub(super) fn resolve(entries: &mut Vec<Entry>, keep: Option<Keep>, reading: &mu
         (
             entry.rate.prefix.as_str(),
             entry.rate.incoming,
+            entry.rate.band.as_ref(),
             entry.rate.effective_from,
             entry.is_removal(),
         )

@@ -20,6 +20,7 @@ pub(super) const REPEATABLE_ROLES: &[&str] = &[
 pub(super) fn vocabulary() -> Vocabulary<'static> {
     Vocabulary {
         roles: HEADINGS.iter().map(|(role, ..)| *role).collect(),
+        families: super::variants::FAMILIES,
         role_of,
         repeatable: REPEATABLE_ROLES,
         needed: &[PREFIX_ROLES, &["per_minute"]],
@@ -94,6 +95,17 @@ fn refine(table: &mut Table) -> Result<(), ReadError> {
             .filter(|at| !table.is_given(*at))
             .collect::<Vec<_>>()
     };
+    if !super::is_export(table) {
+        // A band needs a schedule, and a minimum of 60 is more likely in seconds.
+        for at in inferred(table, "time_band") {
+            table.set(at, None);
+        }
+        for at in inferred(table, "minimum_charge") {
+            if !table.values(at).any(money::has_decimals) {
+                table.set(at, None);
+            }
+        }
+    }
     let is_name = |text: &str| !text.contains(char::is_numeric);
     let has_names = |table: &Table, at: usize| table.most_values_are(at, is_name);
     for at in inferred(table, "country_code") {
@@ -207,7 +219,7 @@ const EARLIER_WORDS: &str = "old previous prev prior last current alt alter bish
     difference diff status internal pvt";
 
 /// Each role, its headings, and its headings of lower priority. They are in lower case, without accents, spaces and noise.
-const HEADINGS: [(&str, &str, &str); 34] = [
+const HEADINGS: [(&str, &str, &str); 37] = [
     (
         "prefix",
         "prefix prefixes code codes dialcode dialcodes dialingcode dialingcodes diallingcode diallingcodes dialprefix \
@@ -376,6 +388,9 @@ const HEADINGS: [(&str, &str, &str); 34] = [
         "includedseconds minincluded gracetime graceperiod grace gracevolume freeseconds ratenochargetime",
         "",
     ),
+    ("minimum_charge", "", ""),
+    ("time_band", "", ""),
+    ("tariff_bands", "", ""),
     ("exact_prefix", "", ""),
     ("tariff_increments", "", ""),
     ("imported_block", "", ""),

@@ -3,8 +3,8 @@
 
 use trunk::{DeckOptions, Tariff};
 
-use super::headings;
 use super::settled::{self, Settled};
+use super::{headings, sheets};
 use crate::error::{OptionError, ReadError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
@@ -43,6 +43,9 @@ impl Kept {
             return Ok(());
         };
         settled.store(&mut new);
+        if new.values.is_empty() {
+            return Ok(());
+        }
         // Amendments often have a further column, such as one of dates.
         let amendments = self.amendments.as_mut().filter(|kept| {
             has_layout(reading, kept) || new.headings.iter().all(|key| kept.headings.contains(key))
@@ -107,7 +110,6 @@ pub(super) fn find_table(
     } else {
         None
     };
-    let vocabulary = headings::vocabulary();
     for kept in amendments.into_iter().chain(&kept.decks) {
         // The name of a sheet or an archive's member often has the deck's date in it.
         let has_sheet =
@@ -116,7 +118,7 @@ pub(super) fn find_table(
         for omitted in omissions {
             let (options, used) = with_kept_options(given, kept, omitted)?;
             *reading = Reading::default();
-            let table = Table::find(bytes, options.layout(), &vocabulary, reading, reserve);
+            let table = sheets::find_table(bytes, options.layout(), reading, reserve);
             let is_export = table.as_ref().is_ok_and(super::is_export);
             if has_layout(reading, kept) && !is_export {
                 if !used.is_empty() {
@@ -131,9 +133,10 @@ pub(super) fn find_table(
         }
         *reading = Reading::default();
     }
-    let table = Table::find(bytes, given.layout(), &vocabulary, reading, reserve);
+    let table = sheets::find_table(bytes, given.layout(), reading, reserve);
     if let Some(kept) = amendments.or(kept.decks.as_ref())
         && !table.as_ref().is_ok_and(super::is_export)
+        && kept.values.iter().any(|(name, _)| name != settled::NAME)
     {
         let flags = as_flags(&kept.values);
         reading.warn(&format!(
@@ -185,7 +188,7 @@ fn persistent_values(options: &mut RateOptions) -> Vec<(String, String)> {
 }
 
 /// The options that describe a carrier's files, and not one import.
-fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 11] {
+fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 15] {
     [
         ("sheet", &mut options.sheet),
         ("separator", &mut options.separator),
@@ -198,6 +201,10 @@ fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<
         ("country-code", &mut options.country_code),
         ("duplicates", &mut options.duplicates),
         ("origin-group", &mut options.origin_groups),
+        ("country-increments", &mut options.country_increments),
+        ("surcharge", &mut options.surcharges),
+        ("minimum", &mut options.minimum),
+        ("setup", &mut options.setup),
     ]
 }
 
@@ -291,7 +298,7 @@ fn to_keep(table: &Table, options: &RateOptions) -> Option<DeckOptions> {
             headings.push(column_key(&position, &cell::clipped(heading)));
         }
     }
-    (!values.is_empty()).then_some(DeckOptions { values, headings })
+    Some(DeckOptions { values, headings })
 }
 
 /// Whether a file has the columns of the one that the options were given for.

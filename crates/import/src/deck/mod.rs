@@ -1,6 +1,8 @@
 //! A rate deck: the rows of a file as rates.
 
+mod amendment;
 mod assumptions;
+mod callers;
 mod cgrates;
 mod code_columns;
 mod destinations;
@@ -10,36 +12,47 @@ mod headless;
 mod increments;
 mod kept;
 mod median;
+mod noted_charges;
 mod notes;
+mod outside;
+mod places;
 mod prices;
 mod rows;
 mod settled;
+mod sheets;
 mod start_dates;
+mod stated_increments;
 mod status;
+mod surcharges;
 mod unit;
 mod unknown_headings;
 mod unused;
+mod variants;
 
 use std::collections::BTreeSet;
 
 use machine::WallTime;
 use trunk::{Name, Rate, SmolStr, Tariff};
 
-use crate::error::ReadError;
-use crate::options::{self, RateOptions};
+use crate::doubts::Doubts;
+use crate::error::{MergeError, ReadError, RowError};
+use crate::options::RateOptions;
 use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::Table;
 use crate::{Progress, Reserve, cell, money};
 use assumptions::Assumptions;
+use callers::Groups;
 use destinations::Destinations;
 use duplicates::Keep;
 use kept::Kept;
 use median::Medians;
 use notes::Notes;
-use prices::PriceReader;
+use outside::{Outside, Terms};
+use places::Places;
+use prices::{Findings, PriceReader};
 use rows::RowReader;
-use unit::Units;
+use settled::Ignored;
 
 /// The rates of a file. No two of them are for the same prefix, origin and start.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +72,8 @@ pub struct Deck {
     pub(crate) source: Option<Name>,
     /// The options that the tariff keeps for the next deck.
     pub(crate) options: Kept,
+    /// The schedules of its time bands, in the order of their precedence.
+    pub(crate) bands: Vec<Name>,
 }
 
 /// The tariff that an export was made of.
@@ -87,6 +102,8 @@ pub(crate) struct Entry {
     /// Its origins are sorted.
     pub(crate) rate: Rate,
     pub(crate) kind: EntryKind,
+    /// Whether its row has increments. No term outside the table changes those.
+    has_increments: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,48 +129,79 @@ pub fn read_deck(
     progress: Progress<'_>,
     reserve: Reserve<'_>,
 ) -> Result<Deck, ReadError> {
+    let mut doubts = Doubts::default();
+    let outcome = read(
+        bytes,
+        given,
+        target,
+        &mut doubts,
+        reading,
+        progress,
+        reserve,
+    );
+    doubts.finish(outcome)
+}
+
+/// After a doubt it continues with a provisional answer. Such a deck only serves to find further doubts.
+fn read(
+    bytes: &[u8],
+    given: &RateOptions,
+    target: Target<'_>,
+    doubts: &mut Doubts,
+    reading: &mut Reading,
+    progress: Progress<'_>,
+    reserve: Reserve<'_>,
+) -> Result<Deck, ReadError> {
     let mut kept = Kept::of(target.tariff, given);
     let kept::Found {
-        table,
+        mut table,
         options,
         mut settled,
     } = kept::find_table(bytes, given, &kept, reading, reserve)?;
+    check_roles(&mut table, doubts, reading)?;
     kept.warn_of_unused(&table, &options, reading);
-    let keeps = [
-        ("first", Keep::First),
-        ("last", Keep::Last),
-        ("highest", Keep::Highest),
-        ("lowest", Keep::Lowest),
-    ];
-    let keep = options::choice("--duplicates", options.duplicates.as_deref(), &keeps)?;
-    let weak_doubts = unused::check(target, &table, given, &options, &mut settled, reading)?;
+    let keep = Keep::given(&options)?;
+    let weak_doubts = unused::check(
+        target,
+        &table,
+        given,
+        &options,
+        &mut settled,
+        doubts,
+        reading,
+    );
 
-    let destinations = Destinations::new(&table, &options)?;
+    let mut groups = Groups::given(&options, reading)?;
+    let mut destinations = find_destinations(&table, &options, doubts)?;
     let keys = destinations.columns();
     let price = table.column("per_minute");
     let has_data = |row: Row<'_>| {
         keys.iter().any(|at| cell::is_numeric(row.get(*at))) || money::is_price(row.get(price))
     };
-    let notes = Notes::of(&table, has_data);
-    let assumptions = Assumptions {
+    let mut notes = Notes::of(&table, has_data);
+    let mut ignored = Ignored {
+        given: given.ignore.as_deref(),
+        settled: &mut settled,
+    };
+    let sheets = sheets::sort(&mut table, &mut notes, &mut groups, &mut ignored, reading)?;
+    notes.drop_ignored(&mut ignored, reading);
+    groups.add_names_of(target.tariff);
+    destinations.groups = groups.clone();
+    let facts = Assumptions {
         table: &table,
         notes: &notes,
         given,
         options: &options,
         target,
     };
-    let units = Units::of(
-        &table,
-        &options,
-        &notes,
-        assumptions.likely_currency().as_deref(),
-    )?;
-    let prices = PriceReader::new(&table, &options, units)?;
-    let mut reader = RowReader::new(&table, &options, destinations, prices, reserve)?;
-    reader.find_start(&table, &options, &notes, target.now, reading)?;
+    let prices = PriceReader::new(&table, &options, facts.units(doubts)?)?;
+    let variants = variants::of(&table, &groups)?;
+    let mut reader = RowReader::new(&table, &options, destinations, prices, variants, reserve)?;
+    doubts.check(reader.find_start(&table, &options, &notes, target.now, reading));
     table.each_row(has_data, (reading, progress), |row, reading| {
         reader.read(row, reading)
     });
+    let dates = reader.dates().clone();
     let (mut deck, findings) = reader.finish()?;
     if reading.rows == 0 {
         return Err(ReadError::NoRates);
@@ -162,34 +210,125 @@ pub fn read_deck(
     if deck.export == Some(Export::Other) {
         deck.source = only_exported_tariff(&table);
     }
-    duplicates::resolve(&mut deck.entries, keep, reading);
-    assumptions.check_notes_against_options(&findings, &mut settled)?;
+    if table.column("origins").is_none() && keep.is_none() {
+        callers::take_from_names(&mut deck, &groups, target.tariff, reading, reserve)?;
+    }
+    // An unused column may be what tells two rows apart.
+    if !doubts.has_unused_column() {
+        duplicates::resolve(&mut deck.entries, keep, reading);
+    }
+
+    let amended = if given.amend { target.tariff } else { None };
+    let mut outside = Outside {
+        facts: &facts,
+        places: Places::new(&mut deck, amended, reserve),
+        groups: &groups,
+        dates: &dates,
+        has_other_unit: findings.has_cents || findings.seconds != 60,
+        terms: Terms::default(),
+    };
+    outside.read_sheets(&sheets, doubts, reading)?;
+    outside.read_notes(&mut settled, doubts, reading)?;
+    outside.apply()?;
+    noted_charges::check(&deck, &facts, &mut settled, doubts, reading);
+    doubts.check(facts.check_notes_against_options(&findings, &mut settled));
     kept.save(&table, given, &options, settled, reading)?;
     deck.options = kept;
-    assumptions.warn_of_kept_options(&deck, &findings, reading);
+    check_whole(&mut deck, &facts, &findings, weak_doubts, doubts, reading);
+    Ok(deck)
+}
 
-    assumptions.unit(&findings, reading);
-    let currency = assumptions.currency(&mut deck, &findings, reading)?;
-    assumptions.increments(&deck, reading)?;
+/// Fails if no rows can be read with the table's roles, or with those that are proposed for it.
+fn check_roles(
+    table: &mut Table,
+    doubts: &mut Doubts,
+    reading: &mut Reading,
+) -> Result<(), ReadError> {
+    match table.doubt.take() {
+        Some(error @ ReadError::Option(_)) => return Err(error),
+        None | Some(ReadError::MissingRole { .. }) => {}
+        Some(doubt) => doubts.add(doubt),
+    }
+    let has_prefix = headings::PREFIX_ROLES
+        .iter()
+        .any(|role| table.column(role).is_some());
+    if !has_prefix {
+        doubts.add(ReadError::MissingRole { role: "prefix" });
+    }
+    if let Some(proposal) = variants::propose(table, reading) {
+        doubts.add(proposal);
+    }
+    match table.column("per_minute") {
+        None => Err(ReadError::MissingRole { role: "per_minute" }),
+        Some(_) if !has_prefix => Err(ReadError::MissingRole { role: "prefix" }),
+        Some(_) => Ok(()),
+    }
+}
+
+fn find_destinations(
+    table: &Table,
+    options: &RateOptions,
+    doubts: &mut Doubts,
+) -> Result<Destinations, ReadError> {
+    if let Some(destinations) = doubts.check(Destinations::new(table, options)) {
+        return Ok(destinations);
+    }
+    // Any digits may follow this code, so it makes no row bad.
+    let provisional = RateOptions {
+        country_code: Some("49".to_owned()),
+        ..options.clone()
+    };
+    Destinations::new(table, &provisional)
+}
+
+/// Decides the currency, and checks the rates as a whole.
+fn check_whole(
+    deck: &mut Deck,
+    facts: &Assumptions<'_>,
+    findings: &Findings,
+    weak_doubts: Vec<ReadError>,
+    doubts: &mut Doubts,
+    reading: &mut Reading,
+) {
+    let Assumptions {
+        notes,
+        given,
+        target,
+        ..
+    } = *facts;
+    facts.warn_of_kept_options(deck, findings, reading);
+    facts.unit(findings, reading);
+    let decided = doubts.check(facts.currency(deck, findings, reading));
+    let lacks_currency = decided == Some(None) && deck.currency.is_none();
+    let currency = decided.flatten();
+    facts.increments(deck, reading);
     let medians = currency
         .as_deref()
-        .map(|currency| Medians::of(&deck, currency, target));
+        .map(|currency| Medians::of(deck, currency, target));
     for doubt in weak_doubts {
-        if !medians.as_ref().is_some_and(Medians::agree) {
-            return Err(doubt);
+        if medians.as_ref().is_some_and(Medians::agree) {
+            unused::warn(&doubt, reading);
+        } else {
+            doubts.add(doubt);
         }
-        unused::warn(&doubt, reading);
     }
     // Bad rows are reported first. The median is checked also if the tariff has kept a unit.
-    let is_whole = reading.bad_rows == 0 || options.skip_bad_rows;
+    let is_whole = reading.bad_rows == 0 || given.skip_bad_rows;
     if let Some(medians) = medians
         && is_whole
         && given.unit.is_none()
         && deck.export.is_none()
+        && !doubts.has_provisional_prefixes()
     {
-        medians.check(given.amend, assumptions.is_unit_stated(&findings), reading)?;
+        doubts.check(medians.check(given.amend, facts.is_unit_stated(findings), reading));
     }
-    Ok(deck)
+    if !doubts.has_provisional_prefixes() {
+        doubts.check(amendment::check(deck, notes, given, target, reading));
+    }
+    // The merge would report this only in the next run.
+    if lacks_currency && !(doubts.is_empty() && is_whole) {
+        doubts.add(MergeError::NoCurrency.into());
+    }
 }
 
 /// Whether a table has the columns that only an export has, and those for blocks and directions. Release 0.3 exports them too.
@@ -217,6 +356,27 @@ fn is_code(text: &str) -> bool {
 }
 
 impl Deck {
+    /// When it begins; `None`: at once.
+    pub(crate) fn start(&self) -> Option<WallTime> {
+        let starts = self.entries.iter().map(|entry| entry.rate.effective_from);
+        self.effective.or(starts.min().flatten())
+    }
+
+    /// The schedules that its rates need.
+    pub fn bands(&self) -> &[Name] {
+        &self.bands
+    }
+
+    fn add_band(&mut self, band: &Name) -> Result<(), RowError> {
+        if !self.bands.contains(band) {
+            if self.bands.len() == BANDS_MAX {
+                return Err(RowError::TooManyBands { max: BANDS_MAX });
+            }
+            self.bands.push(band.clone());
+        }
+        Ok(())
+    }
+
     /// Makes its blocks count as hand-made, for a cluster that can't store the difference yet.
     pub fn unmark_blocks(&mut self) {
         for entry in &mut self.entries {
@@ -280,9 +440,12 @@ pub(crate) fn terms(rate: &Rate) -> impl PartialEq + use<> {
         rate.blocked,
         rate.per_minute,
         rate.setup,
+        rate.minimum,
         rate.intrastate,
         rate.indeterminate,
         rate.increments,
         rate.effective_until,
     )
 }
+
+const BANDS_MAX: usize = 100;

@@ -1,24 +1,32 @@
-//! The text around a deck's table. Only the currency, and the date in a title, are taken from it. Where it contradicts
-//! the table, the import stops.
+//! The text around a deck's table and on the file's other sheets. The currency and the start are taken from it. Where it
+//! contradicts the table, the import stops.
 
 use machine::WallTime;
 
+use super::settled::{self, Ignored};
 use super::{increments, unit};
 use crate::cell::{self, is_in, quoted};
 use crate::date::{self, DateParser};
 use crate::error::ReadError;
 use crate::money;
+use crate::options::RateOptions;
+use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::Table;
 
-/// The rows above the header, and those below it without data.
+/// The rows above the header, those below it without data, and those of other sheets.
 #[derive(Debug)]
 pub(super) struct Notes(Vec<Note>);
 
+/// One row of text, or one of its sentences.
 #[derive(Debug)]
-struct Note {
+pub(super) struct Note {
+    /// `None`: the table's own.
+    sheet: Option<String>,
+    /// The key of the whole row.
+    row_key: String,
     line: u32,
-    text: String,
+    pub(super) text: String,
     words: Vec<String>,
     is_title: bool,
 }
@@ -34,9 +42,9 @@ pub(super) struct ConflictingNote {
 
 /// A currency in a note.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct NotedCurrency {
+pub(super) struct NotedCurrency<'a> {
     pub(super) code: &'static str,
-    pub(super) line: u32,
+    pub(super) note: &'a Note,
     /// Whether the note says that the prices are in it, and does not only mention it.
     pub(super) is_stated: bool,
 }
@@ -54,6 +62,47 @@ impl Notes {
         Notes(titles.chain(others).collect())
     }
 
+    /// Adds the rows of another sheet that pass a test.
+    pub(super) fn add_sheet(&mut self, table: &Table, is_note: impl Fn(Row<'_>) -> bool) {
+        let mut rows = table.rows().filter(|row| is_note(*row)).take(NOTES_MAX);
+        let labels = ["currency", "effective_from", "increments", "next_increment"];
+        let has_labels = labels
+            .iter()
+            .filter(|role| table.column(role).is_some())
+            .count()
+            > 1;
+        let header = table.rows().nth(table.title_rows().count()).map(Row::line);
+        while let Some(row) = rows.next() {
+            let mut texts = vec![row.filled().collect::<Vec<_>>().join(" ")];
+            // A cover may have its labels in one row, and their values in the next.
+            if has_labels
+                && table.has_header()
+                && header == Some(row.line())
+                && let Some(values) = rows.next()
+            {
+                texts = (0..row.width())
+                    .map(|at| format!("{} {}", row.get(at), values.get(at)))
+                    .collect();
+            }
+            for text in texts.iter().flat_map(|text| text.lines()) {
+                if self.0.len() >= ALL_NOTES_MAX {
+                    return;
+                }
+                let name = Some(table.name().to_owned());
+                self.0
+                    .extend(Note::new(name, row.line(), text, false).sentences());
+            }
+        }
+    }
+
+    pub(super) fn drop_ignored(&mut self, ignored: &mut Ignored<'_>, reading: &mut Reading) {
+        self.0.retain(|note| !ignored.has_note(note, reading));
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Note> {
+        self.0.iter()
+    }
+
     pub(super) fn titles(&self) -> impl Iterator<Item = &str> {
         self.0
             .iter()
@@ -65,8 +114,12 @@ impl Notes {
     pub(super) fn about_times(&self) -> impl Iterator<Item = &str> {
         let is_about_times = |note: &&Note| {
             let has = |list: &str| note.words.iter().any(|word| is_in(list, word));
+            // `Date` on a cover is that of the letter.
+            let has_date = has("date") && !note.is_on_other_sheet();
             !note.is_title
-                && (has("date dates zone timezone effective") || (has("all") && has("times")))
+                && (has_date
+                    || has("dates zone timezone effective")
+                    || (has("all") && has("times")))
         };
         self.0
             .iter()
@@ -74,22 +127,42 @@ impl Notes {
             .map(|note| note.text.as_str())
     }
 
+    /// The currency of the table's sheet, else the only one that the other sheets state.
+    pub(super) fn currency(&self) -> Option<NotedCurrency<'_>> {
+        if let Some(own) = self.currency_of_own_sheet() {
+            return Some(own);
+        }
+        let others = self
+            .iter()
+            .filter(|note| note.is_on_other_sheet() && !note.is_about_invoices());
+        let mut stated = others.filter_map(|note| {
+            let code = note
+                .labelled_currency()
+                .or_else(|| note.currency_of_prices())?;
+            Some(NotedCurrency {
+                code,
+                note,
+                is_stated: true,
+            })
+        });
+        let first = stated.next()?;
+        stated
+            .all(|other| other.code == first.code)
+            .then_some(first)
+    }
+
     /// The currency that a note states, else the only one that the titles mention.
-    pub(super) fn currency(&self) -> Option<NotedCurrency> {
-        let stated = |find: fn(&Note) -> Option<&'static str>| {
-            let noted = |note: &Note| {
-                Some(NotedCurrency {
-                    code: find(note)?,
-                    line: note.line,
-                    is_stated: true,
-                })
-            };
-            self.0.iter().find_map(noted)
-        };
-        if let Some(stated) =
-            stated(Note::labelled_currency).or_else(|| stated(Note::currency_of_prices))
-        {
-            return Some(stated);
+    fn currency_of_own_sheet(&self) -> Option<NotedCurrency<'_>> {
+        for find in [Note::labelled_currency, Note::currency_of_prices] {
+            for note in self.iter().filter(|note| !note.is_on_other_sheet()) {
+                if let Some(code) = find(note) {
+                    return Some(NotedCurrency {
+                        code,
+                        note,
+                        is_stated: true,
+                    });
+                }
+            }
         }
         let mut mentioned = self
             .0
@@ -98,7 +171,7 @@ impl Notes {
             .filter_map(|note| {
                 Some(NotedCurrency {
                     code: money::common_currency(&note.text)?,
-                    line: note.line,
+                    note,
                     is_stated: false,
                 })
             });
@@ -108,8 +181,8 @@ impl Notes {
             .then_some(first)
     }
 
-    /// The line of a field such as `Currency: EUR cents`.
-    pub(super) fn labelled_cents(&self) -> Option<u32> {
+    /// The place of a field such as `Currency: EUR cents`.
+    pub(super) fn labelled_cents(&self) -> Option<String> {
         let is_field = |note: &&Note| {
             note.words.len() <= 5
                 && note
@@ -121,12 +194,15 @@ impl Notes {
             .iter()
             .filter(is_field)
             .find(|note| note.has_cents_as_unit())
-            .map(|note| note.line)
+            .map(Note::place)
     }
 
     /// The notes that have cents as a unit.
     pub(super) fn about_cents(&self) -> impl Iterator<Item = ConflictingNote> {
-        let notes = self.0.iter().filter(|note| note.has_cents_as_unit());
+        let notes = self
+            .0
+            .iter()
+            .filter(|note| note.has_cents_as_unit() && !note.is_about_invoices());
         notes.map(|note| note.conflict(format!("{} mentions cents", note.describe())))
     }
 
@@ -155,36 +231,6 @@ impl Notes {
         })
     }
 
-    /// The notes that name other increments than these.
-    pub(super) fn about_increments_other_than(&self, used: [u32; 2]) -> Vec<ConflictingNote> {
-        let mut conflicts = Vec::new();
-        for note in &self.0 {
-            if !note
-                .words
-                .iter()
-                .any(|word| BILLING_STEMS.iter().any(|stem| word.contains(stem)))
-            {
-                continue;
-            }
-            let parts = note
-                .text
-                .split_whitespace()
-                .map(|part| part.trim_matches(|c: char| !c.is_alphanumeric()));
-            let mut pairs = parts.filter(|part| increments::is_usual_pair(part));
-            if let Some(pair) = pairs.find(|pair| increments::pair(pair) != Ok(Some(used))) {
-                conflicts.push(
-                    note.conflict(format!("line {} mentions the increments {pair}", note.line)),
-                );
-            } else if let Some(seconds) = note.other_increment_in_words(used) {
-                conflicts.push(note.conflict(format!(
-                    "line {} mentions increments of {seconds} seconds",
-                    note.line
-                )));
-            }
-        }
-        conflicts
-    }
-
     /// The date in a title, behind words such as `effective` or `gültig ab`.
     pub(super) fn effective(&self, dates: &DateParser) -> Result<Option<WallTime>, ReadError> {
         for note in self.0.iter().filter(|note| note.is_title) {
@@ -199,13 +245,60 @@ impl Notes {
         Ok(None)
     }
 
-    /// Stops if a note below the header may give a start in the future.
-    pub(super) fn check_start(&self, dates: &DateParser, now: WallTime) -> Result<(), ReadError> {
+    /// The future start that another sheet states plainly, as in `Effective date: 15 March 2035`.
+    pub(super) fn start_on_other_sheet(
+        &self,
+        dates: &DateParser,
+        options: &RateOptions,
+        now: WallTime,
+        reading: &mut Reading,
+    ) -> Result<Option<WallTime>, ReadError> {
+        for note in self.iter().filter(|note| note.is_on_other_sheet()) {
+            let Some(text) = note.start_date() else {
+                continue;
+            };
+            if date::has_passed(&text, now) || !note.is_plain_start(&text) {
+                continue;
+            }
+            let start = dates
+                .start(&text)
+                .map_err(|cause| ReadError::InvalidTitleDate {
+                    title: quoted(&note.text),
+                    cause,
+                })?;
+            if let Some(start) = start
+                && start > now
+            {
+                if options.time_zone.is_none() && date::is_local(&text) {
+                    check_zone(self.about_times().chain([note.text.as_str()]))?;
+                }
+                reading.assume("start", &crate::export::time(start), &note.place());
+                return Ok(Some(start));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Stops if a note that is no title may give a start in the future, other than the one that is `used`.
+    pub(super) fn check_start(
+        &self,
+        dates: &DateParser,
+        now: WallTime,
+        used: Option<WallTime>,
+    ) -> Result<(), ReadError> {
         for note in self.0.iter().filter(|note| !note.is_title) {
             let Some(text) = note.start_date() else {
                 continue;
             };
-            if !dates.start(&text).is_ok_and(|start| start <= Some(now)) {
+            if note.is_on_other_sheet()
+                && (date::has_passed(&text, now) || note.is_about_invoices())
+            {
+                continue;
+            }
+            if !dates
+                .start(&text)
+                .is_ok_and(|start| start <= Some(now) || start == used)
+            {
                 return Err(ReadError::NoteMayGiveStart {
                     note: note.describe(),
                 });
@@ -217,21 +310,163 @@ impl Notes {
 
 impl Note {
     fn of(row: Row<'_>, is_title: bool) -> Note {
-        let mut text = row.filled().collect::<Vec<_>>().join(" ");
-        text.truncate(text.floor_char_boundary(NOTE_BYTES_MAX));
-        Note {
-            line: row.line(),
-            words: cell::words(&text),
-            text,
+        Note::new(
+            None,
+            row.line(),
+            &row.filled().collect::<Vec<_>>().join(" "),
             is_title,
+        )
+    }
+
+    fn new(sheet: Option<String>, line: u32, text: &str, is_title: bool) -> Note {
+        let text = &text[..text.floor_char_boundary(NOTE_BYTES_MAX)];
+        let mut note = Note {
+            sheet,
+            row_key: String::new(),
+            line,
+            words: cell::words(text),
+            text: text.to_owned(),
+            is_title,
+        };
+        note.row_key = note.key();
+        note
+    }
+
+    pub(super) fn sentences(&self) -> Vec<Note> {
+        let mut texts = Vec::new();
+        let mut start = 0;
+        for (at, mark) in self.text.match_indices(['.', ';', '\n']).take(PARTS_MAX) {
+            let before = self.text[start..at].rsplit(' ').next().unwrap_or_default();
+            let after = self.text[at + 1..].strip_prefix(' ').unwrap_or_default();
+            // Neither `15. März` nor `Min. Charge` ends a sentence.
+            let is_short = before == "Min" || (before.len() <= 2 && cell::is_digits(before));
+            if mark != "." || (after.starts_with(char::is_uppercase) && !is_short) {
+                texts.push(&self.text[start..at]);
+                start = at + 1;
+            }
+        }
+        texts.push(&self.text[start..]);
+        let sentence = |text: &str| Note {
+            sheet: self.sheet.clone(),
+            row_key: self.row_key.clone(),
+            line: self.line,
+            text: text.trim().to_owned(),
+            words: cell::words(text),
+            is_title: self.is_title,
+        };
+        texts.into_iter().map(sentence).collect()
+    }
+
+    pub(super) fn has(&self, list: &str) -> bool {
+        self.words.iter().any(|word| is_in(list, word))
+    }
+
+    /// Whether it has only these words, numbers and currencies.
+    pub(super) fn has_only(&self, list: &str) -> bool {
+        self.words.iter().all(|word| {
+            is_in(list, word) || cell::is_digits(word) || money::currency_word(word).is_some()
+        })
+    }
+
+    pub(super) fn has_phrase(&self, phrases: &[&str]) -> bool {
+        let text = format!(" {} ", self.words.join(" "));
+        phrases
+            .iter()
+            .any(|phrase| text.contains(&format!(" {phrase} ")))
+    }
+
+    pub(super) fn is_on_other_sheet(&self) -> bool {
+        self.sheet.is_some()
+    }
+
+    /// Whether it stands directly behind another note.
+    pub(super) fn follows(&self, other: &Note) -> bool {
+        self.sheet == other.sheet && self.line <= other.line.saturating_add(1)
+    }
+
+    /// Whether it is a term of the contract on a cover, and not one of the rates. There `Billing 15/15` counts days.
+    pub(super) fn is_about_invoices(&self) -> bool {
+        let counts_days =
+            self.has_phrase(&["7 7", "15 15", "30 15", "30 30"]) && self.has("terms period");
+        self.is_on_other_sheet()
+            && (self.has(CONTRACT) || counts_days)
+            && !self.has(PRICES)
+            && !self.has("increment increments calls")
+    }
+
+    pub(super) fn is_about_billing(&self) -> bool {
+        let text = self.text.to_lowercase();
+        BILLING_STEMS
+            .iter()
+            .any(|stem| self.row_key.contains(stem) || text.contains(stem))
+            || self.has("charged charging")
+    }
+
+    /// The conflict, if it names other increments than these.
+    pub(super) fn other_increments(&self, used: [u32; 2]) -> Option<ConflictingNote> {
+        if !self.is_about_billing() {
+            return None;
+        }
+        let text = self.text.replace(" / ", "/");
+        let parts = text
+            .split_whitespace()
+            .map(|part| part.trim_matches(|c: char| !c.is_alphanumeric()));
+        let mut pairs = parts.filter(|part| increments::is_usual_pair(part));
+        let what = match pairs.find(|pair| increments::pair(pair) != Ok(Some(used))) {
+            Some(pair) => format!("the increments {pair}"),
+            None => format!(
+                "increments of {} seconds",
+                self.other_increment_in_words(used)?
+            ),
+        };
+        Some(self.conflict(format!("{} mentions {what}", self.place())))
+    }
+
+    /// Whether it says no more than that the rates begin at a date.
+    fn is_plain_start(&self, date: &str) -> bool {
+        let is_plain = |word: &String| {
+            [START_LABELS, COVER_START_LABELS, PRICES, START_FILLERS]
+                .iter()
+                .any(|list| is_in(list, word))
+                || is_in(ZONES, &word.to_uppercase())
+        };
+        cell::words(&self.text.replacen(date, " ", 1))
+            .iter()
+            .all(is_plain)
+    }
+
+    pub(super) fn place(&self) -> String {
+        match &self.sheet {
+            Some(sheet) => format!("line {} of the sheet {}", self.line, quoted(sheet)),
+            None => format!("line {}", self.line),
         }
     }
 
-    fn describe(&self) -> String {
-        format!("line {}, {},", self.line, quoted(&self.text))
+    /// Its name for `--ignore`.
+    pub(super) fn address(&self) -> String {
+        match &self.sheet {
+            Some(sheet) => format!("{sheet}:{}", self.line),
+            None => self.line.to_string(),
+        }
+    }
+
+    pub(super) fn ignore_option(&self) -> String {
+        settled::ignore_option(&self.address())
+    }
+
+    pub(super) fn describe(&self) -> String {
+        format!("{}, {},", self.place(), quoted(&self.text))
     }
 
     fn conflict(&self, text: String) -> ConflictingNote {
+        ConflictingNote {
+            text,
+            key: self.row_key.clone(),
+        }
+    }
+
+    /// The text that identifies it in the next deck.
+    pub(super) fn key(&self) -> String {
         // The date in a title changes with each deck.
         let is_date = |part: &str| date::is_date(part.trim_matches(|c: char| !c.is_alphanumeric()));
         let parts = self
@@ -239,10 +474,7 @@ impl Note {
             .split_whitespace()
             .filter(|part| increments::is_usual_pair(part) || !is_date(part));
         let words = cell::words(&parts.collect::<Vec<_>>().join(" "));
-        ConflictingNote {
-            text,
-            key: format!("note {}", words.join(" ")),
-        }
+        format!("note {}", words.join(" "))
     }
 
     /// The seconds in `60 second increments`, `30 second minimum` or `full minutes`, if they differ from those used.
@@ -331,7 +563,9 @@ impl Note {
     fn start_date(&self) -> Option<String> {
         let parts: Vec<&str> = self.text.split_whitespace().take(PARTS_MAX).collect();
         let has = |part: &str, list: &str| cell::words(part).iter().any(|word| is_in(list, word));
-        let label = parts.iter().position(|part| has(part, START_LABELS))?;
+        let label = parts.iter().position(|part| {
+            has(part, START_LABELS) || (self.is_on_other_sheet() && has(part, COVER_START_LABELS))
+        })?;
         let starts = (label + 1..parts.len())
             .take(4)
             .take_while(|start| !has(parts[start - 1], ENDS));
@@ -374,6 +608,10 @@ pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result
 }
 
 const START_LABELS: &str = "effective valid gultig gueltig wirksam geldig ingangsdatum vanaf valable effet vigente vigencia valido valida";
+const COVER_START_LABELS: &str = "start effect activation";
+const START_FILLERS: &str = "date time from on as of the these this all new are is will be become take takes list deck sheet \
+    utc gmt ab die sind d a partir du de desde fecha";
+const CONTRACT: &str = "invoice invoices invoicing payment payments bank iban cycle address office credit agreement contract rechnung";
 const ENDS: &str = "until till to through bis tot jusqu hasta";
 const ZONES: &str =
     "CET CEST MEZ MESZ EET EEST BST MSK EST EDT CST CDT MST MDT PST PDT IST SGT HKT JST AEST";
@@ -397,5 +635,6 @@ const ROUNDING_STEMS: [&str; 6] = ["round", "rund", "afgerond", "afrond", "arron
 /// The words before the unit that an amount is rounded to.
 const BEFORE_PRECISION: &str =
     "nearest next whole full higher the a to auf volle vollen ganze ganzen nachsten op hele au al";
-const NOTES_MAX: usize = 200;
+pub(super) const NOTES_MAX: usize = 200;
+const ALL_NOTES_MAX: usize = 1_000;
 const NOTE_BYTES_MAX: usize = 4_000;

@@ -16,6 +16,7 @@ pub(super) struct PriceReader<'a> {
     table: &'a Table,
     /// The column of each of [`PRICE_ROLES`].
     columns: [Option<usize>; 5],
+    minimum_column: Option<usize>,
     currency_column: Option<usize>,
     unit_column: Option<usize>,
     /// The number of headings of a CSV file.
@@ -47,6 +48,7 @@ pub(super) struct Findings {
 pub(super) struct RowPrices {
     pub(super) per_minute: Option<UnitPrice>,
     pub(super) setup: UnitPrice,
+    pub(super) minimum: Option<UnitPrice>,
     pub(super) intrastate: Option<UnitPrice>,
     pub(super) indeterminate: Option<UnitPrice>,
     /// The price of a minute after the first increment.
@@ -74,14 +76,14 @@ impl<'a> PriceReader<'a> {
         let mut reader = PriceReader {
             table,
             columns,
+            minimum_column: table.column("minimum_charge"),
             currency_column: table.column("currency"),
             unit_column: table.column("unit"),
             width: table.csv_width(),
             prices: PriceParser::new(
                 decimal,
-                columns
+                unit::price_columns(table)
                     .into_iter()
-                    .flatten()
                     .flat_map(|at| table.values(at)),
             ),
             findings: Findings {
@@ -95,7 +97,7 @@ impl<'a> PriceReader<'a> {
             units,
             last_unit: None,
         };
-        for at in columns.into_iter().flatten() {
+        for at in unit::price_columns(table) {
             reader.note_currency(money::currency(table.heading(at)), at)?;
         }
         Ok(reader)
@@ -106,15 +108,22 @@ impl<'a> PriceReader<'a> {
     }
 
     /// `is_priced`: the row is neither blocked nor removed. Otherwise its cells may have words in place of prices.
+    /// `variant` is a column that takes the place of `per_minute`.
     pub(super) fn read(
         &mut self,
         row: Row<'a>,
+        variant: Option<usize>,
         is_priced: bool,
         reading: &mut Reading,
     ) -> Result<RowPrices, RowError> {
         let unit = self.unit(row)?;
-        let mut read = [None; 5];
-        for (price, column) in read.iter_mut().zip(self.columns) {
+        let mut columns = self.columns;
+        columns[0] = variant.or(columns[0]);
+        let mut read = [None; 6];
+        for (price, column) in read
+            .iter_mut()
+            .zip(columns.into_iter().chain([self.minimum_column]))
+        {
             let text = row.get(column);
             if let Some(at) = column
                 && !is_blank(text)
@@ -129,6 +138,7 @@ impl<'a> PriceReader<'a> {
             intrastate,
             indeterminate,
             next_per_minute,
+            minimum,
         ] = read;
         let setup = setup.unwrap_or_default();
         self.findings.has_other_periods |= unit.period != Period::MINUTE;
@@ -140,6 +150,7 @@ impl<'a> PriceReader<'a> {
             return Ok(RowPrices {
                 per_minute: per_minute.and(Some(UnitPrice(0))),
                 setup,
+                minimum,
                 ..RowPrices::default()
             });
         };
@@ -148,6 +159,7 @@ impl<'a> PriceReader<'a> {
         Ok(RowPrices {
             per_minute: for_a_minute(per_minute)?,
             setup,
+            minimum,
             intrastate: for_a_minute(intrastate)?,
             indeterminate: for_a_minute(indeterminate)?,
             next_per_minute: for_a_minute(next_per_minute)?,
@@ -214,7 +226,7 @@ impl<'a> PriceReader<'a> {
                 decimals: behind.to_owned(),
             });
         }
-        let is_setup = Some(at) == self.columns[1];
+        let is_setup = unit::is_for_a_call(self.table, at);
         let follows_row = unit.is_in_cents && !self.units.has_own_unit(at);
         // A unit such as `ct/min` does not apply to the price of a call.
         let is_unclear = follows_row && is_setup && !unit.has_currency_in_cents;

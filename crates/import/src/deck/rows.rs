@@ -4,13 +4,15 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use machine::WallTime;
-use trunk::{Rare, RareRateSettings, Rate, SmolStr};
+use trunk::{Name, Rare, RareRateSettings, Rate, SmolStr};
 
 use super::destinations::{Destinations, Origins};
 use super::notes::Notes;
 use super::prices::{Findings, PriceReader};
 use super::start_dates::StartDates;
 use super::status::{self, State, States};
+use super::surcharges::Amounts;
+use super::variants::{self, Variant};
 use super::{Deck, Entry, EntryKind, increments};
 use crate::budget::{Reserve, memory_of_rate};
 use crate::cell::{self, is_blank};
@@ -28,6 +30,7 @@ pub(super) struct RowReader<'a> {
     prices: PriceReader<'a>,
     dates: DateParser,
     states: States,
+    variants: Vec<(usize, Variant)>,
     /// The first digits of the prefixes so far.
     checked_starts: BTreeSet<SmolStr>,
     /// The last start that was read, with its text: most rows repeat it.
@@ -41,7 +44,8 @@ pub(super) struct RowReader<'a> {
     deck: Deck,
 }
 
-struct Columns {
+/// The columns of a table, other than those of prefixes, prices and states.
+pub(super) struct Columns {
     /// The pair, the first, the further ones, and the tariff's.
     increments: [Option<usize>; 4],
     /// Those of them that count minutes.
@@ -58,6 +62,8 @@ struct Columns {
     /// In an export, whether a block is from a deck.
     imported_block: Option<usize>,
     direction: Option<usize>,
+    band: Option<usize>,
+    is_export: bool,
     /// Columns whose values have no effect, each with its warning.
     unsupported: Vec<(usize, String)>,
 }
@@ -68,6 +74,7 @@ impl<'a> RowReader<'a> {
         options: &RateOptions,
         destinations: Destinations,
         prices: PriceReader<'a>,
+        variants: Vec<(usize, Variant)>,
         reserve: Reserve<'a>,
     ) -> Result<RowReader<'a>, ReadError> {
         let columns = Columns::of(table);
@@ -83,6 +90,19 @@ impl<'a> RowReader<'a> {
             .flatten()
             .flat_map(|at| table.values(at));
         let increments = increments::pair(options.increments.as_deref().unwrap_or_default());
+        let mut deck = Deck::default();
+        // Decks go from the general to the special, as in `Day, Evening, Weekend`.
+        for (_, variant) in variants.iter().rev() {
+            if let Variant::During(band) = variant {
+                deck.add_band(band)?;
+            }
+        }
+        let exported = table
+            .column("tariff_bands")
+            .and_then(|at| table.values(at).next());
+        for band in exported.unwrap_or_default().split_whitespace() {
+            deck.add_band(&variants::schedule(band)?)?;
+        }
         Ok(RowReader {
             destinations,
             prices,
@@ -98,7 +118,8 @@ impl<'a> RowReader<'a> {
             size: 0,
             reserve,
             reserved: Ok(()),
-            deck: Deck::default(),
+            deck,
+            variants,
             columns,
         })
     }
@@ -145,10 +166,18 @@ impl<'a> RowReader<'a> {
                 Some(at) => reading.warn(&format!(
                     "the rates take effect at {at}, as the title says; --effective changes that"
                 )),
-                None => notes.check_start(&self.dates, now)?,
+                None => {
+                    self.deck.effective =
+                        notes.start_on_other_sheet(&self.dates, options, now, reading)?;
+                    notes.check_start(&self.dates, now, self.deck.effective)?;
+                }
             }
         }
         Ok(())
+    }
+
+    pub(super) fn dates(&self) -> &DateParser {
+        &self.dates
     }
 
     /// The deck, with the price information from its table.
@@ -188,52 +217,38 @@ impl<'a> RowReader<'a> {
         prefixes: &[SmolStr],
         reading: &mut Reading,
     ) -> Result<(), RowError> {
-        let (rate, kind) = self.rate(row, reading)?;
+        let mut main = self.entry(row, None, reading)?;
         let directions = status::directions(row.get(self.columns.direction))?;
-        if rate.blocked && directions == [true] {
+        if main.rate.blocked && directions == [true] {
             return Err(RowError::BlockedIncoming);
         }
         let origins = self.destinations.origins(row)?;
         self.deck.increments =
             increments::pair(row.get(self.columns.increments[3]))?.or(self.deck.increments);
-        let origin_count = match &origins {
-            Origins::Listed(origins) => origins.len(),
-            Origins::Local => 1,
-        };
-        if !self.reserve_rates(prefixes.len() * directions.len(), origin_count) {
-            return Ok(());
-        }
-        for (prefix, incoming) in prefixes
-            .iter()
-            .flat_map(|prefix| directions.iter().map(move |incoming| (prefix, *incoming)))
+        let is_local = matches!(origins, Origins::Local);
+        if let Origins::Listed(origins) = origins
+            && !origins.is_empty()
         {
-            let (origins, kind) = match &origins {
-                Origins::Listed(origins) => (origins.clone(), kind),
-                Origins::Local => {
-                    reading
-                        .warn("the origin `local` is taken as the country code of the destination");
-                    let code = trunk::calling_code_of(&prefix[1..]).unwrap_or(&prefix[1..]);
-                    (
-                        vec![format!("+{code}")],
-                        if kind == EntryKind::Rate {
-                            EntryKind::Local
-                        } else {
-                            kind
-                        },
-                    )
+            main.rate.origins = origins;
+        }
+        for entry in self.with_variants(main, row, reading)? {
+            let origins = entry.rate.origins.len().max(usize::from(is_local));
+            if !self.reserve_rates(prefixes.len() * directions.len(), origins) {
+                return Ok(());
+            }
+            for prefix in prefixes {
+                for &incoming in directions
+                    .iter()
+                    .filter(|incoming| !(**incoming && entry.rate.blocked))
+                {
+                    let mut entry = entry.clone();
+                    entry.rate.prefix = prefix.clone();
+                    entry.rate.incoming = incoming;
+                    if is_local {
+                        make_local(&mut entry, reading);
+                    }
+                    self.deck.entries.push(entry);
                 }
-            };
-            if !(incoming && rate.blocked) {
-                let rate = Rate {
-                    prefix: prefix.clone(),
-                    incoming,
-                    ..rate.with_origins(origins)
-                };
-                self.deck.entries.push(Entry {
-                    line: row.line(),
-                    rate,
-                    kind,
-                });
             }
         }
         for prefix in prefixes.iter().filter(|prefix| prefix.starts_with('+')) {
@@ -255,22 +270,108 @@ impl<'a> RowReader<'a> {
         Ok(())
     }
 
-    /// The rate of a row, without its prefix, direction and origins.
-    fn rate(&mut self, row: Row<'a>, reading: &mut Reading) -> Result<(Rate, EntryKind), RowError> {
-        let state = self.states.of(row, reading)?;
-        if state == State::Disabled {
-            return Ok((Rate::default(), EntryKind::Removal { has_price: false }));
+    /// A row's entry, and those of its further prices.
+    fn with_variants(
+        &mut self,
+        main: Entry,
+        row: Row<'a>,
+        reading: &mut Reading,
+    ) -> Result<Vec<Entry>, RowError> {
+        let is_priced = !main.is_removal() && !main.rate.blocked;
+        let mut entries = vec![main];
+        let mut surcharges = Amounts::default();
+        for index in 0..self.variants.len() {
+            let (at, variant) = self.variants[index].clone();
+            if is_priced && is_blank(row.get(at)) {
+                continue;
+            }
+            match variant {
+                Variant::From(origins) => {
+                    let mut entry = self.entry(row, Some(at), reading)?;
+                    entry.rate.origins = origins;
+                    entries.push(entry);
+                }
+                Variant::During(band) => {
+                    let mut entry = self.entry(row, Some(at), reading)?;
+                    entry.rate.origins = entries[0].rate.origins.clone();
+                    entry.rate.band = Some(band);
+                    entries.push(entry);
+                }
+                Variant::Surcharge(callers) => {
+                    let amount = self
+                        .prices
+                        .read(row, Some(at), is_priced, reading)?
+                        .per_minute;
+                    if !surcharges.add(&callers, amount.unwrap_or_default(), 1) {
+                        return Err(RowError::ContradictingTerm);
+                    }
+                }
+            }
         }
-        let mut prices = self.prices.read(row, state == State::Priced, reading)?;
+        let mut surcharged = Vec::new();
+        for entry in &mut entries {
+            for rate in surcharges.split(&mut entry.rate) {
+                surcharged.push(Entry {
+                    rate,
+                    ..entry.clone()
+                });
+            }
+        }
+        entries.append(&mut surcharged);
+        Ok(entries)
+    }
+
+    fn band(&mut self, row: Row<'_>) -> Result<Option<Name>, RowError> {
+        let text = row.get(self.columns.band);
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let name = cell::words(text).join("-");
+        let band = if self.columns.is_export {
+            variants::schedule(text)?
+        } else if is_blank(text) || cell::is_in("all any always flat off-peak offpeak", &name) {
+            return Ok(None);
+        } else {
+            variants::schedule(&name)?
+        };
+        self.deck.add_band(&band)?;
+        Ok(Some(band))
+    }
+
+    /// The entry of a row, without its prefix, direction and origins. `variant` is the column of a further price.
+    fn entry(
+        &mut self,
+        row: Row<'a>,
+        variant: Option<usize>,
+        reading: &mut Reading,
+    ) -> Result<Entry, RowError> {
+        let state = self.states.of(row, reading)?;
+        let band = self.band(row)?;
+        let mut entry = Entry {
+            line: row.line(),
+            rate: Rate::default(),
+            kind: EntryKind::Rate,
+            has_increments: false,
+        };
+        if state == State::Disabled {
+            entry.rate.band = band;
+            entry.kind = EntryKind::Removal { has_price: false };
+            return Ok(entry);
+        }
+        let mut prices = self
+            .prices
+            .read(row, variant, state == State::Priced, reading)?;
         if prices.per_minute.is_none() && state == State::Priced {
             return Err(RowError::MissingPrice);
         }
-        let increments = self.increments(row)?;
+        let own = self.columns.increments(row, self.increments)?;
+        entry.has_increments = own.is_some();
+        let increments = own.or(self.increments);
         if state != State::Blocked {
             prices.join_steps(increments, reading)?;
         }
         let (effective_from, effective_until) = self.period(row)?;
-        let mut rate = Rate {
+        entry.rate = Rate {
             per_minute: prices.per_minute.unwrap_or_default(),
             setup: prices.setup,
             destination: self.name(row),
@@ -286,19 +387,20 @@ impl<'a> RowReader<'a> {
                 origins: Vec::new(),
                 intrastate: prices.intrastate,
                 indeterminate: prices.indeterminate,
-                band: None,
-                minimum: None,
+                band,
+                // In an export, zero overrides the tariff's minimum.
+                minimum: prices
+                    .minimum
+                    .filter(|minimum| minimum.0 > 0 || self.columns.is_export),
             }),
             ..Rate::default()
         };
         if state == State::Removed {
-            rate.effective_from = rate.effective_until.take().or(effective_from);
-            return Ok((
-                rate,
-                EntryKind::Removal {
-                    has_price: prices.per_minute.is_some(),
-                },
-            ));
+            entry.rate.effective_from = entry.rate.effective_until.take().or(effective_from);
+            entry.kind = EntryKind::Removal {
+                has_price: prices.per_minute.is_some(),
+            };
+            return Ok(entry);
         }
         if effective_from
             .zip(effective_until)
@@ -306,29 +408,7 @@ impl<'a> RowReader<'a> {
         {
             return Err(RowError::EndBeforeStart);
         }
-        Ok((rate, EntryKind::Rate))
-    }
-
-    fn increments(&self, row: Row<'_>) -> Result<Option<[u32; 2]>, RowError> {
-        let cells = self.columns.increments.map(|at| match at {
-            Some(at) if self.columns.in_minutes.contains(&at) => {
-                Cow::Owned(increments::minutes_as_seconds(row.get(at)))
-            }
-            _ => Cow::Borrowed(row.get(at)),
-        });
-        let [pair, first, next, _] = cells.each_ref().map(|text| &**text);
-        let mut default = self.increments;
-        if self.columns.continues_by_the_second && increments::seconds(first)?.is_some() {
-            default = default.or(Some([1, 1]));
-        }
-        let own = match (is_blank(pair), is_blank(first)) {
-            (false, true) => increments::pair(pair)?,
-            (false, false) if is_blank(next) && cell::is_digits(pair) => {
-                increments::of_two(first, pair, None)?
-            }
-            _ => increments::of_two(first, next, default)?,
-        };
-        Ok(own.or(self.increments))
+        Ok(entry)
     }
 
     fn period(&mut self, row: Row<'_>) -> Result<(Option<WallTime>, Option<WallTime>), RowError> {
@@ -359,7 +439,7 @@ impl<'a> RowReader<'a> {
 }
 
 impl Columns {
-    fn of(table: &Table) -> Columns {
+    pub(super) fn of(table: &Table) -> Columns {
         let words = |at: Option<usize>| cell::words(table.heading(at));
         let destination = table.column("destination");
         let is_whole_name = words(destination).concat().starts_with("dest");
@@ -399,10 +479,49 @@ impl Columns {
             },
             imported_block: table.column("imported_block"),
             direction: table.column("direction"),
+            band: table.column("time_band"),
+            is_export: super::is_export(table),
             unsupported: unsupported
                 .map(|(at, what)| (at, format!("{}: {what}", table.describe(at))))
                 .collect(),
         }
+    }
+
+    /// A row's own increments. `default` supplies the further increment if it has only the first.
+    pub(super) fn increments(
+        &self,
+        row: Row<'_>,
+        mut default: Option<[u32; 2]>,
+    ) -> Result<Option<[u32; 2]>, RowError> {
+        let cells = self.increments.map(|at| match at {
+            Some(at) if self.in_minutes.contains(&at) => {
+                Cow::Owned(increments::minutes_as_seconds(row.get(at)))
+            }
+            _ => Cow::Borrowed(row.get(at)),
+        });
+        let [pair, first, next, _] = cells.each_ref().map(|text| &**text);
+        if self.continues_by_the_second && increments::seconds(first)?.is_some() {
+            default = default.or(Some([1, 1]));
+        }
+        let own = match (is_blank(pair), is_blank(first)) {
+            (false, true) => increments::pair(pair)?,
+            (false, false) if is_blank(next) && cell::is_digits(pair) => {
+                increments::of_two(first, pair, None)?
+            }
+            _ => increments::of_two(first, next, default)?,
+        };
+        Ok(own)
+    }
+}
+
+/// Makes an entry one for the callers of its destination's country.
+fn make_local(entry: &mut Entry, reading: &mut Reading) {
+    reading.warn("the origin `local` is taken as the country code of the destination");
+    let digits = entry.rate.prefix.get(1..).unwrap_or_default();
+    let origin = format!("+{}", trunk::calling_code_of(digits).unwrap_or(digits));
+    entry.rate.origins = vec![origin];
+    if entry.kind == EntryKind::Rate {
+        entry.kind = EntryKind::Local;
     }
 }
 

@@ -68,10 +68,13 @@ pub(super) fn have_all_passed(table: &Table, column: usize, now: WallTime) -> bo
 /// Whether no two rows have the same cells in these columns, so that no date has to decide between them.
 fn are_unique(table: &Table, keys: [Option<usize>; 2]) -> bool {
     let origins = table.column("origins");
+    let band = table.column("time_band");
     let mut seen = BTreeSet::new();
     for row in table.body() {
         let key = keys.map(|at| row.get(at));
-        if key.iter().any(|text| cell::is_numeric(text)) && !seen.insert((key, row.get(origins))) {
+        if key.iter().any(|text| cell::is_numeric(text))
+            && !seen.insert((key, row.get(origins), row.get(band)))
+        {
             return false;
         }
     }

@@ -73,8 +73,8 @@ impl Units {
             return Ok(units);
         };
         let headed_period = period_in_heading(table.heading(main));
-        for role in ["intrastate", "indeterminate", "next_per_minute"] {
-            if let Some(at) = table.column(role)
+        for at in price_columns(table) {
+            if !is_for_a_call(table, at)
                 && period_in_heading(table.heading(at)).unwrap_or(Period::MINUTE)
                     != headed_period.unwrap_or(Period::MINUTE)
             {
@@ -95,16 +95,13 @@ impl Units {
         } else {
             None
         };
-        let prices: Vec<usize> = PRICE_ROLES
-            .iter()
-            .filter_map(|role| table.column(role))
-            .collect();
+        let prices = price_columns(table);
         let is_in_pence = given.is_none() && currency == Some("GBP") && !is_ov500(table);
         for &at in &prices {
             let heading = table.heading(at);
             // `Intrastate (USD)` has the unit of `Interstate (USD)`.
             let is_like_main =
-                table.role(at) != Some("setup") && money::currency(table.heading(main)).is_some();
+                !is_for_a_call(table, at) && money::currency(table.heading(main)).is_some();
             let has_own_unit = !is_like_main && money::currency(heading).is_some();
             if has_own_unit {
                 units.with_own_unit.push(at);
@@ -121,7 +118,7 @@ impl Units {
             } else if has_own_unit || (given != Some(Given::Cents) && labelled.is_none()) {
                 continue;
             } else {
-                labelled.map(|line| format!("line {line}"))
+                labelled.clone()
             };
             units.in_cents.push(at);
             if at == main && source.is_some() {
@@ -203,6 +200,20 @@ impl Units {
     pub(super) fn has_own_unit(&self, column: usize) -> bool {
         self.with_own_unit.contains(&column)
     }
+}
+
+/// All columns with amounts of money.
+pub(super) fn price_columns(table: &Table) -> Vec<usize> {
+    let roles = PRICE_ROLES.into_iter().chain(["minimum_charge"]);
+    roles
+        .filter_map(|role| table.column(role))
+        .chain(super::variants::columns(table))
+        .collect()
+}
+
+/// Whether a column's amounts do not depend on a call's duration.
+pub(super) fn is_for_a_call(table: &Table, at: usize) -> bool {
+    matches!(table.role(at), Some("setup" | "minimum_charge"))
 }
 
 /// The period in a cell of the column `unit`, such as `per call`, `ct/min` or `60s`.

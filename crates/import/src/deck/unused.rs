@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 
 use machine::WallTime;
 
+use super::callers::Side;
 use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
-use super::{Target, increments, start_dates};
+use super::{Target, increments, start_dates, variants};
 use crate::cell::{self, is_in};
+use crate::doubts::Doubts;
 use crate::error::ReadError;
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::table::{Table, letter};
 use crate::{date, money};
 
-/// Checks all unused columns, and names the first that needs a decision. `options` are `given` and the kept ones.
+/// Checks all unused columns, and names each that needs a decision. `options` are `given` and the kept ones.
 /// Returns the doubts that only a column's values raise. Prices that agree with the tariff's make warnings of those.
 pub(super) fn check(
     target: Target<'_>,
@@ -23,8 +25,9 @@ pub(super) fn check(
     given: &RateOptions,
     options: &RateOptions,
     settled: &mut Settled,
+    doubts: &mut Doubts,
     reading: &mut Reading,
-) -> Result<Vec<ReadError>, ReadError> {
+) -> Vec<ReadError> {
     let has_rates = target.tariff.is_some_and(|tariff| !tariff.rates.is_empty());
     let mut weak_doubts = Vec::new();
     // A cell beyond a CSV file's header makes its row bad.
@@ -57,15 +60,14 @@ pub(super) fn check(
                 choices,
             };
             if column.has_dates(target.now) || column.has_values_of_terms() {
-                return Err(doubt);
-            }
-            if column.describes_the_route() {
+                doubts.add(doubt);
+            } else if column.describes_the_route() {
                 warn(&doubt, reading);
             } else if has_rates && column.has_word(DERIVED_PRICES) && !column.has_heading_of_terms()
             {
                 weak_doubts.push(doubt);
             } else {
-                return Err(doubt);
+                doubts.add(doubt);
             }
         }
     }
@@ -74,13 +76,25 @@ pub(super) fn check(
         if !column.has_word("change changes") && column.has_both_flags() {
             let name = table.describe(at);
             let letter = letter(at);
-            return Err(ReadError::StatusWithFlags {
+            doubts.add(ReadError::StatusWithFlags {
                 column: name,
                 letter,
             });
         }
     }
-    Ok(weak_doubts)
+    weak_doubts
+}
+
+/// Whether an unused column has prices of a minute that differ from the row's, and that may be charged.
+pub(super) fn may_be_a_further_price(table: &Table, at: usize) -> bool {
+    let column = Column::new(table, at);
+    let is_fee = column.has_word(FEES) && !column.has_word("call surcharge surcharges");
+    column.may_hold_prices()
+        && column.may_be_charged()
+        && !is_fee
+        && !column.describes_the_route()
+        && !column.has_word(FORMER)
+        && !column.has_word(DERIVED_PRICES)
 }
 
 /// Reports a doubtful column at which the import does not stop.
@@ -166,7 +180,7 @@ impl<'a> Column<'a> {
                 ));
                 return None;
             }
-            return Some(("may hold prices", &PRICE_ROLES));
+            return Some(("may hold prices", self.price_roles()));
         }
         if self.may_hold_states() {
             return Some((
@@ -175,6 +189,64 @@ impl<'a> Column<'a> {
             ));
         }
         None
+    }
+
+    /// The roles that its prices may have, by its heading.
+    fn price_roles(&self) -> &'static [&'static str] {
+        let heading = self.table.heading(self.at);
+        if self.has_word("multiplier factor max maximum") {
+            &[]
+        } else if self.has_word("minimum minimal")
+            || is_in("mincharge mincost", &self.words.concat())
+        {
+            &["minimum_charge"]
+        } else if self.has_word(SETUP_FEES) {
+            &["setup"]
+        } else if self.has_word("surcharge surcharges") {
+            &["surcharge:ORIGIN", "surcharge:all", "setup"]
+        } else if Side::of(heading).is_some() || self.has_word(ORIGINS) {
+            &["from:ORIGIN", "per_minute"]
+        } else if variants::band_in(heading).is_some() {
+            &["during:SCHEDULE", "per_minute"]
+        } else {
+            &PRICE_ROLES
+        }
+    }
+
+    /// Whether its prices apply beside the chosen one, and are not those of another product.
+    fn may_apply_too(&self) -> bool {
+        let table = self.table;
+        let heading = table.heading(self.at);
+        let price = table.column("per_minute");
+        if self.has_word(DERIVED_PRICES) || self.describes_the_route() {
+            return false;
+        }
+        if variants::band_in(heading).is_some() {
+            return !variants::is_peak_only(table);
+        }
+        // A fee is the same for destinations whose prices differ.
+        let amounts = self
+            .distinct_values()
+            .filter(|text| text.contains(|c| ('1'..='9').contains(&c)));
+        let is_flat =
+            amounts.count() == 1 && !self.has_word("exchange fx") && !self.has_word(PRICES) && {
+                let rows = table
+                    .body()
+                    .filter(|row| money::has_decimals(row.get(self.at)));
+                let mut prices = rows.map(|row| row.get(price));
+                prices
+                    .next()
+                    .is_some_and(|first| prices.any(|other| other != first))
+            };
+        let is_for_later_minutes = self.has_word("subsequent additional");
+        is_flat
+            || is_for_later_minutes
+            || Side::of(heading) != Side::of(table.heading(price))
+            || self.has_word(ORIGINS)
+            || matches!(self.price_roles(), [] | ["minimum_charge" | "setup"])
+            || FEE_STEMS
+                .split(' ')
+                .any(|stem| self.words.concat().contains(stem))
     }
 
     /// Whether it has rules, states or pairs of increments, and not just numbers or flags.
@@ -260,7 +332,7 @@ impl<'a> Column<'a> {
             .table
             .column("per_minute")
             .is_some_and(|at| self.table.is_given(at));
-        if !is_chosen || self.has_word(FEES) || !self.has_other_amounts() {
+        if !is_chosen || self.has_word(FEES) || !self.has_other_amounts() || self.may_apply_too() {
             return false;
         }
         let is_given = options::pairs("--column", given.columns.as_deref())
@@ -286,6 +358,15 @@ impl<'a> Column<'a> {
             return Some(("may mark the prices of messages", &[]));
         }
         if self.may_hold_time_bands() {
+            if self
+                .distinct_values()
+                .all(|text| text.starts_with(char::is_alphabetic))
+            {
+                return Some((
+                    "may hold times of day, each of which but `off-peak` needs a schedule of its name",
+                    &["time_band"],
+                ));
+            }
             return Some(("may hold times of day or days of the week", &[]));
         }
         if self
@@ -501,6 +582,9 @@ const PRICES: &str = "rate rates price prices cost charge preis tarief prijs pri
 /// Words for what is charged beside the price of a minute.
 const FEES: &str = "fee fees surcharge surcharges setup connect connection conn call attempt minimum minimal max addition \
     multiplier factor margin disconnectcharge gebuhr zuschlag toeslag frais recargo";
+const SETUP_FEES: &str = "setup connect connection conn flagfall scatto risposta";
+const FEE_STEMS: &str = "setup conex connex establec gebuhr gebuehr zuschlag toeslag mindest";
+const ORIGINS: &str = "origin origins originating eu noneu ewr";
 const INCREMENTS: &str = "increment increments incr inc interval intervals billing pulse rounding duration dur sec secs \
     seconds step steps takt initblock billingblock";
 const NEGATIVE_STATES: &str =

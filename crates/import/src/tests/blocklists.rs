@@ -123,3 +123,31 @@ fn a_lone_quote_in_a_comment_or_remark_joins_no_entries() {
         assert_eq!(read(file, None), "+31611111111 +31622222222", "{file}");
     }
 }
+
+#[test]
+fn codes_in_columns_of_their_own_are_joined_to_numbers_that_lack_them() {
+    for (file, code, expected) in [
+        (
+            "Area Code,Phone Number\n206,5550100\n206,2065550101\n",
+            "+1",
+            "+12065550100 +12065550101",
+        ),
+        ("Phone,Area Code\n2065550100,415\n", "+1", "+12065550100"),
+        ("Vorwahl;Rufnummer\n030;23125000\n", "+49", "+493023125000"),
+        ("Country code,Number\n31,612345678\n", "+1", "+31612345678"),
+        (
+            "206,5550100\n",
+            "+1",
+            "column A may hold area codes: decide with --column area_code=A or ignore=A",
+        ),
+    ] {
+        assert_eq!(read(file, Some(code)), expected, "{file}");
+    }
+    assert!(read("5550100\n", Some("+1")).contains("too short for their country"));
+    let options = BlocklistOptions {
+        country_code: some("+1"),
+        columns: some("area_code=A,area_code=B,entry=C"),
+        ..BlocklistOptions::default()
+    };
+    assert_eq!(read_with(b"206,555,0100\n", &options), "+12065550100");
+}

@@ -254,9 +254,9 @@ fn an_ambiguous_prefix_or_origin_is_refused_until_its_option_decides() {
             "+49 2",
         ),
         (
-            "Prefix,Rate,Origin\n49,1,EEA\n",
-            "line 2: the origin `EEA` is a name: give its prefixes with --origin-group",
-            |options| options.origin_groups = some("EEA=31,32"),
+            "Prefix,Rate,Origin\n49,1,Near\n",
+            "line 2: the origin `Near` is a name: give its prefixes with --origin-group",
+            |options| options.origin_groups = some("Near=31,32"),
             "+49 1 for +31,+32",
         ),
         (

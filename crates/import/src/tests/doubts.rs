@@ -142,9 +142,9 @@ fn an_unused_column_that_may_change_a_price_stops_the_import() {
             "+49 0.01; +53 blocked",
         ),
         (
-            "Prefix,Rate,Origin Type\n49,0.01,EEA\n49,0.2,Non-EEA\n",
-            "line 2: the origin `EEA` is a name",
-            |options| options.origin_groups = some("EEA=31 32,Non-EEA="),
+            "Prefix,Rate,Origin Type\n49,0.01,Near\n49,0.2,Non-Near\n",
+            "line 2: the origin `Near` is a name",
+            |options| options.origin_groups = some("Near=31 32,Non-Near="),
             "+49 0.01 for +31,+32; +49 0.2",
         ),
         (

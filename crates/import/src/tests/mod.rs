@@ -11,6 +11,7 @@ mod layouts;
 mod memory;
 mod merging;
 mod numbers;
+mod terms;
 
 use machine::WallTime;
 use trunk::{Rate, Tariff};
@@ -121,6 +122,8 @@ fn brief(rate: &Rate) -> String {
         rate.increments
             .map(|[first, next]| format!("{first}/{next}")),
         (!rate.origins.is_empty()).then(|| format!("for {}", rate.origins.join(","))),
+        rate.band.as_ref().map(|band| format!("during {band}")),
+        rate.minimum.map(|minimum| format!("at least {minimum}")),
         rate.effective_from
             .map(|time| format!("from {}", day(time))),
         rate.effective_until

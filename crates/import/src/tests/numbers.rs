@@ -48,7 +48,10 @@ fn read(file: &str, country: Option<&str>) -> String {
         &|_, _| {},
         &|_| Ok(()),
     );
-    let rows = rows.expect("the file is read").into_iter();
+    let rows = match rows {
+        Ok(rows) => rows.into_iter(),
+        Err(error) => return error.to_string(),
+    };
     let rows = rows.map(|row| {
         row.numbers
             .into_iter()
@@ -204,4 +207,12 @@ fn a_count_or_a_size_is_no_quantity() {
         let file = format!("Number,{heading}\n+31205550101,37\n+31205550201,4\n");
         assert_eq!(read(&file, None), "+31205550101; +31205550201");
     }
+}
+
+#[test]
+fn an_unused_column_with_the_ends_of_ranges_stops_the_import() {
+    let with = |header: &str| read(&format!("{header}\n+31205550100,+31205550104\n"), None);
+    assert!(with("Low,High").ends_with("--column e164=A --column range_end=B"));
+    assert!(with("Number,BlockEnd").ends_with("--column range_end=B or ignore=B"));
+    assert_eq!(with("Number,Fax"), "+31205550100");
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::body::Bytes;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Json, Response};
 use cluster::Refused;
@@ -40,7 +40,8 @@ pub(crate) struct RateImport {
 pub(crate) async fn post(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
-    Query(options): Query<RateOptions>,
+    Query(mut options): Query<RateOptions>,
+    RawQuery(query): RawQuery,
     Extension(upload): Extension<Upload>,
     headers: HeaderMap,
     body: Bytes,
@@ -48,6 +49,8 @@ pub(crate) async fn post(
     Name::new(&options.tariff).map_err(|why| {
         Problem::parameter("tariff", format!("`tariff` must name a tariff: {why}"))
     })?;
+    // Nodes of earlier releases accept this too, and would refuse a parameter `replace`.
+    options.replace = query.is_some_and(|query| query.split('&').any(|pair| pair == "amend=false"));
     let progress = Progress::new();
     let work = run(
         node,
@@ -78,9 +81,16 @@ async fn run(
             .get(options.tariff.as_str())
             .cloned()
     });
+    let schedules: Vec<Name> = node.cluster().read(|state| {
+        let all = state.resources().schedules.values();
+        all.filter(|schedule| schedule.tenant.is_none())
+            .map(|schedule| schedule.name.clone())
+            .collect()
+    });
     let (mut deck, reading) = read(
         &permit,
         stored,
+        schedules,
         node.wall(),
         options.clone(),
         body,
@@ -176,6 +186,7 @@ fn drop_unstorable(node: &NodeHandle, tariff: &mut Tariff) -> Option<String> {
 async fn read(
     permit: &Arc<FilePermit>,
     stored: Option<Arc<Tariff>>,
+    schedules: Vec<Name>,
     now: WallTime,
     options: Arc<RateOptions>,
     body: Bytes,
@@ -191,10 +202,17 @@ async fn read(
             tariff: stored.as_deref(),
             now,
         };
-        match room.and_then(|()| {
+        let outcome = room.and_then(|()| {
             import::read_deck(&body, &options, target, &mut reading, &report, &reserve)
                 .map_err(|error| error.to_string())
-        }) {
+        });
+        for role in ["from:EEA", "surcharge:non-EEA", "surcharge:all"] {
+            reading.offer_role(role);
+        }
+        for schedule in &schedules {
+            reading.offer_role(&format!("during:{schedule}"));
+        }
+        match outcome.and_then(|deck| check_bands(&deck, &schedules).map(|()| deck)) {
             Ok(deck) => {
                 Refusal::of_bad_rows(&reading, options.skip_bad_rows).map(|()| (deck, reading))
             }
@@ -202,6 +220,19 @@ async fn read(
         }
     };
     permit.run(read).await?
+}
+
+/// Fails unless each time band is one of the provider's schedules.
+fn check_bands(deck: &import::Deck, schedules: &[Name]) -> Result<(), String> {
+    let missing = deck.bands().iter().filter(|band| !schedules.contains(band));
+    let missing: Vec<&str> = missing.map(Name::as_str).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "there is no schedule for `{}`: apply a [[schedule]] with that `name`, the carrier's `time_zone` and `hours`, and no tenant",
+        missing.join("` and `")
+    ))
 }
 
 const TRIES: usize = 5;

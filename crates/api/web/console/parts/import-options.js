@@ -20,7 +20,7 @@ export const IMPORTS = {
     main: [
       { key: "tariff", label: "Tariff", names: "tariffs", help: "It is created if it does not exist." },
       { key: "currency", label: "Currency", help: "Empty: that of the file or the tariff." },
-      { key: "amend", label: "Rates that the deck does not list", choices: [["", "are removed"], ["true", "are kept"]] },
+      { key: "amend", label: "Rates that the deck does not list", choices: [["", "are removed"], ["true", "are kept"], ["false", "are removed, even by an amendment"]] },
       { key: "unblock", label: "Hand-made blocks", choices: [["", "are kept"], ["true", "are lifted"]] },
     ],
     more: [
@@ -31,7 +31,12 @@ export const IMPORTS = {
       { key: "effective", label: "Effective", placeholder: "now, or 2027-01-01" },
       { key: "increments", label: "Increments", placeholder: "60/1" },
       { key: "country_code", label: "Country code", placeholder: "49, 1 or none" },
-      { key: "origin_groups", label: "Origin group", placeholder: "EEA=30 31 32,UK=44" },
+      { key: "origin_groups", label: "Origin group", placeholder: "Zone 1=41 44,Zone 2=90" },
+      { key: "country_increments", label: "Country increments", placeholder: "52=60/60,55=30/6" },
+      { key: "surcharges", label: "Surcharge", placeholder: "non-EEA=0.1" },
+      { key: "minimum", label: "Minimum", help: "The minimum charge of rows without one." },
+      { key: "setup", label: "Setup", help: "The set-up fee of rows without one." },
+      { key: "ignore", label: "Ignore", help: "Sheets and lines of notes, separated by commas." },
       { key: "duplicates", label: "Duplicates", choices: [["", "Refuse"], "first", "last", "highest", "lowest"] },
       ...LAYOUT,
       { key: "forget_options", label: "Forget options", type: "checkbox", help: "Those of the tariff's last import." },

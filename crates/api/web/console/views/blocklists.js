@@ -1,7 +1,7 @@
 // The lists of blocked callers and destinations.
 
 import { get, isProvider, may, send } from "../lib/api.js";
-import { el, heading, path } from "../lib/dom.js";
+import { el, heading, notice, path, prose } from "../lib/dom.js";
 import { figure } from "../lib/format.js";
 import { compactNumber } from "../lib/targets.js";
 import { action, ask } from "../parts/dialog.js";
@@ -52,15 +52,19 @@ const loadButton = (address, tenant) =>
     title: "Load a file",
     verb: "Review changes",
     inputs: [
-      { key: "file", label: "File", type: "file", required: true, help: "One entry on each line, in the first column." },
+      { key: "file", label: "File", type: "file", required: true, help: "One entry in each row." },
       { key: "mode", label: "Its entries", choices: [["add", "are added"], ["remove", "are removed"], ["replace", "replace the list"]] },
       { key: "country_code", label: "Country code", help: "For entries without a plus, such as `+31`." },
+      { key: "columns", label: "Columns", placeholder: "area_code=A,entry=B", help: "Empty: they are found by their headings and values." },
+      { key: "skip_bad_rows", label: "Skip bad rows", type: "checkbox" },
     ],
     done: "The file is loaded.",
-    async submit({ mode, country_code }, form) {
+    async submit({ mode, country_code, columns, skip_bad_rows }, form) {
       const body = form.querySelector("input")?.files?.[0];
-      const load = (/** @type {boolean} */ dry_run) => send("POST", address, { body, query: { tenant, mode, country_code, dry_run } });
-      const { added, removed } = await load(true);
-      return ask({ title: `Add ${figure(added)} entries and remove ${figure(removed)}?`, verb: "Apply", submit: () => load(false) });
+      const load = (/** @type {boolean} */ dry_run) => send("POST", address, { body, query: { tenant, mode, country_code, columns, skip_bad_rows, dry_run } });
+      /** @type {{added: number, removed: number, skipped?: number, warnings?: string[]}} */
+      const { added, removed, skipped, warnings = [] } = await load(true);
+      const text = [...(skipped ? [`${figure(skipped)} bad row(s) are skipped.`] : []), ...warnings].map((line) => notice("note", prose(line)));
+      return ask({ title: `Add ${figure(added)} entries and remove ${figure(removed)}?`, text, verb: "Apply", submit: () => load(false) });
     },
   }));

@@ -49,7 +49,7 @@ export default function view(page) {
       const problem = error instanceof ApiError ? error.problem : {};
       const lines = [problem.detail ?? String(error instanceof Error ? error.message : error), ...(problem.problems ?? []).slice(0, 20)];
       showColumns(problem.file);
-      folded.open ||= lines.some((it) => /--(?!column|currency|country\b)/.test(it));
+      folded.open ||= lines.some((it) => /--(?!column|currency|amend|replace|country(?!-))/.test(it));
       fill(outcome, failure(lines.map(withLabels).join("\n"), problem.file ? undefined : () => run(true)));
     }
   }
@@ -110,8 +110,10 @@ function assumptions({ assumptions: all = [] }) {
  */
 const withLabels = (text) =>
   text
-    .replace(/ with --column \S+, by its heading or its letter/, " below “Taken as”")
-    .replace(/with --column [a-z_]+=[A-Z]+(?:(?:,| or) (?:--column )?[a-z_]+=[A-Z]+)*/, "below “Taken as”")
+    .replace(/with --amend(?: or --replace)?/g, "under “Rates that the deck does not list”")
+    .replace(/(?: --column \S+=[A-Z]+){2,}/g, (roles) => `${roles.replace(/ --column (\S+)=([A-Z]+)/g, (_, role, column) => ` ${column} as “${label(role)}”,`)} below “Taken as”`)
+    .replace(/ with --column \S+, by its heading or its letter/g, " below “Taken as”")
+    .replace(/with --column [\w:-]+=[A-Z]+(?:(?:,| or) (?:--column )?[\w:-]+=[A-Z]+)*/g, "below “Taken as”")
     .replace(/--([a-z-]+)/g, (_, key) => `“${label(key.replaceAll("-", "_"))}”`);
 
 /** @type {(what: string, file: File, query: Query, signal: AbortSignal, show: (progress: Child) => void) => Promise<Api.Imported>} */

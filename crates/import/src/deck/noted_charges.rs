@@ -1,0 +1,163 @@
+//! Notes that name a charge beside the prices. A sentence is no safe source of an amount, so an option must give it.
+
+use super::assumptions::Assumptions;
+use super::callers::Side;
+use super::notes::Note;
+use super::settled::Settled;
+use super::{Deck, surcharges};
+use crate::doubts::Doubts;
+use crate::error::ReadError;
+use crate::money;
+use crate::reading::Reading;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Charge {
+    Surcharge,
+    Minimum,
+    Setup,
+}
+
+/// Stops at each note with a charge that the deck's rates lack, and that no option has settled.
+pub(super) fn check(
+    deck: &Deck,
+    facts: &Assumptions<'_>,
+    settled: &mut Settled,
+    doubts: &mut Doubts,
+    reading: &mut Reading,
+) {
+    let Assumptions {
+        notes,
+        given,
+        options,
+        target,
+        ..
+    } = *facts;
+    let rates = || deck.entries.iter().map(|entry| &entry.rate);
+    // What a saved option has added may be the amount of an earlier note.
+    let has_origins = options.surcharges.is_none() && rates().any(|rate| !rate.origins.is_empty());
+    let has_setup = options.setup.is_none() && rates().any(|rate| rate.setup.0 > 0);
+    let has_minimum = options.minimum.is_none()
+        && (rates().any(|rate| rate.minimum.is_some())
+            || target.tariff.is_some_and(|tariff| tariff.minimum.is_some()));
+    for note in notes.iter().flat_map(Note::sentences) {
+        for charge in charges(&note) {
+            let (option, is_held) = match charge {
+                Charge::Surcharge => (&given.surcharges, has_origins),
+                Charge::Setup => (&given.setup, has_setup),
+                Charge::Minimum => (&given.minimum, has_minimum),
+            };
+            if settled.settle(format!("{charge:?} in {}", note.key()), option.is_some()) {
+                continue;
+            }
+            let amounts = amounts(&note);
+            // No tariff can hold a charge for calls of bad quality.
+            let is_penalty = note.has(PENALTIES) && Side::of(&note.text).is_none();
+            if is_held || is_penalty || amounts.is_empty() {
+                reading.warn(&format!(
+                    "{} mentions a charge, which is not added to the prices",
+                    note.describe()
+                ));
+                continue;
+            }
+            doubts.add(ReadError::NoteNamesCharge {
+                note: note.describe(),
+                option: proposal(charge, &note, &amounts),
+                ignore: note.ignore_option(),
+            });
+        }
+    }
+}
+
+fn charges(note: &Note) -> Vec<Charge> {
+    let is_denied = note.has("included include includes inclusive waived removed keine kein")
+        || note.has_phrase(&[
+            "no surcharge",
+            "no surcharges",
+            "no minimum",
+            "no connection",
+            "no setup",
+            "no set up",
+            "no longer",
+        ]);
+    if is_denied || note.has(OTHER_SUBJECTS) {
+        return Vec::new();
+    }
+    let is_extra = note.has("extra additional more plus")
+        && (Side::of(&note.text).is_some() || note.has("callers originating originated"));
+    let is_per_call = note.has_phrase(&["per call"]);
+    let is_surcharge = surcharges::is_named_in(&note.text) || is_extra;
+    let is_minimum = note.has_phrase(&[
+        "minimum charge",
+        "minimum call charge",
+        "min charge",
+        "minimum cost",
+        "minimum fee",
+        "mindestentgelt",
+    ]);
+    let is_setup = note.has_phrase(&[
+        "connection fee",
+        "connection charge",
+        "connect fee",
+        "call setup",
+        "call set up",
+        "flagfall",
+        "starttarief",
+    ]) || (note.has("call calls") && note.has_phrase(&["setup", "set up"]));
+    let all = [
+        (is_surcharge && !is_per_call, Charge::Surcharge),
+        (is_minimum, Charge::Minimum),
+        (is_setup || (is_surcharge && is_per_call), Charge::Setup),
+    ];
+    all.into_iter()
+        .filter_map(|(is_named, charge)| is_named.then_some(charge))
+        .collect()
+}
+
+/// The amounts that a call may cost, as they are written: decimals below ten, and cents.
+fn amounts(note: &Note) -> Vec<&str> {
+    let has_cents = money::names_hundredths(&note.text);
+    let parts = note
+        .text
+        .split_whitespace()
+        .filter(|part| !part.contains('%'));
+    let numbers = parts.map(|part| part.trim_matches(|c: char| !c.is_ascii_digit()));
+    let is_amount = |number: &&str| {
+        let value = number.replace(',', ".").parse::<f64>().unwrap_or(0.0);
+        // `4.2` alone is more often a clause of a contract.
+        let is_money =
+            value < 1.0 || (value < 10.0 && money::common_currency(&note.text).is_some());
+        value > 0.0 && (has_cents || is_money)
+    };
+    numbers.filter(is_amount).collect()
+}
+
+/// The option for a charge. It has placeholders for what the note does not say plainly.
+fn proposal(charge: Charge, note: &Note, amounts: &[&str]) -> String {
+    let amount = match amounts {
+        [only] if !money::names_hundredths(&note.text) => only.replace(',', "."),
+        _ => "AMOUNT".to_owned(),
+    };
+    match charge {
+        Charge::Minimum => format!("--minimum {amount}"),
+        Charge::Setup => format!("--setup {amount}"),
+        Charge::Surcharge => {
+            let callers = if Side::of(&note.text) == Some(Side::Outside) {
+                "non-EEA"
+            } else {
+                "ORIGIN"
+            };
+            let is_for_all = note.has_only(PLAIN_SURCHARGE) && !note.text.starts_with('*');
+            let places = if is_for_all { "" } else { " to PREFIXES" };
+            format!("--surcharge '{callers}{places}={amount}'")
+        }
+    }
+}
+
+const OTHER_SUBJECTS: &str =
+    "invoice invoices payment payments month monthly card paypal sms porting installation account";
+const PENALTIES: &str =
+    "invalid missing manipulated short asr acd abandoned incomplete payphone may";
+/// The words of a note whose surcharge is for all destinations.
+const PLAIN_SURCHARGE: &str = "note a an the all any call calls caller callers traffic from originating originated origin \
+    origins with cli number numbers outside non not in eea countries surcharge surcharged of per minute min applies apply \
+    applied to for on is are will be added charged subject carry incur pay cost extra additional more by at";

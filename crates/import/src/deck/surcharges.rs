@@ -1,0 +1,175 @@
+//! Surcharges for some callers. A tariff has none, so each becomes a rate for its origins with the sum as its price.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use trunk::{Rate, SmolStr, UnitPrice};
+
+use super::Entry;
+use super::callers::Callers;
+use super::places::{Place, Places};
+use crate::error::ReadError;
+
+/// The surcharges of a deck, by prefix.
+#[derive(Debug, Default)]
+pub(super) struct Surcharges(BTreeMap<SmolStr, Amounts>);
+
+/// The surcharges of one prefix, by origin. The empty origin stands for all other callers.
+#[derive(Debug, Default)]
+pub(super) struct Amounts(BTreeMap<String, Amount>);
+
+#[derive(Debug, Clone, Copy)]
+struct Amount {
+    per_minute: UnitPrice,
+    /// The number of prefixes that it was stated for.
+    breadth: usize,
+}
+
+impl Surcharges {
+    /// Returns false if the same calls already have another surcharge.
+    pub(super) fn add(
+        &mut self,
+        places: &Places<'_>,
+        place: &Place,
+        callers: &Callers,
+        per_minute: UnitPrice,
+    ) -> Result<bool, ReadError> {
+        let (Callers::Inside(origins) | Callers::Outside(origins)) = callers;
+        let count = place.len() * (origins.len() + 1);
+        places.count(count)?;
+        places.reserve(count * AMOUNT_BYTES)?;
+        let mut agrees = true;
+        for prefix in place {
+            agrees &=
+                self.0
+                    .entry(prefix.clone())
+                    .or_default()
+                    .add(callers, per_minute, place.len());
+        }
+        Ok(agrees)
+    }
+
+    pub(super) fn apply(self, places: &mut Places<'_>) -> Result<(), ReadError> {
+        for (prefix, mut amounts) in self.0 {
+            let rows = places.of_prefix(&prefix);
+            let entries = places.entries();
+            // The table's own prices by origin already include the surcharges.
+            let priced: BTreeSet<&String> = rows
+                .iter()
+                .flat_map(|at| entries[*at].rate.origins.iter())
+                .collect();
+            if !priced.is_empty() {
+                amounts.0.retain(|origin, amount| {
+                    !origin.is_empty() && !priced.contains(origin) && amount.per_minute.0 > 0
+                });
+            }
+            for at in rows {
+                let base = places.entries()[at].clone();
+                if !base.rate.origins.is_empty() || base.rate.blocked {
+                    continue;
+                }
+                for rate in amounts.split(&mut places.entries()[at].rate) {
+                    places.push(Entry {
+                        rate,
+                        ..base.clone()
+                    })?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Amounts {
+    /// Returns false if these callers already have another amount of this breadth.
+    pub(super) fn add(&mut self, callers: &Callers, per_minute: UnitPrice, breadth: usize) -> bool {
+        let amount = Amount {
+            per_minute,
+            breadth,
+        };
+        match callers {
+            Callers::Inside(origins) if origins.is_empty() => self.set("", amount),
+            Callers::Inside(origins) => {
+                let mut agrees = true;
+                for origin in origins {
+                    agrees &= self.set(origin, amount);
+                }
+                agrees
+            }
+            Callers::Outside(origins) => {
+                let exempt = Amount {
+                    per_minute: UnitPrice(0),
+                    breadth: usize::MAX,
+                };
+                for origin in origins {
+                    self.set(origin, exempt);
+                }
+                self.set("", amount)
+            }
+        }
+    }
+
+    fn set(&mut self, origin: &str, amount: Amount) -> bool {
+        let known = self.0.entry(origin.to_owned()).or_insert(amount);
+        if amount.breadth < known.breadth {
+            *known = amount;
+        }
+        known.breadth != amount.breadth || known.per_minute == amount.per_minute
+    }
+
+    /// Returns the rates of the listed origins, and adds the surcharge of all other callers to `base`.
+    pub(super) fn split(&self, base: &mut Rate) -> Vec<Rate> {
+        if self.0.values().all(|amount| amount.per_minute.0 == 0) {
+            return Vec::new();
+        }
+        let mut by_amount: BTreeMap<UnitPrice, Vec<String>> = BTreeMap::new();
+        for (origin, amount) in &self.0 {
+            if !origin.is_empty() {
+                by_amount
+                    .entry(amount.per_minute)
+                    .or_default()
+                    .push(origin.clone());
+            }
+        }
+        if !base.origins.is_empty() && !by_amount.is_empty() {
+            return Vec::new();
+        }
+        let mut rates = Vec::new();
+        for (amount, origins) in by_amount {
+            let mut rate = base.with_origins(origins);
+            raise(&mut rate, amount);
+            rates.push(rate);
+        }
+        if let Some(amount) = self.0.get("") {
+            raise(base, amount.per_minute);
+        }
+        rates
+    }
+}
+
+fn raise(rate: &mut Rate, amount: UnitPrice) {
+    let sum = |price: UnitPrice| UnitPrice(price.0.saturating_add(amount.0));
+    rate.per_minute = sum(rate.per_minute);
+    if let Some(price) = rate.intrastate {
+        rate.intrastate = Some(sum(price));
+    }
+    if let Some(price) = rate.indeterminate {
+        rate.indeterminate = Some(sum(price));
+    }
+}
+
+/// Whether a text has a word for a surcharge.
+pub(super) fn is_named_in(text: &str) -> bool {
+    let text = text.to_lowercase();
+    [
+        "surcharge",
+        "zuschl",
+        "aufschl",
+        "toeslag",
+        "recargo",
+        "surtaxe",
+    ]
+    .iter()
+    .any(|stem| text.contains(stem))
+}
+
+const AMOUNT_BYTES: usize = 150;

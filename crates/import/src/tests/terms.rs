@@ -1,0 +1,317 @@
+//! Terms on other sheets, in notes and in further columns of prices.
+
+use super::decks::check_decided;
+use super::files::zipped;
+use super::*;
+
+const DECK: &str =
+    "Destination,Code,Rate\nAustria,43,0.01\nAustria Mobile,436,0.02\nPeru,51,0.03\n";
+const PLAIN: &str = "+43 0.01; +436 0.02; +51 0.03";
+
+fn with_sheet(deck: &str, name: &str, sheet: &str) -> Vec<u8> {
+    zipped(&[
+        (format!("{name}.csv").as_str(), sheet.as_bytes()),
+        ("Rates.csv", deck.as_bytes()),
+    ])
+}
+
+fn tariff(file: &str, options: &RateOptions) -> Tariff {
+    import(None, file.as_bytes(), options, NOW)
+        .expect("it is imported")
+        .0
+}
+
+fn next(old: &Tariff, file: impl AsRef<[u8]>, options: &RateOptions) -> String {
+    import(Some(old), file.as_ref(), options, NOW).map_or_else(|why| why, |(new, _)| listed(&new))
+}
+
+#[test]
+fn a_cover_gives_the_currency_the_start_and_the_increments() {
+    let with = |cover: &str| rates(with_sheet("Code,Rate\n43,0.01\n", "Cover", cover));
+    for cover in [
+        "Currency:,EUR\nEffective date:,1 March 2027\nBilling increments:,30/6\n",
+        "Currency,Effective date,Increments\nEUR,2027-03-01,30/6\n",
+    ] {
+        assert_eq!(with(cover), "+43 0.01 30/6 from 2027-03-01", "{cover}");
+        assert!(with(&cover.replace("EUR", "USD")).contains("prices are in USD"));
+    }
+    assert!(with("Increases are effective 1 March 2027\n").contains("--effective"));
+    assert!(with("Billed 60/60:\nPeru\n").contains("--increments"));
+}
+
+#[test]
+fn a_sheet_that_changes_no_price_changes_no_rate() {
+    for (name, sheet) in [
+        (
+            "Cover",
+            "Effective date: 02/03/2026\nBilling: 1/1\nPage 1/1\n",
+        ),
+        (
+            "Cover",
+            "Billing cycle: 15/15\nInvoice currency: USD\nOur new address is valid from 1 March 2027\n",
+        ),
+        (
+            "Cover",
+            "Tonga is billed 60/60.\nA surcharge of 0.50 EUR applies to card payments.\n",
+        ),
+        ("Removed codes", "Code\n53\n"),
+    ] {
+        assert_eq!(rates(with_sheet(DECK, name, sheet)), PLAIN, "{sheet}");
+    }
+}
+
+#[test]
+fn increments_by_country_are_read_from_a_note_a_sheet_or_an_option() {
+    let expected = "+43 0.01 30/6; +436 0.02 30/6; +51 0.03 60/60";
+    for note in [
+        "Peru is billed 60/60 and Austria 30/6. All others are billed per second.",
+        "Billing: 60/60 for Peru, 30/6 for all other destinations",
+        "All calls are billed 30/6, except Peru and Tonga (60/60)",
+    ] {
+        assert_eq!(rates(format!("{DECK}\"{note}\"\n")), expected, "{note}");
+    }
+    for sheet in [
+        "Country,Increments\nPeru,60/60\nAustria,30/6\n",
+        "Code,Minimum,Increment\n51,60,60\n43,30,6\n",
+    ] {
+        assert_eq!(rates(with_sheet(DECK, "Steps", sheet)), expected, "{sheet}");
+    }
+    for note in [
+        "Billed 60/60 except Peru",
+        "Peru is not billed 60/60",
+        "Lima is billed 60/60",
+    ] {
+        let file = format!("{DECK}{note}\n");
+        assert!(rates(&file).contains("--country-increments"), "{note}");
+        let given = RateOptions {
+            country_increments: some("511=60/60"),
+            ..options()
+        };
+        assert_eq!(
+            rates_with(&file, &given),
+            format!("{PLAIN}; +511 0.03 60/60")
+        );
+    }
+}
+
+#[test]
+fn a_sheet_of_surcharges_becomes_rates_for_its_origins_or_stops_the_import() {
+    let sheet = "Destination,Origin,Surcharge\nAustria,Turkey,0.1\nAustria Mobile,Non-EEA,0.2\n";
+    assert_eq!(
+        rates(with_sheet(DECK, "Extra", sheet)),
+        "+43 0.01; +436 0.22; +51 0.03; +43 0.11 for +90; +436 0.02 for EEA"
+    );
+    let unclear = with_sheet(
+        DECK,
+        "Extra",
+        &sheet.replace("Surcharge", "Surcharge per call"),
+    );
+    assert!(rates(&unclear).ends_with("--ignore 'Extra.csv'"));
+    let ignoring = RateOptions {
+        ignore: some("Extra.csv"),
+        ..options()
+    };
+    let (old, _) = import(None, &unclear, &ignoring, NOW).unwrap();
+    assert_eq!(next(&old, &unclear, &options()), PLAIN);
+}
+
+#[test]
+fn other_sheets_may_have_the_codes_the_origin_groups_or_the_removed_codes() {
+    let codes = "Destination,Code\nPeru,51\nChile,562\nChile,563\n";
+    assert_eq!(
+        rates(with_sheet(
+            "Destination,Rate\nPeru,0.03\nChile,0.04\n",
+            "Codes",
+            codes
+        )),
+        "+51 0.03; +562 0.04; +563 0.04"
+    );
+    let groups = "Origin group,Code\nZone 1,41\nZone 1,44\nZone 2,90\n";
+    assert_eq!(
+        rates(with_sheet(
+            "Code,Rate,Origin\n43,0.01,Zone 1\n",
+            "Groups",
+            groups
+        )),
+        "+43 0.01 for +41,+44"
+    );
+    let file = with_sheet("Code,Rate\n51,0.04\n", "Removed codes", "Code\n436\n");
+    let amend = RateOptions {
+        amend: true,
+        ..options()
+    };
+    assert_eq!(
+        next(&tariff(DECK, &options()), file, &amend),
+        "+43 0.01; +51 0.04"
+    );
+}
+
+#[test]
+fn a_charge_in_a_note_needs_its_option_again_when_it_changes() {
+    let file = "Code,Rate\n43,0.01\nSurcharge for non-EEA callers: 0.15/min\n";
+    assert!(rates(file).ends_with("--surcharge 'non-EEA=0.15', or leave it out with --ignore 3"));
+    let old = tariff(
+        file,
+        &RateOptions {
+            surcharges: some("non-EEA=0.15"),
+            ..options()
+        },
+    );
+    assert_eq!(next(&old, file, &options()), "+43 0.16; +43 0.01 for EEA");
+    assert!(next(&old, file.replace("0.15", "0.18"), &options()).contains("non-EEA=0.18"));
+    check_decided(&[
+        (
+            file,
+            "line 3",
+            |options| options.ignore = some("3"),
+            "+43 0.01",
+        ),
+        (
+            "Code,Rate\n43,0.01\n43800,0\nMinimum charge 0.02\n",
+            "line 4, `Minimum charge 0.02`, names a charge: add it with --minimum 0.02",
+            |options| options.minimum = some("0.02"),
+            "+43 0.01 at least 0.02; +43800 0",
+        ),
+        (
+            "Code,Rate\n43,0.01\nConnection fee 0.05\n",
+            "line 3, `Connection fee 0.05`, names a charge: add it with --setup 0.05",
+            |options| options.setup = some("0.05"),
+            "+43 0.01 setup 0.05",
+        ),
+    ]);
+}
+
+#[test]
+fn the_eea_needs_no_option() {
+    for file in [
+        "Code,Rate,Origin\n43,0.01,EEA\n43,0.2,Non-EEA\n",
+        "Code,Rate,Destination\n43,0.01,Austria from EEA\n43,0.2,Austria\n",
+        "Code,Rate,Destination\n43,0.01,Austria\n43,0.2,Austria (non-EEA)\n",
+    ] {
+        assert_eq!(rates(file), "+43 0.01 for EEA; +43 0.2", "{file}");
+    }
+    assert_eq!(
+        rates("Code,Rate,Destination\n43,0.01,Austria (EEA)\n"),
+        "+43 0.01"
+    );
+}
+
+#[test]
+fn the_proposed_roles_give_the_tariff_which_the_next_deck_and_an_export_keep() {
+    for (file, expected) in [
+        (
+            "Code,Price EEA,Price non-EEA\n43,0.01,0.2\n",
+            "+43 0.2; +43 0.01 for EEA",
+        ),
+        (
+            "Code,Rate,Non-EEA surcharge\n43,0.01,0.2\n",
+            "+43 0.21; +43 0.01 for EEA",
+        ),
+        (
+            "Code,Day,Evening,Weekend\n43,0.03,0.02,0.01\n",
+            "+43 0.02; +43 0.03 during day; +43 0.01 during weekend",
+        ),
+        (
+            "Code,Cost by minute,Minimum charge\n43,0.01,0.05\n",
+            "+43 0.01 at least 0.05",
+        ),
+    ] {
+        let refusal = rates(file);
+        let roles: Vec<&str> = refusal.split(" --column ").skip(1).collect();
+        let old = tariff(
+            file,
+            &RateOptions {
+                columns: Some(roles.join(",")),
+                ..options()
+            },
+        );
+        assert_eq!(listed(&old), expected, "{refusal}");
+        for again in [file.to_owned(), crate::tariff_to_csv(&old).collect()] {
+            let (new, changes) = import(Some(&old), again.as_bytes(), &options(), NOW).unwrap();
+            assert_eq!(listed(&new), expected, "{again}");
+            assert_eq!(changes.unchanged, old.rates.len(), "{again}");
+        }
+    }
+}
+
+#[test]
+fn an_amendment_changes_only_the_bands_that_it_lists() {
+    let given = RateOptions {
+        columns: some("time_band=C"),
+        amend: true,
+        ..options()
+    };
+    let old = tariff("Code,Rate,When\n43,0.01,Off-peak\n43,0.03,Peak\n", &given);
+    assert_eq!(old.bands, [trunk::Name::new("peak").unwrap()]);
+    assert_eq!(
+        next(&old, "Code,Rate,When\n43,0.04,Peak\n", &given),
+        "+43 0.01; +43 0.04 during peak"
+    );
+}
+
+#[test]
+fn naming_one_price_does_not_drop_another_that_applies_too() {
+    let given = RateOptions {
+        columns: some("per_minute=B"),
+        ..options()
+    };
+    for file in [
+        "Code,Price EEA,Price non-EEA\n43,0.01,0.2\n",
+        "Code,Off-peak,Peak\n43,0.01,0.02\n",
+        "Code,Minuutti,Aloitus\n43,0.01,0.1\n51,0.03,0.1\n",
+    ] {
+        assert!(
+            rates_with(file, &given).contains("may hold prices"),
+            "{file}"
+        );
+    }
+}
+
+#[test]
+fn a_deck_that_removes_most_rates_stops_only_if_it_calls_itself_an_amendment() {
+    let old = tariff(DECK, &options());
+    let short = "Code,Rate\n51,0.04\n";
+    assert_eq!(next(&old, short, &options()), "+51 0.04");
+    assert!(
+        reading(Some(&old), short, &options()).warnings[0].contains("removes 2 of the tariff's 3")
+    );
+    for title in ["Rate amendment", "All other codes remain unchanged"] {
+        let file = format!("{title}\n{short}");
+        assert!(next(&old, &file, &options()).ends_with("--amend or --replace"));
+        assert_eq!(
+            next(
+                &old,
+                &file,
+                &RateOptions {
+                    replace: true,
+                    ..options()
+                }
+            ),
+            "+51 0.04"
+        );
+        assert_eq!(next(&old, format!("{title}\n{DECK}"), &options()), PLAIN);
+    }
+}
+
+#[test]
+fn one_run_names_all_doubts() {
+    let file = "Prices in cents\nCode,Cost by minute,Open\n201200,0.5,yes\n312555,0.6,no\nBilled 6/6\nValid from 1 March 2027\n";
+    let refusal = rates_with(
+        file,
+        &RateOptions {
+            currency: None,
+            ..options()
+        },
+    );
+    for option in [
+        "per_minute=B",
+        "enabled=C",
+        "--country-code",
+        "--unit",
+        "--increments",
+        "--effective",
+        "--currency",
+    ] {
+        assert!(refusal.contains(option), "{option}: {refusal}");
+    }
+}
