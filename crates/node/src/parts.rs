@@ -9,7 +9,6 @@ use transport::{Counters, Streams};
 
 use crate::admission::authenticator::Authenticator;
 use crate::admission::inquiries::Inquiries;
-use crate::admission::number_lookups::NumberLookups;
 use crate::admission::overload::Overload;
 use crate::admission::refusals::Refusals;
 use crate::admission::responder::Responder;
@@ -27,6 +26,7 @@ use crate::sip::expiring_addresses::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::locator::Locator;
+use crate::sip::number_lookups::NumberLookups;
 use crate::sip::registered_addresses::RegisteredAddresses;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::shared_names::SharedNames;

@@ -12,10 +12,10 @@ use futures::future::{Either, join};
 use trunk::Cnam;
 
 use crate::Page;
-use crate::admission::lookup_cache::{LookupCache, fetch, until};
-use crate::admission::number_lookups::NumberLookups;
 use crate::admission::verifier::Verifier;
 use crate::calls::actor::call::Begin;
+use crate::sip::lookup_cache::{LookupCache, fetch, until};
+use crate::sip::number_lookups::NumberLookups;
 use crate::site::Site;
 use crate::site::home::Home;
 

@@ -9,8 +9,8 @@ use futures::future::join_all;
 use machine::Instant;
 use passport::{Authorities, Certificate, Invalid, ListWarning, RevocationList, UnverifiedList};
 
-use crate::admission::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::lock;
+use crate::sip::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::site::Site;
 
 /// A node's CRLs, by URL.

@@ -11,8 +11,8 @@ use passport::{
     Authorities, Certificate, Invalid, Kind, Token, Verstat, check_url, is_same_number,
 };
 
-use crate::admission::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::admission::revocation_lists::RevocationLists;
+use crate::sip::lookup_cache::{Answer, LookupCache, fetch_foreign, until};
 use crate::site::Site;
 
 /// The verification service of a node.

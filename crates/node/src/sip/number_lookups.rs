@@ -14,12 +14,12 @@ use tokio::sync::oneshot;
 use trunk::locate::RecordKind;
 use trunk::{Answer, Listing, LookedUp, NumberQuery, Question, SipTarget};
 
-use crate::admission::listings::{Listings, Outcome, Pending};
-use crate::admission::lookup_cache::until;
 use crate::lock;
 use crate::observe::metrics::add;
 use crate::sip::client_request::ClientRequests;
+use crate::sip::listings::{Listings, Outcome, Pending};
 use crate::sip::locator::Locator;
+use crate::sip::lookup_cache::until;
 use crate::site::Site;
 use crate::site::home::Home;
 
