@@ -80,11 +80,7 @@ impl Parts {
         let tcp_failures = ExpiringAddresses::new(site.world.clock.clone());
         let sink = StreamSink::default();
         let base = Base::new(&site, sink.clone());
-        let numbers = Arc::new(NumberLookups::new(
-            site.clone(),
-            base.locator.clone(),
-            base.requests.clone(),
-        ));
+        let numbers = base.calls.common.numbers.clone();
         let switch = Arc::new(base.switch(&tcp_failures, &numbers));
         sink.attach(&switch);
         switch.receive_internal_messages();
@@ -221,6 +217,11 @@ impl Base {
             directory: Mutex::default(),
             pools: Default::default(),
             lookups: Default::default(),
+            numbers: Arc::new(NumberLookups::new(
+                site.clone(),
+                locator.clone(),
+                requests.clone(),
+            )),
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
             silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
             reconnections: Arc::default(),

@@ -740,6 +740,7 @@ const TARGET_EVENTS: &[CdrEvent] = &[
     CdrEvent::RedirectSkipped,
     CdrEvent::LookupFailed,
     CdrEvent::LookupTargetRefused,
+    CdrEvent::PortabilityFailed,
     CdrEvent::FlowWithoutTarget,
     CdrEvent::FlowLimited,
     CdrEvent::PromptMissing,

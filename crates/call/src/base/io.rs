@@ -100,6 +100,8 @@ pub enum Input {
     Control(Box<Control>),
     /// The answer to `Output::Lookup` for an attempt: the body of a 2xx, if there was one.
     Routed(u16, Option<Vec<u8>>),
+    /// The answer to `Output::LookUpNumbers`.
+    NumbersLookedUp(Vec<trunk::LookedUp>),
     /// The caller is first in its queue, and a channel is free.
     QueueTurn,
     /// An event of the file or the stream with this number.
@@ -181,6 +183,8 @@ pub enum Output {
     },
     /// Send a request to a web service; the answer comes back as `Input::Routed`.
     Lookup(Box<LookupRequest>),
+    /// Make these portability look-ups; the results come back as `Input::NumbersLookedUp`.
+    LookUpNumbers(Vec<trunk::NumberQuery>),
     /// Change the media relay.
     Relay(RelayChange),
     /// Report an event for logs and metrics.

@@ -171,7 +171,11 @@ impl Call {
         {
             return;
         }
-        if self.postpone_for_queue(order) {
+        if self
+            .runner()
+            .is_some_and(|mut runner| runner.defer_order(order))
+            || self.postpone_for_queue(order)
+        {
             return;
         }
         let result = match &order.action {

@@ -99,8 +99,9 @@ impl Call {
             Input::Digit(digit) => self.run(|runner| runner.receive(IvrEvent::Digit(digit))),
             Input::Control(order) => self.control(&order),
             Input::Routed(attempt, body) => {
-                self.dial(|dialer, cx, _| dialer.routed(cx, attempt, body.as_deref()))
+                self.dial(|dialer, cx, _| dialer.routed(cx, attempt, body.as_deref(), &[]))
             }
+            Input::NumbersLookedUp(numbers) => self.numbers_looked_up(numbers),
             Input::QueueTurn => self.run(|runner| runner.turn()),
             Input::Attachment(number, event) => {
                 if let Some(mut serving) = self.serving() {

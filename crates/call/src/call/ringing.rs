@@ -239,12 +239,8 @@ impl Call {
 
     /// Handles a failed attempt. Without a response, `status` is the equivalent status (RFC 3261 §8.1.3.1).
     pub(super) fn attempt_failed(&mut self, status: u16, response: Option<Box<OwnedMessage>>) {
-        let is_cancelled = self.is_cancelled();
         let Call {
             cx,
-            media,
-            dialogs,
-            application,
             dialer: Some(dialer),
             ..
         } = self
@@ -280,16 +276,35 @@ impl Call {
                     .is_some_and(|settings| !settings.probe.interval.is_zero());
             cx.report(Event::ContactSilent { host, is_probed });
         }
-        if is_cancelled {
+        self.continue_after(Failure { status, response }, &[]);
+    }
+
+    /// Proposes the attempt that follows a failed one, or ends the dialling.
+    pub(super) fn continue_after(&mut self, failure: Failure, numbers: &[trunk::LookedUp]) {
+        if self.is_cancelled() {
             return self.end_as_cancelled();
         }
+        let Call {
+            cx,
+            media,
+            dialogs,
+            application,
+            dialer,
+            ..
+        } = self;
+        let dialer = dialer.as_mut().expect("its attempt has failed");
+        if dialer.defer_redirect(cx, &failure, numbers) {
+            return;
+        }
+        let status = failure.status;
         dialer.propose_cancel(cx, media, dialogs);
         match dialer.try_next(
             cx,
             media,
-            Failure { status, response },
+            failure,
             dialogs.early().len() > 0,
             application.is_some(),
+            numbers,
         ) {
             Some(failure) => {
                 if let Some(application) = application {

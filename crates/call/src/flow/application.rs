@@ -16,7 +16,7 @@ use record::{
     Side,
 };
 use sip::Method;
-use trunk::{InFlow, Name, Party, Target, TargetSpec};
+use trunk::{InFlow, LookedUp, Lookups, Name, Party, Target, TargetSpec};
 
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
@@ -27,6 +27,7 @@ use crate::dialogs::leg::Leg;
 use crate::flow::bot::Bot;
 use crate::flow::ivr::{Ivr, IvrAction, IvrEvent};
 use crate::flow::orders::Missed;
+use crate::flow::portability::Deferred;
 use crate::flow::queue::Wait;
 use crate::flow::session;
 use crate::media::digits::digit_in;
@@ -34,6 +35,7 @@ use crate::media::{Described, Media, playback};
 use crate::setup::dialer::Dialer;
 use crate::setup::dialer::hunt::Hunt;
 use crate::setup::invitation::Invitation;
+use crate::setup::portability;
 use crate::wire::description::described;
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
@@ -74,6 +76,10 @@ pub(crate) struct Application {
     pub(super) order: Option<Box<Control>>,
     /// Present while it is suspended.
     pub(super) missed: Option<Vec<Missed>>,
+    /// Present while portability look-ups are awaited.
+    pub(super) deferred: Option<Box<Deferred>>,
+    /// Their results, until they are used. Only the node caches them.
+    pub(super) numbers: Vec<LookedUp>,
 }
 
 impl Application {
@@ -121,6 +127,8 @@ impl Application {
             was_limited: false,
             again: None,
             order: None,
+            deferred: None,
+            numbers: Vec::new(),
             missed: None,
         })
     }
@@ -164,6 +172,8 @@ impl Application {
             was_limited: false,
             again: None,
             order: None,
+            deferred: None,
+            numbers: Vec::new(),
             missed: is_joining.then(Vec::new),
             // Playback begins with the ACK.
             played: if is_acked {
@@ -230,8 +240,11 @@ impl Application {
     }
 
     /// Whether it is not suspended, and no target is being dialled or has just failed.
-    pub(super) const fn is_idle(&self) -> bool {
-        !self.ivr.state.connecting && self.next.is_none() && !self.is_suspended()
+    pub(super) fn is_idle(&self) -> bool {
+        !self.ivr.state.connecting
+            && self.next.is_none()
+            && !self.is_suspended()
+            && !self.is_about_to_dial()
     }
 
     /// Takes the order that has waited for a queue, to be tried again.
@@ -326,11 +339,14 @@ impl Runner<'_> {
         if self.app.next.is_some() || !(self.cx.is_trying() || self.cx.is_answered()) {
             return None;
         }
-        if let Some(missed) = &mut self.app.missed {
+        if let Some(missed) = self.app.missed_mut() {
             // A caller may send any number of digits.
             if !matches!(event, IvrEvent::Digit(_)) {
                 missed.push(Missed::Ivr(event));
             }
+            return None;
+        }
+        if self.app.is_about_to_dial() {
             return None;
         }
         // The step stays as it is while its target rings.
@@ -355,12 +371,25 @@ impl Runner<'_> {
             return None;
         }
         let action = self.app.ivr.handle(event);
-        if self.app.recorded.as_ref() != Some(&self.app.ivr.state) || self.app.ivr.input.is_some() {
-            self.record(Waiting::Lazy);
-        }
-        let next = self.perform(action);
+        let next = self.advance(action);
         self.app.played = Duration::ZERO;
         next
+    }
+
+    /// Commits the IVR's progress lazily and performs its action, once the numbers that it dials are looked up.
+    pub fn advance(&mut self, action: IvrAction) -> Option<Next> {
+        let queries = self.prepare(&action);
+        let has_changed =
+            self.app.recorded.as_ref() != Some(&self.app.ivr.state) || self.app.ivr.input.is_some();
+        // The state does not show a menu's choice or an overflow, so a successor is better off with the one before.
+        if has_changed && (queries.is_empty() || self.app.ivr.dials_at_once()) {
+            self.record(Waiting::Lazy);
+        }
+        if portability::request(self.cx, queries) {
+            self.app.deferred = Some(Box::new(Deferred::Action(action)));
+            return None;
+        }
+        self.perform(action)
     }
 
     pub(super) fn record(&mut self, waiting: Waiting) {
@@ -400,6 +429,9 @@ impl Runner<'_> {
 
     /// Detects when the caller's answer is complete. After a move to another home, it also needs the new address.
     pub fn drive(&mut self) -> Option<Next> {
+        if self.app.order.is_none() {
+            self.app.numbers.clear();
+        }
         if self.app.ivr.answered
             || self.app.is_suspended()
             || !self.cx.is_answered()
@@ -446,13 +478,7 @@ impl Runner<'_> {
                 return self.dial(targets, connect.ring);
             }
             IvrAction::Fallout => {
-                let flow = self.cx.resources().flows.get(&self.app.ivr.state.flow);
-                let targets = match flow {
-                    Some(flow) => self
-                        .in_flow(false)
-                        .fallout_targets(self.cx.resources(), flow),
-                    None => Vec::new(),
-                };
+                let targets = self.fallout_targets(&self.in_flow(false));
                 return self.dial(targets, None);
             }
             IvrAction::Hangup(_) if self.cx.is_answered() => {
@@ -469,6 +495,14 @@ impl Runner<'_> {
             }
         }
         None
+    }
+
+    pub(super) fn fallout_targets(&self, call: &InFlow<'_>) -> Vec<Target> {
+        let resources = self.cx.resources();
+        match resources.flows.get(&self.app.ivr.state.flow) {
+            Some(flow) => call.fallout_targets(resources, flow),
+            None => Vec::new(),
+        }
     }
 
     /// Bridges the caller to the application. Its 200 is sent after the commit.
@@ -588,6 +622,7 @@ impl Runner<'_> {
             called: &admit.plan.called,
             routing: trunk::Routing {
                 draw: admit.seed.wrapping_add(u64::from(state.step)),
+                lookups: Lookups::Done(&self.app.numbers),
                 ..self.cx.routing(&admit.facts)
             },
         }
@@ -663,7 +698,9 @@ impl Runner<'_> {
             "only a step that dials can fail to connect"
         );
         self.app.ivr.state.offer = None;
-        self.app.next = Some(self.app.ivr.handle(IvrEvent::Unconnected));
+        let action = self.app.ivr.handle(IvrEvent::Unconnected);
+        self.prepare(&action);
+        self.app.next = Some(action);
         self.record(Waiting::Ivr);
         self.cx.await_commit();
     }
@@ -672,7 +709,7 @@ impl Runner<'_> {
     pub fn continue_after_failure(&mut self, admit: Arc<Admit>) -> Option<Next> {
         let action = self.app.next.take().expect("it has waited for this commit");
         self.app.admit = admit;
-        self.perform(action)
+        self.advance(action)
     }
 
     /// Plays audio to the caller and listens for DTMF.

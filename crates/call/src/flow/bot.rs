@@ -75,7 +75,7 @@ impl Runner<'_> {
             return None;
         }
         // A bot may close as soon as it has ordered a join.
-        if let Some(missed) = &mut self.app.missed {
+        if let Some(missed) = self.app.missed_mut() {
             missed.push(Missed::Bot(number, event));
             return None;
         }

@@ -114,6 +114,11 @@ impl Ivr {
         self.step().is_some()
     }
 
+    /// Whether the current step dials as soon as it begins, unlike a menu or a queue.
+    pub fn dials_at_once(&self) -> bool {
+        matches!(self.step(), Some(Step::Connect(_)) | None)
+    }
+
     /// The queue in which the caller has a place.
     pub fn queue(&self) -> Option<&Queue> {
         match self.step()? {

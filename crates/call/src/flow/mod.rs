@@ -4,5 +4,6 @@ pub(crate) mod application;
 mod bot;
 pub(crate) mod ivr;
 pub(crate) mod orders;
+pub(crate) mod portability;
 mod queue;
 mod session;

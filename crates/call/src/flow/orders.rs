@@ -32,11 +32,12 @@ impl Runner<'_> {
     }
 
     /// Whether the caller can be taken from the application now.
-    fn check_free(&self) -> Result<(), OrderError> {
+    pub(super) fn check_free(&self) -> Result<(), OrderError> {
         if !self.cx.is_answered()
             || !self.app.ivr.answered
             || self.dialer.is_some()
             || self.app.is_suspended()
+            || self.app.is_about_to_dial()
         {
             return Err(OrderError::AlreadyDialling);
         }

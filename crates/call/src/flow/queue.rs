@@ -12,6 +12,8 @@ use trunk::{Name, Queue, Resources, Scope, Target, TargetSpec};
 
 use super::application::{Next, Runner};
 use crate::base::call_context::Waiting;
+use crate::flow::portability::Deferred;
+use crate::setup::portability;
 
 /// A caller's time in a queue.
 #[derive(Debug)]
@@ -212,6 +214,14 @@ impl Runner<'_> {
             return None;
         }
         let connect = wait.queue.as_ref()?.connect.clone();
+        if self.app.deferred.is_some() {
+            return None;
+        }
+        let queries = self.queries(|call| call.connected_by(self.cx.resources(), &connect));
+        if portability::request(self.cx, queries) {
+            self.app.deferred = Some(Box::new(Deferred::Turn));
+            return None;
+        }
         let call = self.in_flow(false);
         let targets = call.connected_by(self.cx.resources(), &connect);
         if self.has_refused_number(&call, &connect.targets) {
@@ -240,8 +250,7 @@ impl Runner<'_> {
         let overflow = self.waiting()?.queue.as_ref()?.overflow.clone();
         self.cx.note(CdrEvent::QueueOverflow);
         let action = self.app.ivr.leave_queue(overflow);
-        self.record(Waiting::Lazy);
-        self.perform(action)
+        self.advance(action)
     }
 
     /// Plays the announcement that is due, or ends a wait that is too long.

@@ -41,6 +41,7 @@ use crate::runtime::wheel::Wheel;
 use crate::sip::expiring_addresses::ExpiringAddresses;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::Locator;
+use crate::sip::number_lookups::NumberLookups;
 use crate::sip::outlet::Outlet;
 use crate::sip::reconnections::Reconnections;
 use crate::sip::response_cache::ResponseCache;
@@ -62,6 +63,7 @@ pub(crate) struct Common {
     pub(crate) directory: Mutex<CallDirectory>,
     pub(crate) pools: tenant_shares::CallPools,
     pub(crate) lookups: lookup_permits::LookupPermits,
+    pub(crate) numbers: Arc<NumberLookups>,
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) overloaded: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,

@@ -6,7 +6,7 @@ use std::str;
 use machine::museum::planted;
 use record::{Attempt, AttemptEnd, CdrEvent, Challenged, Change, Side};
 use sip::{Message, OwnedMessage};
-use trunk::{Hop, Party, Target, Unfollowed};
+use trunk::{Hop, LookedUp, Lookups, Party, Target, Unfollowed};
 
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
@@ -15,6 +15,7 @@ use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::screening::is_trusted_redirect;
 use crate::setup::dialer::{AttemptState, Dialer, hunt, member_contact};
+use crate::setup::portability;
 use crate::wire::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
 use crate::wire::context::settings;
 use crate::wire::forwarding::Redirection;
@@ -56,6 +57,7 @@ impl Dialer {
         mut failure: Failure,
         has_rung: bool,
         keeps_status: bool,
+        numbers: &[LookedUp],
     ) -> Option<FailureResponse> {
         let (number, target) = self
             .attempt
@@ -91,7 +93,7 @@ impl Dialer {
             if status / 100 == 3
                 && let Some(response) = &view
             {
-                match self.redirected(cx, target, response) {
+                match self.redirected(cx, target, response, numbers) {
                     Some(Ok(targets)) => {
                         next.owners = cx.owners_of(&targets);
                         next.onward = targets;
@@ -283,6 +285,7 @@ impl Dialer {
         cx: &mut CallContext,
         current: u16,
         response: &Message<'_>,
+        numbers: &[LookedUp],
     ) -> Option<Result<Vec<Target>, String>> {
         let plan = &self.admit.plan;
         let (mut tried, mut waiting) = plan.targets.split_at_checked(usize::from(current) + 1)?;
@@ -307,11 +310,12 @@ impl Dialer {
         let refusal = std::cell::OnceCell::new();
         let forwards = |trunk: &_, user: &str| {
             let forwarded =
-                resources.forward(trunk, &target.party, user, cx.routing(&self.admit.facts));
+                resources.forward(trunk, &target.party, user, self.routing(cx, numbers));
             let mut forwarded = forwarded
                 .map_err(|reject| refusal.set(reject.to_string()))
                 .ok()?;
-            pass_called(resources, &target.party, user, &mut forwarded);
+            let written = portability::passed_user(Lookups::Done(numbers), user, &forwarded);
+            pass_called(resources, &target.party, &written, &mut forwarded);
             // Do not forward to a URI that is already in the plan.
             forwarded.targets.retain(|target| {
                 plan.targets
@@ -346,6 +350,7 @@ impl Dialer {
             has_rung,
         };
         for target in followed.iter_mut().flatten() {
+            portability::note_forwarded(Lookups::Done(numbers), target);
             if target
                 .redirected
                 .as_ref()

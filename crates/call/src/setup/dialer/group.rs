@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use record::{Attempt, AttemptEnd, CdrEvent};
-use trunk::{InFlow, Name, Slot, Target, TargetSpec};
+use trunk::{InFlow, LookedUp, Name, NumberQuery, Slot, Target, TargetSpec};
 
 use super::Dialer;
+use super::portability::DeferredStep;
 use crate::base::call_context::CallContext;
 use crate::dialogs::failure_response::FailureResponse;
 
@@ -21,16 +22,16 @@ impl Dialer {
     }
 
     /// Proposes the targets of the chosen member. The group follows them again, to choose another if they fail.
-    pub(super) fn call_member(&mut self, cx: &mut CallContext, group: &Target) {
-        let admit = &self.admit;
-        let call = InFlow {
-            ingress: (!admit.ingress.is_internal()).then(|| cx.caller()),
-            owner: group.party.name(),
-            called: &admit.plan.called,
-            is_failover: group.is_failover,
-            is_before_queue: false,
-            routing: cx.routing(&admit.facts),
-        };
+    pub fn call_member(&mut self, cx: &mut CallContext, numbers: &[LookedUp]) {
+        let group = self.target().expect("the attempt is at a group");
+        let call = self.in_place_of(cx, group, numbers);
+        let queries = NumberQuery::missing(cx.resources(), call.routing, |routing| {
+            InFlow { routing, ..call }.chosen_by(cx.resources(), group)
+        });
+        if !queries.is_empty() {
+            self.defer(cx, queries, || DeferredStep::Member);
+            return;
+        }
         let mut onward = call.chosen_by(cx.resources(), group);
         let status = if onward.is_empty() { 480 } else { 302 };
         let member = group

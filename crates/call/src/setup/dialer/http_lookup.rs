@@ -4,8 +4,9 @@ use record::{Attempt, AttemptEnd, CdrEvent, Facts, Side};
 use serde::Deserialize;
 use serde_json::json;
 use sip::Message;
-use trunk::{Chosen, InFlow, ServiceUrl, Target, TargetSpec};
+use trunk::{Chosen, InFlow, LookedUp, NumberQuery, ServiceUrl, Target, TargetSpec};
 
+use super::portability::DeferredStep;
 use super::{Dialer, DialerEvent};
 use crate::base::call_context::CallContext;
 use crate::base::io::{LookupRequest, Output};
@@ -70,14 +71,14 @@ impl Dialer {
         cx: &mut CallContext,
         attempt: u16,
         body: Option<&[u8]>,
+        numbers: &[LookedUp],
     ) -> Option<DialerEvent> {
         if !self.is_calling(cx) || self.open_attempt() != Some(attempt) {
             return None;
         }
         let current = self.current().target;
-        let Some(routed) =
-            body.and_then(|body| serde_json::from_slice::<LookupResponse>(body).ok())
-        else {
+        let body = body.unwrap_or_default();
+        let Ok(routed) = serde_json::from_slice::<LookupResponse>(body) else {
             return Some(DialerEvent::Failed(502));
         };
         if let Some(status) = routed
@@ -102,7 +103,14 @@ impl Dialer {
                 format!("lookup: {reason}"),
             )));
         }
-        let onward = self.routed_targets(cx, &routed)?;
+        let call = self.in_place_of(cx, self.target()?, numbers);
+        let queries = NumberQuery::missing(cx.resources(), call.routing, |routing| {
+            self.routed_lists(cx, &routed, &InFlow { routing, ..call })
+        });
+        if self.defer(cx, queries, || DeferredStep::Routed(attempt, body.to_vec())) {
+            return None;
+        }
+        let onward = self.routed_targets(cx, &routed, numbers)?;
         if onward.is_empty() {
             return Some(DialerEvent::Failed(404));
         }
@@ -126,20 +134,14 @@ impl Dialer {
         None
     }
 
-    /// The targets of an answer that the trunk may call. A look-up can't lead to another.
-    fn routed_targets(&self, cx: &mut CallContext, routed: &LookupResponse) -> Option<Vec<Target>> {
-        let lookup_target = self.target()?;
-        let admit = &self.admit;
-        let call = InFlow {
-            ingress: (!admit.ingress.is_internal()).then(|| cx.caller()),
-            owner: lookup_target.party.name(),
-            called: &admit.plan.called,
-            is_failover: lookup_target.is_failover,
-            is_before_queue: false,
-            routing: cx.routing(&admit.facts),
-        };
-        let is_restricted = lookup_target.lookup()?.is_restricted;
-        let headers = headers(routed, lookup_target);
+    /// For each entry of an answer, the targets that the trunk may call. A look-up can't lead to another.
+    fn routed_lists(
+        &self,
+        cx: &CallContext,
+        routed: &LookupResponse,
+        call: &InFlow<'_>,
+    ) -> Option<Vec<Vec<Target>>> {
+        let is_restricted = self.target()?.lookup()?.is_restricted;
         let is_ours = |target: &Target| {
             target_address(target).is_some_and(|at| cx.context().has_socket(target.transport, at))
         };
@@ -149,7 +151,7 @@ impl Dialer {
                     spec: &spec,
                     is_restricted,
                 }
-                .targets(cx.resources(), &call)
+                .targets(cx.resources(), call)
             });
             targets
                 .unwrap_or_default()
@@ -157,12 +159,26 @@ impl Dialer {
                 .filter(|target| target.lookup().is_none() && !is_ours(target))
                 .collect::<Vec<_>>()
         };
-        let lists: Vec<_> = routed
-            .targets
-            .iter()
-            .take(TARGETS_MAX)
-            .map(expand)
-            .collect();
+        Some(
+            routed
+                .targets
+                .iter()
+                .take(TARGETS_MAX)
+                .map(expand)
+                .collect(),
+        )
+    }
+
+    /// The same as one list, with the answer's header fields.
+    fn routed_targets(
+        &self,
+        cx: &mut CallContext,
+        routed: &LookupResponse,
+        numbers: &[LookedUp],
+    ) -> Option<Vec<Target>> {
+        let lookup_target = self.target()?;
+        let headers = headers(routed, lookup_target);
+        let lists = self.routed_lists(cx, routed, &self.in_place_of(cx, lookup_target, numbers))?;
         if lists.iter().any(Vec::is_empty) {
             cx.note(CdrEvent::LookupTargetRefused);
         }

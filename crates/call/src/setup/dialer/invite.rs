@@ -41,7 +41,7 @@ impl Dialer {
             return self.send_lookup(cx, url);
         }
         if chosen.group().is_some() {
-            self.call_member(cx, chosen);
+            self.call_member(cx, &[]);
             return None;
         }
         if chosen.is_application() {

@@ -9,6 +9,7 @@ mod http_lookup;
 pub(crate) mod hunt;
 mod invite;
 mod member_contact;
+pub(crate) mod portability;
 mod redial;
 mod screening;
 mod timers;
@@ -122,6 +123,8 @@ struct CurrentAttempt {
     respond_by: Option<Instant>,
     /// The end of `timers.ring`.
     ring_until: Option<Instant>,
+    /// Present while portability look-ups are awaited.
+    deferred: Option<Box<portability::DeferredStep>>,
     state: AttemptState,
 }
 
@@ -430,6 +433,7 @@ impl Dialer {
             tcp_for_size: None,
             respond_by: None,
             ring_until: None,
+            deferred: None,
             state: AttemptState::Open,
         });
     }

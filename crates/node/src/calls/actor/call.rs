@@ -588,6 +588,7 @@ impl CallActor {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
                 Output::Lookup(lookup) => self.send_lookup(me, &state.tasks, *lookup),
+                Output::LookUpNumbers(all) => self.look_up(me, &state.tasks, &state.home, all),
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.handle_event(state.id, event),
                 Output::Ended(cached) => {
@@ -690,6 +691,24 @@ impl CallActor {
         let found = locator.locate(home.context(), wanted, draw);
         self.spawn_task("locate", tasks, async move {
             let _ = me.send_message(Msg::input(input(found.await)));
+        });
+    }
+
+    fn look_up(
+        &self,
+        me: &ActorRef<Msg>,
+        tasks: &Arc<()>,
+        home: &Arc<Home>,
+        queries: Vec<trunk::NumberQuery>,
+    ) {
+        let me = me.clone();
+        let started = self.calls.common.numbers.start(home, queries);
+        self.spawn_task("portability", tasks, async move {
+            let numbers = match started {
+                Either::Left(cached) => cached,
+                Either::Right(pending) => pending.await,
+            };
+            let _ = me.send_message(Msg::input(Input::NumbersLookedUp(numbers)));
         });
     }
 

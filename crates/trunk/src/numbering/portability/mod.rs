@@ -141,14 +141,33 @@ impl NumberQuery {
         called: &str,
         routing: Routing<'_>,
     ) -> Vec<NumberQuery> {
+        NumberQuery::missing(resources, routing, |routing| {
+            resources.plan_with(party, called, routing)
+        })
+    }
+
+    /// The queries of a planning, unless `routing` has the results of all of them. `plan` must have no effects.
+    pub fn missing<T>(
+        resources: &Resources,
+        routing: Routing<'_>,
+        plan: impl FnOnce(Routing<'_>) -> T,
+    ) -> Vec<NumberQuery> {
+        if !NumberQuery::is_any_service(resources) {
+            return Vec::new();
+        }
         let wanted = RefCell::default();
-        let routing = Routing {
+        plan(Routing {
             lookups: Lookups::Wanted(&wanted),
             ..routing
-        };
-        // Only the queries that planning collects are needed, not its result.
-        let _ = resources.plan_with(party, called, routing);
-        wanted.into_inner()
+        });
+        let mut wanted = wanted.into_inner();
+        if wanted
+            .iter()
+            .all(|query| routing.lookups.of(&query.called).is_some())
+        {
+            wanted.clear();
+        }
+        wanted
     }
 
     /// Adds the query for a leg, if it has one. The service is that of the dialled number's route, else that of the first
@@ -233,5 +252,5 @@ pub fn without_portability(written: &str) -> String {
         .join(";")
 }
 
-/// The most numbers that are looked up for one call.
-const QUERIES_MAX: usize = 8;
+/// The most numbers that are looked up at once. No list of targets is longer.
+const QUERIES_MAX: usize = 64;
