@@ -513,6 +513,8 @@ pub enum RowError {
     TooManyBands { max: usize },
     #[error("it has a start or an end of its own")]
     DatedTerm,
+    #[error("no column is headed `Increments`, or `First increment` and `Next increment`")]
+    UnheadedIncrements,
     #[error("the deck has no destination {text}")]
     UnknownDestination { text: Quoted },
     #[error("the surcharge states no unit, and the prices are not in whole units for a minute")]

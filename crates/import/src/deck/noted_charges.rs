@@ -40,6 +40,15 @@ pub(super) fn check(
         && (rates().any(|rate| rate.minimum.is_some())
             || target.tariff.is_some_and(|tariff| tariff.minimum.is_some()));
     for note in notes.iter().flat_map(Note::sentences) {
+        if note.has("discount discounted")
+            && note.has("peak offpeak weekend weekends night")
+            && deck.bands.is_empty()
+        {
+            reading.warn(&format!(
+                "{} mentions a discount, which is not applied",
+                note.describe()
+            ));
+        }
         for charge in charges(&note) {
             let (option, is_held) = match charge {
                 Charge::Surcharge => (&given.surcharges, has_origins),
@@ -52,7 +61,9 @@ pub(super) fn check(
             let amounts = amounts(&note);
             // No tariff can hold a charge for calls of bad quality.
             let is_penalty = note.has(PENALTIES) && Side::of(&note.text).is_none();
-            if is_held || is_penalty || amounts.is_empty() {
+            let has_amount =
+                !amounts.is_empty() || (note.text.contains('%') && Side::of(&note.text).is_some());
+            if is_held || is_penalty || !has_amount {
                 reading.warn(&format!(
                     "{} mentions a charge, which is not added to the prices",
                     note.describe()

@@ -75,7 +75,9 @@ impl Notes {
         while let Some(row) = rows.next() {
             let mut texts = vec![row.filled().collect::<Vec<_>>().join(" ")];
             // A cover may have its labels in one row, and their values in the next.
+            let has_values = row.cells().any(|text| text.contains(char::is_numeric));
             if has_labels
+                && !has_values
                 && table.has_header()
                 && header == Some(row.line())
                 && let Some(values) = rows.next()
@@ -395,7 +397,12 @@ impl Note {
     }
 
     pub(super) fn is_about_billing(&self) -> bool {
-        let text = self.text.to_lowercase();
+        let text = format!(
+            "{} {}",
+            self.sheet.as_deref().unwrap_or_default(),
+            self.text
+        )
+        .to_lowercase();
         BILLING_STEMS
             .iter()
             .any(|stem| self.row_key.contains(stem) || text.contains(stem))
@@ -480,11 +487,21 @@ impl Note {
     /// The seconds in `60 second increments`, `30 second minimum` or `full minutes`, if they differ from those used.
     fn other_increment_in_words(&self, [first, next]: [u32; 2]) -> Option<u32> {
         let has_full_minutes = self.words.windows(2).any(|two| {
-            is_in("full whole volle vollen hele", &two[0])
+            is_in("full whole started volle vollen hele", &two[0])
                 && is_in("minute minutes minuten", &two[1])
         });
         if has_full_minutes && next != 60 {
             return Some(60);
+        }
+        for three in self.words.windows(3) {
+            if is_in("increment increments interval pulse", &three[0])
+                && is_in(unit::SECOND, &three[2])
+                && let Ok(seconds) = three[1].parse::<u32>()
+                && seconds != first
+                && seconds != next
+            {
+                return Some(seconds);
+            }
         }
         self.words.windows(3).find_map(|three| {
             let seconds: u32 = three[0].parse().ok()?;
@@ -608,7 +625,7 @@ pub(super) fn check_zone<'a>(mut texts: impl Iterator<Item = &'a str>) -> Result
 }
 
 const START_LABELS: &str = "effective valid gultig gueltig wirksam geldig ingangsdatum vanaf valable effet vigente vigencia valido valida";
-const COVER_START_LABELS: &str = "start effect activation";
+const COVER_START_LABELS: &str = "start effect activation apply applicable";
 const START_FILLERS: &str = "date time from on as of the these this all new are is will be become take takes list deck sheet \
     utc gmt ab die sind d a partir du de desde fecha";
 const CONTRACT: &str = "invoice invoices invoicing payment payments bank iban cycle address office credit agreement contract rechnung";

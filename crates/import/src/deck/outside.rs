@@ -127,6 +127,13 @@ impl Outside<'_> {
                 check_surcharges(table, at)?;
                 amounts = Some(at);
             }
+            Kind::Increments
+                if ["increments", "first_increment", "next_increment"]
+                    .iter()
+                    .all(|role| table.column(role).is_none()) =>
+            {
+                return Err(RowError::UnheadedIncrements.into());
+            }
             Kind::Increments | Kind::Codes(_) => {}
         }
         let codes = self.codes(table)?;

@@ -226,21 +226,8 @@ pub(super) fn has_codes(table: &Table) -> bool {
 fn kind(table: &Table) -> Option<Kind> {
     let has = |role: &str| table.column(role).is_some();
     let has_places = has_codes(table) || has("destination") || has("country");
-    let has_amounts = |at: &usize| {
-        table.most_values_are(*at, is_amount) && table.values(*at).any(money::has_decimals)
-    };
-    let amounts: Vec<usize> = (0..table.width()).filter(has_amounts).collect();
-    let headed = amounts
-        .iter()
-        .find(|at| surcharges::is_named_in(table.heading(**at)));
-    let is_whole_deck = has_codes(table) && has("per_minute");
-    if (has_places || has("origins"))
-        && let Some(at) = headed.or(amounts.first())
-    {
-        let is_by_origin = headed.is_some() || has("origins");
-        if surcharges::is_named_in(own_name(table)) || (is_by_origin && !is_whole_deck) {
-            return Some(Kind::Surcharges(*at));
-        }
+    if let Some(at) = charges(table) {
+        return Some(Kind::Surcharges(at));
     }
     let named = status_in_name(table);
     if named != Status::Unknown && has_codes(table) {
@@ -259,7 +246,58 @@ fn kind(table: &Table) -> Option<Kind> {
     {
         return Some(Kind::Increments);
     }
+    let has_seconds = |at: &usize| {
+        table.most_values_are(*at, increments::is_usual)
+            && table.values(*at).any(|text| text != "1")
+    };
+    if has_places
+        && ["increment", "interval", "takt", "rounding"]
+            .iter()
+            .any(|stem| key(own_name(table)).contains(stem))
+        && table.unused().iter().any(has_seconds)
+    {
+        return Some(Kind::Increments);
+    }
     (has_codes(table) && has("status")).then_some(Kind::Codes(Status::Unknown))
+}
+
+/// The column of a sheet's charges by origin or by destination.
+fn charges(table: &Table) -> Option<usize> {
+    let has = |role: &str| table.column(role).is_some();
+    let is_headed = |at: usize| surcharges::is_named_in(table.heading(at));
+    let has_amounts = |at: &usize| {
+        let has_prefixes = table
+            .role(*at)
+            .is_some_and(|role| role == "origins" || PREFIX_ROLES.contains(&role));
+        let is_charged = |text: &str| {
+            money::has_decimals(text)
+                || (is_headed(*at) && text.contains(|c| ('1'..='9').contains(&c)))
+        };
+        !has_prefixes && table.most_values_are(*at, is_amount) && table.values(*at).any(is_charged)
+    };
+    let amounts: Vec<usize> = (0..table.width()).filter(has_amounts).collect();
+    let at = *amounts
+        .iter()
+        .find(|at| is_headed(**at))
+        .or(amounts.first())?;
+    // `Description` heads fees of all kinds, which are read as notes.
+    let has_destinations =
+        has_codes(table) || key(table.heading(table.column("destination"))).starts_with("dest");
+    if !has_destinations && !has("country") && !has("origins") {
+        return None;
+    }
+    // Numbers have a set-up fee too, beside their monthly one.
+    let is_monthly = |at: usize| {
+        ["month", "mrc"]
+            .iter()
+            .any(|stem| key(table.heading(at)).contains(stem))
+    };
+    let is_fee = has_destinations
+        && super::unit::is_for_a_call(table, at)
+        && !(0..table.width()).any(is_monthly);
+    let is_whole_deck = has_codes(table) && has("per_minute");
+    let is_charge = is_headed(at) || has("origins") || is_fee;
+    (surcharges::is_named_in(own_name(table)) || (is_charge && !is_whole_deck)).then_some(at)
 }
 
 fn is_amount(text: &str) -> bool {
@@ -338,7 +376,7 @@ fn read_groups(
             .any(|stem| title.contains(stem));
     let has_names = |at: &usize| sample.clone().any(|row| names.contains(&key(row.get(*at))));
     let column = (0..table.width()).find(has_names);
-    if !names.contains(&title) && !(is_about_origins && column.is_some()) {
+    if !(names.contains(&title) || (is_about_origins && column.is_some())) {
         return Ok(false);
     }
     let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
