@@ -164,6 +164,10 @@ gates! {
         carries_tenant_ids,
         /// Whether the state of a flow can have a note.
         records_flow_notes,
+        /// Whether a call records the redirects and challenges of its recorders.
+        follows_recorders,
+        /// Whether statements can have one-off charges and credits.
+        has_adjustments,
         /// Whether a flow's target that rings at the end of its call has 487 in the CDR.
         cancels_open_attempts,
         /// Whether `Change::Foreign` can be proposed.
@@ -242,6 +246,7 @@ impl Version {
             anchors_on_demand: self.anchors_on_demand(),
             carries_tenant_ids: self.carries_tenant_ids(),
             records_flow_notes: self.records_flow_notes(),
+            follows_recorders: self.follows_recorders(),
             matching: self.matching(),
         }
     }

@@ -61,8 +61,8 @@ pub use crate::queue::{
     QueueId, QueueKey, QueueOutcome, QueueTarget, QueueVisit, QueueVisits, WAIT_BOUNDS_MS,
 };
 pub use crate::services::{
-    DoneOrder, Hold, Listener, Music, Playing, QueuePlace, RecordedFile, RecorderLeg,
-    RecorderSession, ServiceRecord, recording_name,
+    DoneOrder, Hold, Listener, Music, Playing, QueuePlace, RecordedFile, RecorderChallenge,
+    RecorderContact, RecorderLeg, RecorderSession, ServiceRecord, recording_name,
 };
 pub use crate::session::{Confirm, OwnInvite, PendingInvite, Rehome, Update};
 pub use crate::transfers::{

@@ -5,9 +5,9 @@ use dialog::DialogState;
 use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Name, RecorderUri, Scope, ServiceUrl, TenantId};
+use trunk::{Name, RecorderUri, Scope, ServiceUrl, SipTarget, TenantId};
 
-use crate::{Flow, Side};
+use crate::{Challenged, Flow, Side};
 
 /// All that a successor needs to continue the services of a call. Their times count from `began`.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -162,6 +162,54 @@ pub struct RecorderLeg {
     /// Absent until the recorder has answered.
     #[serde(index = 9, skip_serializing_if = "Option::is_none")]
     pub session: Option<Box<RecorderSession>>,
+    /// Where `uri` has redirected us. The first is called, and the others precede `fallbacks`. Since version 17, as is the next.
+    #[serde(index = 10, skip_serializing_if = "Vec::is_empty")]
+    pub contacts: Vec<RecorderContact>,
+    /// The challenges that our requests answer: at most the recorder's and a proxy's.
+    #[serde(index = 11, skip_serializing_if = "Vec::is_empty")]
+    pub challenges: Vec<RecorderChallenge>,
+}
+
+impl RecorderLeg {
+    /// The destination of the initial INVITE.
+    pub fn target(&self) -> &SipTarget {
+        self.contacts
+            .first()
+            .map_or(&self.uri.target, |contact| &contact.target)
+    }
+
+    /// Its Request-URI.
+    pub fn request_uri(&self) -> String {
+        match self.contacts.first() {
+            Some(contact) => contact.uri.clone(),
+            None => self.uri.target.uri(""),
+        }
+    }
+}
+
+/// A Contact of a recorder's 3xx.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct RecorderContact {
+    /// The Request-URI, with its parameters.
+    #[serde(index = 1)]
+    pub uri: String,
+    /// The destination.
+    #[serde(index = 2)]
+    pub target: SipTarget,
+    /// The number of redirects that were followed so far.
+    #[serde(index = 3)]
+    pub redirects: u8,
+}
+
+/// A digest challenge in a recorder's dialog.
+#[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
+pub struct RecorderChallenge {
+    /// The challenge.
+    #[serde(index = 1)]
+    pub challenge: Challenged,
+    /// The CSeq of the first request that answers it. The nonce count follows the CSeq from there.
+    #[serde(index = 2)]
+    pub since: u32,
 }
 
 /// What has been agreed with a recorder.

@@ -106,9 +106,20 @@ impl CallProfile {
         (method, uri): (&[u8], &[u8]),
         used: Used,
     ) {
-        let Some(account) = self.account(at) else {
-            return;
-        };
+        if let Some(account) = self.account(at) {
+            self.push_digest(writer, (account, at), challenge, (method, uri), used);
+        }
+    }
+
+    /// The same with any account of a party.
+    pub fn push_digest(
+        &self,
+        writer: &mut Writer<'_>,
+        (account, at): (&Account, &AccountAt),
+        challenge: &Challenged,
+        (method, uri): (&[u8], &[u8]),
+        used: Used,
+    ) {
         let Some(password) = account.password.open(
             &at.password_owner(),
             &account.username,
@@ -310,7 +321,7 @@ pub(crate) fn is_authorization(name: Name) -> bool {
 }
 
 /// The offset of the line after the topmost Via. In our own requests that Via is the second line and is not folded.
-fn end_of_via(request: &[u8]) -> Option<usize> {
+pub(crate) fn end_of_via(request: &[u8]) -> Option<usize> {
     let mut ends = request
         .windows(2)
         .enumerate()

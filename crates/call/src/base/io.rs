@@ -272,7 +272,7 @@ pub enum Event {
     RetryAfterReceived(SocketAddr, u32),
     /// A carrier's host has failed an INVITE, so it may have lost our registration.
     HostFailed(SocketAddr, HostFailure),
-    /// The host of a redirect's Contact has not responded to an INVITE.
+    /// The host of a recorder or of a redirect's Contact has not responded to an INVITE.
     ContactSilent {
         /// The host.
         host: Hop,

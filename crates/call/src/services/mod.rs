@@ -10,7 +10,9 @@ mod offer;
 mod orders;
 mod pause;
 mod recorder;
+mod recorder_digest;
 mod recorder_requests;
+mod recorder_targets;
 
 use std::time::Duration;
 
@@ -454,7 +456,23 @@ impl Serving<'_> {
             cseq: 1,
             version: 1,
             session: None,
+            contacts: Vec::new(),
+            challenges: Vec::new(),
         };
+        self.state.recorders.push(Recorder::new(self.cx, leg));
+    }
+
+    /// Calls the Contact that follows a failed one, in a new dialog.
+    fn add_next_contact(&mut self, failed: &RecorderLeg) {
+        let mut leg = RecorderLeg {
+            number: self.state.next_number(),
+            cseq: 1,
+            version: 1,
+            session: None,
+            challenges: Vec::new(),
+            ..failed.clone()
+        };
+        leg.contacts.remove(0);
         self.state.recorders.push(Recorder::new(self.cx, leg));
     }
 
@@ -712,11 +730,18 @@ impl Serving<'_> {
             self.cx.report(Event::RecorderFailed(error.reason()));
             let terms = (leg.is_required, leg.wants_srtp);
             let is_restarting = matches!(error, RecorderError::HungUp | RecorderError::DialogGone)
-                || self.state.recalled.contains(&leg.uri);
-            if leg.fallbacks.is_empty() && is_restarting && self.state.recalled.len() < RECALLS_MAX
+                || self.state.recalled.contains(&leg.uri)
+                // The redirect server may know another recorder by now.
+                || (matches!(error, RecorderError::NoAnswer) && leg.session.is_some() && !leg.contacts.is_empty());
+            if leg.contacts.len() > 1 {
+                self.add_next_contact(&leg);
+            } else if recorder_targets::is_last(self.cx, &leg)
+                && is_restarting
+                && self.state.recalled.len() < RECALLS_MAX
             {
                 self.state.recalled.push(leg.uri.clone());
-                self.add_recorder(&leg.party, std::slice::from_ref(&leg.uri), terms);
+                let uris = [std::slice::from_ref(&leg.uri), &leg.fallbacks[..]].concat();
+                self.add_recorder(&leg.party, &uris, terms);
                 self.state
                     .recorders
                     .last_mut()

@@ -16,9 +16,11 @@ use trunk::{Hop, Host, Transport};
 
 use super::offer::{Offer, barred, received_tracks};
 use super::recorder_requests::{Client, Requests};
+use super::{recorder_digest, recorder_targets};
 use crate::base::call_context::CallContext;
-use crate::base::io::{Output, RelayChange};
+use crate::base::io::{Event, Output, RelayChange};
 use crate::dialogs::message::invite_sent;
+use crate::wire::challenge::ANSWERS_MAX;
 use crate::wire::description::description;
 
 #[derive(Debug)]
@@ -45,8 +47,23 @@ pub(super) struct Recorder {
     is_proceeding: bool,
     /// The CSeq of its last request that raised our SDP's version.
     renewed_for: Option<u32>,
-    /// A response that waits for the commit of that version.
+    /// A response that waits for the commit of that version, or of a new Contact.
     response: Option<(Flow, Bytes)>,
+    /// The ACKs for the latest redirects and challenges.
+    retry_acks: Vec<RetryAck>,
+    /// The number of challenges in a row.
+    challenges: u8,
+    /// The number of Contacts that were put last for their silence.
+    skipped: usize,
+}
+
+/// It waits for a commit: a successor that repeats an acknowledged INVITE would get no response (RFC 3261 §17.2.1).
+#[derive(Debug)]
+struct RetryAck {
+    cseq: u32,
+    flow: Flow,
+    bytes: Bytes,
+    is_due: bool,
 }
 
 #[derive(Debug)]
@@ -55,6 +72,8 @@ enum State {
     New(Instant),
     /// Its name is looked up, until then at most.
     Locating(Instant),
+    /// Its hosts are known, and none has been called.
+    Located(Vec<Hop>),
     /// These hosts are left. The current one must answer by then.
     Inviting(Vec<Hop>, Instant),
     /// The dialog stands. No re-INVITE is sent before `reinvite_at`, and a probe is due at `probe_at`.
@@ -133,6 +152,9 @@ impl Recorder {
             is_proceeding: false,
             renewed_for: None,
             response: None,
+            retry_acks: Vec::new(),
+            challenges: 0,
+            skipped: 0,
         }
     }
 
@@ -214,8 +236,8 @@ impl Recorder {
     }
 
     pub fn located(&mut self, name: &str, hops: &[Hop]) {
-        if matches!(self.state, State::Locating(_)) && name == self.leg.uri.target.to_string() {
-            self.state = State::Inviting(hops.to_vec(), Instant::ZERO);
+        if matches!(self.state, State::Locating(_)) && name == self.leg.target().to_string() {
+            self.state = State::Located(hops.to_vec());
         }
     }
 
@@ -242,6 +264,11 @@ impl Recorder {
     ) -> Option<(RecorderLeg, RecorderError)> {
         if let Some((flow, response)) = self.response.take() {
             cx.send(flow, response);
+        }
+        for ack in &mut self.retry_acks {
+            if std::mem::take(&mut ack.is_due) {
+                cx.send(ack.flow, ack.bytes.clone());
+            }
         }
         if let Some(cseq) = self.unacknowledged.take() {
             self.send_ack(cx, cseq);
@@ -276,6 +303,10 @@ impl Recorder {
         let now = cx.now();
         if matches!(self.state, State::New(at) if at <= now) {
             self.locate(cx);
+        }
+        self.order_hosts(cx);
+        if matches!(self.state, State::Inviting(_, until) if now >= until) {
+            self.report_silence(cx);
         }
         self.attach(cx, offer)?;
         match &mut self.state {
@@ -377,7 +408,7 @@ impl Recorder {
     }
 
     fn locate(&mut self, cx: &mut CallContext) {
-        let target = &self.leg.uri.target;
+        let target = self.leg.target();
         self.state = match (&target.host, target.wanted()) {
             (Host::Ip(ip), _) => {
                 let address = (
@@ -390,13 +421,12 @@ impl Recorder {
                     && !target.secure
                     && cx.context().health.may_connect_by_tcp(address))
                 .then_some(Transport::Tcp);
-                State::Inviting(
+                State::Located(
                     by_size
                         .into_iter()
                         .chain([target.transport()])
                         .map(|transport| Hop { transport, address })
                         .collect(),
-                    cx.now(),
                 )
             }
             (Host::Name(_), wanted) => {
@@ -408,6 +438,61 @@ impl Recorder {
                 State::Locating(cx.now() + ANSWER_TIMEOUT)
             }
         };
+    }
+
+    /// Puts silent hosts last, and the whole recorder if it has no other.
+    fn order_hosts(&mut self, cx: &CallContext) {
+        let State::Located(located) = &self.state else {
+            return;
+        };
+        let is_silent = |hop: &Hop| recorder_targets::is_silent(cx, located, *hop);
+        let mut hops = located.clone();
+        // A predecessor's INVITE may have been answered.
+        if self.is_repeated {
+            let challenger = self
+                .leg
+                .challenges
+                .last()
+                .and_then(|known| known.challenge.host);
+            hops.sort_by_key(|hop| challenger != Some((hop.transport, hop.address)));
+        } else {
+            hops.sort_by_key(is_silent);
+            if hops.first().is_some_and(is_silent) && self.skip_target(cx) {
+                self.state = State::New(cx.now());
+                return;
+            }
+        }
+        self.state = State::Inviting(hops, cx.now());
+    }
+
+    /// Lets another Contact or recorder go first. Returns whether there is one.
+    fn skip_target(&mut self, cx: &CallContext) -> bool {
+        if self.skipped + 1 >= self.leg.contacts.len() {
+            return recorder_targets::put_last(cx, &mut self.leg);
+        }
+        self.skipped += 1;
+        self.leg.contacts.rotate_left(1);
+        true
+    }
+
+    /// The initial INVITE is given up. Later calls avoid its host, if that has not responded by any transport.
+    fn report_silence(&self, cx: &mut CallContext) {
+        let (State::Inviting(hops, _), Some((client, _))) = (&self.state, &self.request) else {
+            return;
+        };
+        let Flow {
+            transport,
+            remote: address,
+            ..
+        } = client.flow();
+        if self.is_proceeding || self.is_repeated || hops.iter().any(|hop| hop.address == address) {
+            return;
+        }
+        cx.report(Event::ContactSilent {
+            host: Hop { transport, address },
+            // A probe goes to the address, for which the host may have no certificate.
+            is_probed: transport != Transport::Tls,
+        });
     }
 
     /// Gives the relay the tracks of the recorder's last SDP.
@@ -440,6 +525,7 @@ impl Recorder {
             .and_then(|(client, _)| client.poll(cx))
         {
             if matches!(output, Tx::TimedOut(_) | Tx::TransportFailed) {
+                self.report_silence(cx);
                 self.request = None;
                 if matches!(self.state, State::Up { .. }) {
                     self.failure.get_or_insert(RecorderError::NoAnswer);
@@ -500,7 +586,7 @@ impl Recorder {
         };
         let is_accepted = method == Method::Invite && status / 100 == 2;
         if status < 200 && method == Method::Invite {
-            self.proceeds(cx.now(), flow);
+            self.proceeds(cx, flow);
         }
         let Some((mut client, digest)) = self
             .request
@@ -510,8 +596,34 @@ impl Recorder {
             if is_accepted && self.leg.session.is_some() && !is_committing {
                 self.unacknowledged = Some(cseq);
             }
+            for ack in &mut self.retry_acks {
+                ack.is_due |= ack.cseq == cseq && status >= 300;
+            }
             return;
         };
+        let host = Hop {
+            transport: flow.transport,
+            address: client.flow().remote,
+        };
+        if self.leg.session.is_none() && cx.context().health.is_silent(host) {
+            cx.report(Event::ContactResponded(host));
+        }
+        if self.retries(cx, response, method, client.flow()) {
+            if let Some((flow, bytes)) = client.write_ack(response) {
+                self.retry_acks.insert(
+                    0,
+                    RetryAck {
+                        cseq,
+                        flow,
+                        bytes,
+                        is_due: true,
+                    },
+                );
+                self.retry_acks.truncate(RETRY_ACKS_MAX);
+            }
+            return;
+        }
+        self.challenges = 0;
         if is_accepted {
             self.accepted(cx, (client.invite(), digest), response, flow);
             self.unacknowledged = Some(cseq);
@@ -541,8 +653,54 @@ impl Recorder {
         }
     }
 
+    /// Prepares the request that follows a redirect or a challenge on `flow`. Returns whether there is one.
+    fn retries(
+        &mut self,
+        cx: &CallContext,
+        response: &Message<'_>,
+        method: Method<'_>,
+        flow: Flow,
+    ) -> bool {
+        // A challenged probe has shown that the recorder is alive.
+        let is_wanted = method == Method::Bye || (method == Method::Invite && self.leg().is_some());
+        if !is_wanted || !cx.context().features().follows_recorders {
+            return false;
+        }
+        let is_challenged = self.challenges < ANSWERS_MAX
+            && recorder_digest::take_challenge(cx, &mut self.leg, response, flow).is_some();
+        self.challenges += u8::from(is_challenged);
+        let State::Inviting(hops, _) = &mut self.state else {
+            // A re-INVITE is sent again because the recorder still lacks the call's state.
+            if is_challenged && method == Method::Bye {
+                self.send_bye(cx);
+            }
+            return is_challenged;
+        };
+        if is_challenged {
+            hops.retain(|hop| hop.address != flow.remote);
+            hops.insert(
+                0,
+                Hop {
+                    transport: flow.transport,
+                    address: flow.remote,
+                },
+            );
+        } else if recorder_targets::redirect(cx, &mut self.leg, response, flow) {
+            self.state = State::New(cx.now());
+            self.challenges = 0;
+            self.skipped = 0;
+        } else {
+            return false;
+        }
+        self.leg.cseq += 1;
+        self.leg.version += 1;
+        self.is_repeated = false;
+        true
+    }
+
     /// A host that responds is alive (RFC 3261 §17.1.1.2), so it is waited for unless another can take the call.
-    fn proceeds(&mut self, now: Instant, flow: Flow) {
+    fn proceeds(&mut self, cx: &CallContext, flow: Flow) {
+        let now = cx.now();
         let is_current = self
             .request
             .as_ref()
@@ -554,7 +712,7 @@ impl Recorder {
             self.is_proceeding = true;
             hops.retain(|hop| hop.address != flow.remote);
             *until = now
-                + if hops.is_empty() && self.leg.fallbacks.is_empty() {
+                + if hops.is_empty() && recorder_targets::is_last(cx, &self.leg) {
                     PROCEEDING
                 } else {
                     ANSWER_TIMEOUT
@@ -573,6 +731,7 @@ impl Recorder {
         if let Some(session) = &mut self.leg.session {
             session.told = digest;
             session.theirs = theirs.unwrap_or_else(|| session.theirs.clone());
+            recorder_targets::refresh(cx, &mut self.leg, ok, flow);
             return;
         }
         let invite = invite.map(OwnedMessage::view);
@@ -658,6 +817,14 @@ impl Recorder {
             (Some(Method::Options | Method::Info), _) => 200,
             _ => 405,
         };
+        let is_refresh = status == 200 && matches!(method, Some(Method::Invite | Method::Update));
+        let has_moved =
+            is_refresh && recorder_targets::refresh(cx, &mut self.leg, &view, flow).is_some();
+        if has_moved && !is_changing {
+            // Nobody may be left to answer a probe at the old address.
+            self.request = None;
+        }
+        let mut must_wait = has_moved || (is_refresh && self.response.is_some());
         let mut body = None;
         if has_session && status == 200 {
             let session = self
@@ -675,19 +842,15 @@ impl Recorder {
                 self.renewed_for = cseq;
             }
             body = Some(offer.sdp(cx, &self.leg, session.flow, self.leg.version, sdp));
-            if is_renewed || self.response.is_some() {
-                self.response = Some(Requests::of(cx, &self.leg).response(
-                    &view,
-                    flow,
-                    status,
-                    body.as_deref(),
-                ));
-                return;
-            }
+            must_wait |= is_renewed;
         }
         let (flow, response) =
             Requests::of(cx, &self.leg).response(&view, flow, status, body.as_deref());
-        cx.send(flow, response);
+        if must_wait {
+            self.response = Some((flow, response));
+        } else {
+            cx.send(flow, response);
+        }
     }
 }
 
@@ -709,6 +872,9 @@ fn uncommitted_max(cx: &CallContext) -> u32 {
 
 /// At one probe in 20 s, a commit is needed every five and a half hours.
 const UNCOMMITTED_PROBES: u32 = 1_000;
+
+/// A server repeats its response for 32 s at most, so only the latest ACKs are needed.
+const RETRY_ACKS_MAX: usize = 4;
 
 /// The pause before such a recorder is called again.
 const RESTART: Duration = Duration::from_secs(2);

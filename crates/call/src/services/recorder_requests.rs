@@ -8,10 +8,11 @@ use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use super::offer::BOUNDARY;
+use super::recorder_digest::with_credentials;
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::Response;
-use crate::dialogs::invite::ClientInvite;
+use crate::dialogs::invite::{ClientInvite, refusal_ack};
 use crate::wire::next_hop::PeerSource;
 use crate::wire::route::{self, Branch, Tag};
 
@@ -55,18 +56,19 @@ impl<'a> Requests<'a> {
         [
             &self
                 .profile
-                .contact_value(Side::Egress, &flow, self.leg.uri.target.secure)[..],
+                .contact_value(Side::Egress, &flow, self.leg.target().secure)[..],
             b";+sip.src",
         ]
         .concat()
     }
 
-    /// The first INVITE.
+    /// The initial INVITE. A redirect or a challenge changes neither its To nor its Call-ID (RFC 3261 §8.1.3.4).
     pub fn invite(&self, now: Instant, flow: Flow, body: &[u8]) -> Option<Client> {
         let uri = self.leg.uri.target.uri("");
-        let branch = self.branch(Method::Invite, 1);
+        let branch = self.branch(Method::Invite, self.leg.cseq);
+        let request_uri = self.leg.request_uri();
         let mut out = Vec::new();
-        let mut writer = Writer::request(&mut out, Method::Invite, uri.as_bytes());
+        let mut writer = Writer::request(&mut out, Method::Invite, request_uri.as_bytes());
         self.profile
             .push_via(writer.buffer(), Side::Egress, &flow, &branch);
         writer.number(Name::MaxForwards, 70);
@@ -82,13 +84,18 @@ impl<'a> Requests<'a> {
         writer
             .header(Name::To, &[b"<", uri.as_bytes(), b">"])
             .header(Name::CallId, &[&self.call_id()])
-            .cseq(1, Method::Invite);
+            .cseq(self.leg.cseq, Method::Invite);
         writer
             .header(Name::Contact, &[&self.contact(flow)])
             .named(b"X-Call-Id", &[self.profile.id().to_string().as_bytes()]);
         writer.buffer().extend_from_slice(INVITE_LINES);
         writer.body(content_type().as_bytes(), body);
-        self.start(now, (Method::Invite, branch), flow, out)
+        self.start(
+            now,
+            (Method::Invite, branch),
+            flow,
+            with_credentials(self.profile, self.leg, out),
+        )
     }
 
     /// A request in the dialog.
@@ -146,7 +153,7 @@ impl<'a> Requests<'a> {
                 body,
             },
         );
-        Some((flow, out))
+        Some((flow, with_credentials(self.profile, self.leg, out)))
     }
 
     fn start(
@@ -229,11 +236,15 @@ impl Client {
         }
     }
 
-    pub fn goes_to(&self, other: Flow) -> bool {
-        let flow = match self {
+    pub fn flow(&self) -> Flow {
+        match self {
             Client::Invite(invite) => invite.flow(),
             Client::Other(_, flow, _) => *flow,
-        };
+        }
+    }
+
+    pub fn goes_to(&self, other: Flow) -> bool {
+        let flow = self.flow();
         (flow.transport, flow.remote) == (other.transport, other.remote)
     }
 
@@ -266,6 +277,11 @@ impl Client {
                 true
             }
         }
+    }
+
+    /// The ACK for a failure response, if the request is an INVITE.
+    pub fn write_ack(&self, response: &Message<'_>) -> Option<(Flow, Bytes)> {
+        Some((self.flow(), refusal_ack(&self.invite()?.view(), response)))
     }
 
     /// Sends the ACK for a failure response to an INVITE.

@@ -146,6 +146,7 @@ fn new_passwords(old: &Resource, new: &Resource) -> Vec<&'static str> {
         .into_iter()
         .zip(passwords(new))
         .chain(password_at_pbx(old).zip(password_at_pbx(new)))
+        .chain(password_at_recorders(old).zip(password_at_recorders(new)))
         .filter(|((was, old), (is, new))| was == is && **new != trunk::Secret::Keep && old != new);
     let mut keys: Vec<&'static str> = pairs.map(|((key, _), _)| key).collect();
     keys.dedup();
@@ -160,6 +161,15 @@ fn password_at_pbx(resource: &Resource) -> Option<(&'static str, &trunk::Secret)
         "credentials.password",
         &trunk.credentials.as_ref()?.password,
     ))
+}
+
+fn password_at_recorders(resource: &Resource) -> Option<(&'static str, &trunk::Secret)> {
+    let account = match resource {
+        Resource::Trunk(trunk) => trunk.siprec_credentials.as_ref()?,
+        Resource::Gateway(gateway) => gateway.siprec_credentials.as_ref()?,
+        _ => return None,
+    };
+    Some(("siprec_credentials.password", &account.password))
 }
 
 fn passwords(resource: &Resource) -> Vec<(&'static str, &trunk::Secret)> {

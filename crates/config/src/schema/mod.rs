@@ -36,15 +36,8 @@ pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
             walk::<Keys, _, _>(&mut **trunk, v);
             settings(&mut trunk.settings, v);
             accounts(&mut trunk.accounts, false, v);
-            v.maybe_table(
-                "credentials",
-                &mut trunk.credentials,
-                || Box::new(empty_account()),
-                |account, v| {
-                    v.required("username", &mut account.username);
-                    v.password(&mut account.password);
-                },
-            );
+            credentials("credentials", &mut trunk.credentials, v);
+            credentials("siprec_credentials", &mut trunk.siprec_credentials, v);
             crate::schema::outbound::of_trunk(trunk, v);
             crate::schema::consistency::contact_name(&trunk.settings.tls, v);
         }
@@ -79,6 +72,7 @@ fn visit_gateway<V: Visit>(gateway: &mut Gateway, v: &mut V) {
     walk::<Keys<true>, _, _>(&mut gateway.settings, v);
     v.table("quality", |v| walk::<Keys, _, _>(&mut gateway.quality, v));
     accounts(&mut gateway.accounts, true, v);
+    credentials("siprec_credentials", &mut gateway.siprec_credentials, v);
     crate::schema::outbound::of_gateway(gateway, v);
     crate::schema::consistency::contact_name(&gateway.settings.tls, v);
     if gateway.register && gateway.accounts.is_empty() {
@@ -95,6 +89,19 @@ const fn empty_account() -> Account {
         password: Secret::Keep,
         auth_username: None,
     }
+}
+
+/// Walks our account at a peer that challenges us.
+fn credentials<V: Visit>(key: &'static str, account: &mut Option<Box<Account>>, v: &mut V) {
+    v.maybe_table(
+        key,
+        account,
+        || Box::new(empty_account()),
+        |account, v| {
+            v.required("username", &mut account.username);
+            v.password(&mut account.password);
+        },
+    );
 }
 
 fn accounts<V: Visit>(accounts: &mut Vec<Account>, of_gateway: bool, v: &mut V) {

@@ -128,13 +128,13 @@ fn bases(kind: Kind) -> Vec<Value> {
         Kind::Gateway => json!([
             {"name": "x", "targets": ["sip:192.0.2.1"]},
             {"name": "x", "targets": ["sip:192.0.2.1"], "account": account, "outbound": outbound, "tls": tls,
-             "portability": {"enum_domain": "e164.example.net"}, "headers": headers},
+             "portability": {"enum_domain": "e164.example.net"}, "headers": headers, "siprec_credentials": account[0]},
         ]),
         Kind::Trunk => json!([
             {"name": "x"},
             {"name": "x", "profile": "kwebbl", "tariff": "t", "account": account, "outbound": outbound, "headers": headers},
             {"name": "x", "profile": "teams", "tls": tls},
-            {"name": "x", "profile": "exotel", "credentials": account[0]},
+            {"name": "x", "profile": "exotel", "credentials": account[0], "siprec_credentials": account[0]},
         ]),
         Kind::Number => json!([{"e164": "+31201234500", "trunk": "t"}, {"e164": "+31201234500"}]),
         Kind::Tariff => json!([

@@ -33,10 +33,10 @@ pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
             tracing::debug!(call = %id, %host, ?failure, "a carrier's host has failed")
         }
         Event::ContactSilent { host, .. } => {
-            tracing::warn!(call = %id, host = %host.address, "a redirect's Contact does not respond, and calls will skip it");
+            tracing::warn!(call = %id, host = %host.address, "a recorder or a redirect's Contact does not respond, and calls will skip it");
         }
         Event::ContactResponded(host) => {
-            tracing::info!(call = %id, host = %host.address, "a redirect's Contact responds again")
+            tracing::info!(call = %id, host = %host.address, "a recorder or a redirect's Contact responds again")
         }
         Event::Reconnected { from, to } => {
             tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");

@@ -1,4 +1,4 @@
-//! The hosts behind redirect servers that have not responded to an INVITE of this node. No resource names them, so no actor
+//! The recorders and the hosts behind redirect servers that have not responded to an INVITE of this node. No actor
 //! probes them: calls skip such a host until it responds to OPTIONS, or is forgotten.
 
 use std::collections::BTreeMap;

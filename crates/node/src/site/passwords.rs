@@ -32,29 +32,35 @@ impl PasswordCheck {
     fn add_gateway(&mut self, gateway: &Gateway, seal: &Seal) {
         let mut accounts = gateway.accounts.clone();
         let mut is_readable = true;
-        for account in &mut accounts {
+        let mut at_recorders = gateway.siprec_credentials.clone();
+        for account in accounts.iter_mut().chain(at_recorders.as_deref_mut()) {
             is_readable &= reencrypt(account, &gateway.name, seal);
         }
         if !is_readable {
             self.unreadable.push(format!("gateway {}", gateway.name));
         }
-        if accounts != gateway.accounts {
+        if accounts != gateway.accounts || at_recorders != gateway.siprec_credentials {
             let mut gateway = gateway.clone();
             gateway.accounts = accounts;
+            gateway.siprec_credentials = at_recorders;
             self.reencrypted.push(Resource::Gateway(Box::new(gateway)));
         }
     }
 
     fn add_trunk(&mut self, trunk: &Trunk, seal: &Seal) {
-        let Some(mut account) = trunk.credentials.clone() else {
-            return;
-        };
-        if !reencrypt(&mut account, &Trunk::password_owner(&trunk.name), seal) {
+        let mut at_pbx = trunk.credentials.clone();
+        let mut at_recorders = trunk.siprec_credentials.clone();
+        let mut is_readable = true;
+        for account in at_pbx.iter_mut().chain(&mut at_recorders) {
+            is_readable &= reencrypt(account, &Trunk::password_owner(&trunk.name), seal);
+        }
+        if !is_readable {
             self.unreadable.push(format!("trunk {}", trunk.name));
         }
-        if trunk.credentials.as_ref() != Some(&account) {
+        if at_pbx != trunk.credentials || at_recorders != trunk.siprec_credentials {
             let mut trunk = trunk.clone();
-            trunk.credentials = Some(account);
+            trunk.credentials = at_pbx;
+            trunk.siprec_credentials = at_recorders;
             self.reencrypted.push(Resource::Trunk(Box::new(trunk)));
         }
     }

@@ -401,6 +401,13 @@ impl Resources {
         let name = resource.name().to_owned();
         let (accounts, stored): (&mut Vec<Account>, &[Account]) = match &mut resource {
             Resource::Trunk(trunk) => {
+                if let Some(account) = &mut trunk.siprec_credentials {
+                    let stored = self
+                        .trunks
+                        .get(&trunk.name)
+                        .and_then(|old| old.siprec_credentials.as_deref());
+                    keep_stored_password(kind, &name, account, stored)?;
+                }
                 if let Some(account) = &mut trunk.credentials {
                     let stored = self
                         .trunks
@@ -415,6 +422,13 @@ impl Resources {
                 (&mut trunk.accounts, stored)
             }
             Resource::Gateway(gateway) => {
+                if let Some(account) = &mut gateway.siprec_credentials {
+                    let stored = self
+                        .gateways
+                        .get(&gateway.name)
+                        .and_then(|old| old.siprec_credentials.as_deref());
+                    keep_stored_password(kind, &name, account, stored)?;
+                }
                 let stored = self
                     .gateways
                     .get(&gateway.name)

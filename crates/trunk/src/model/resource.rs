@@ -166,13 +166,21 @@ impl Resource {
                     account.password = given.hashed(&account.username, realm);
                 }
                 let owner = Trunk::password_owner(&trunk.name);
-                if let Some(account) = &mut trunk.credentials {
+                for account in trunk
+                    .credentials
+                    .iter_mut()
+                    .chain(&mut trunk.siprec_credentials)
+                {
                     let given = std::mem::replace(&mut account.password, Secret::Keep);
                     account.password = given.sealed(&owner, &account.username, seal);
                 }
             }
             Resource::Gateway(gateway) => {
-                for account in &mut gateway.accounts {
+                for account in gateway
+                    .accounts
+                    .iter_mut()
+                    .chain(gateway.siprec_credentials.as_deref_mut())
+                {
                     let given = std::mem::replace(&mut account.password, Secret::Keep);
                     account.password = given.sealed(&gateway.name, &account.username, seal);
                 }
@@ -476,6 +484,8 @@ settings! {
         60 portability: Box<crate::settings::Portability> = Box::default(), Table;
         /// The keys whose values its tenant has set.
         74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
+        /// Our account at the SIPREC recorders that the provider has set.
+        80 siprec_credentials: Option<Box<Account>> = None, Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.
@@ -566,6 +576,8 @@ settings! {
         73 tenant_numbers: Option<Box<[String]>> = None, Apart, since 17;
         /// The keys whose values its tenant has set.
         74 tenant_keys: Box<[String]> = Box::default(), Apart, since 17;
+        /// Our account at the SIPREC recorders that the provider has set.
+        80 siprec_credentials: Option<Box<Account>> = None, Apart, since 17;
         /// One or two accounts, primary first.
         9 accounts: Vec<Account> = Vec::new(), Apart;
         /// Its tables.

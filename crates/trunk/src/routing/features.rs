@@ -41,6 +41,8 @@ pub struct Features {
     pub carries_tenant_ids: bool,
     /// A flow reports the inputs to its menus, and the times and failures of its attempts.
     pub records_flow_notes: bool,
+    /// A call records the redirects and challenges of its recorders.
+    pub follows_recorders: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -66,6 +68,7 @@ impl Features {
         anchors_on_demand: true,
         carries_tenant_ids: true,
         records_flow_notes: true,
+        follows_recorders: true,
         matching: Matching::ByForm,
     };
 }

@@ -19,7 +19,7 @@ pub trait TargetHealth: Debug + Send + Sync {
     /// Whether a host's 503 with Retry-After is still in effect (RFC 3261 §21.5.4).
     fn is_overloaded(&self, address: SocketAddr) -> bool;
 
-    /// Whether the host of a redirect's Contact has not responded to an INVITE, nor to a probe since.
+    /// Whether the host of a recorder or of a redirect's Contact has not responded to an INVITE, nor to a probe since.
     fn is_silent(&self, host: Hop) -> bool;
 
     /// Whether a TCP connection to an address may succeed: false if one has just failed.

@@ -8,7 +8,13 @@ use super::pure::{asked, call, formats, to_it};
 use super::subject::Subject;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![transcoding(), lookups(), streams(), recording()]
+    vec![
+        transcoding(),
+        lookups(),
+        streams(),
+        recording(),
+        siprec_credentials(),
+    ]
 }
 
 fn transcoding() -> Table {
@@ -166,5 +172,23 @@ fn recording() -> Table {
                 w.commit_all();
                 format!("{} BYE", w.take("BYE").len())
             },
+        )
+}
+
+fn siprec_credentials() -> Table {
+    fn digest(subject: &Subject, other_key: &str) -> (String, bool) {
+        let more =
+            format!("recording.siprec = ['sip:203.0.113.7']\nsiprec_credentials.{other_key}\n");
+        super::others::challenge(answered(&subject.with(&more)))
+    }
+
+    Table::new("[trunk.siprec_credentials]")
+        .shared("username", [("'us'", "us"), ("'src'", "src")], |subject| {
+            digest(subject, "password = 'secret'").0
+        })
+        .shared(
+            "password",
+            [("'secret'", "true"), ("'other'", "false")],
+            |subject| digest(subject, "username = 'us'").1.to_string(),
         )
 }

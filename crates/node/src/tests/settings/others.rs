@@ -125,8 +125,12 @@ fn vouched(account: &str) -> (String, bool) {
 
 /// The same for any callee, given its resources.
 fn digest_for(callee: &str) -> (String, bool) {
+    challenge(from_it(&format!("{IT}{callee}"), ""))
+}
+
+/// The same for the INVITE that has just been sent.
+pub(super) fn challenge(mut w: World) -> (String, bool) {
     const CHALLENGE: &str = "Proxy-Authenticate: Digest realm=\"carrier.example\", nonce=\"n1\", algorithm=MD5, qop=\"auth\"\r\n";
-    let mut w = from_it(&format!("{IT}{callee}"), "");
     let invite = asked(&mut w);
     w.receive(
         &invite.to.to_string(),
