@@ -35,6 +35,7 @@ pub use liveness::{detector, fence, lease};
 pub use model::access::{
     AccessOrder, AccountChange, Attribution, Deed, Edit, Principal, Right, Role, Token,
 };
+pub use model::adjustment::Adjustment;
 pub use model::balance::{Balance, BalanceOrder, Payment};
 pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
 pub use model::calendar::CalendarReport;

@@ -320,10 +320,24 @@ impl Cluster {
         .await
     }
 
-    /// Numbers and stores statements, unless their months are closed. The state shows the result. `None` if this process
-    /// was fenced off meanwhile.
-    pub async fn close_statements(&self, statements: Vec<crate::ClosedStatement>) -> Option<()> {
-        self.order_billing(BillingOrder::Close(statements)).await
+    /// Numbers and stores statements, unless their months are closed or have more than the given numbers of adjustments.
+    /// The state shows the result. `None` if this process was fenced off meanwhile.
+    pub async fn close_statements(
+        &self,
+        statements: Vec<(crate::ClosedStatement, u64)>,
+    ) -> Option<()> {
+        // A cluster at version 16 has no adjustments, and knows only `Close`.
+        let order = if statements.iter().all(|(_, count)| *count == 0) {
+            BillingOrder::Close(statements.into_iter().map(|(closed, _)| closed).collect())
+        } else {
+            BillingOrder::CloseAdjusted(statements)
+        };
+        self.order_billing(order).await
+    }
+
+    /// Stores an adjustment, unless its id is taken or its month is closed. The result is as above.
+    pub async fn adjust(&self, adjustment: crate::Adjustment) -> Option<()> {
+        self.order_billing(BillingOrder::Adjust(adjustment)).await
     }
 
     /// Deletes the statements of the months before this one. `None` if this process was fenced off meanwhile.

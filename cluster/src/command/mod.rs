@@ -222,7 +222,10 @@ impl Command {
             Command::Billing(order) => {
                 matches!(
                     **order,
-                    BillingOrder::Close(_) | BillingOrder::DeleteStatements(_)
+                    BillingOrder::Close(_)
+                        | BillingOrder::DeleteStatements(_)
+                        | BillingOrder::Adjust(_)
+                        | BillingOrder::CloseAdjusted(_)
                 )
             }
             Command::Call { .. }

@@ -195,6 +195,10 @@ pub enum BillingOrder {
     Close(Vec<crate::ClosedStatement>),
     /// Deletes the statements of the months before this one.
     DeleteStatements(String),
+    /// Stores an adjustment, unless its id is taken or its month is closed. Since version 17, as is the next.
+    Adjust(crate::Adjustment),
+    /// As `Close`, with the number of adjustments on each statement. One that lacks any is ignored.
+    CloseAdjusted(Vec<(crate::ClosedStatement, u64)>),
 }
 
 /// The length of a day of UTC.

@@ -1,6 +1,7 @@
 //! The values that commands carry and that the tables of the state store. They depend on neither.
 
 pub(crate) mod access;
+pub(crate) mod adjustment;
 pub(crate) mod balance;
 pub(crate) mod billing;
 pub(crate) mod calendar;

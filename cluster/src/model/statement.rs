@@ -9,6 +9,8 @@ use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, TenantId};
 
+use crate::model::adjustment::Adjustment;
+
 /// The statement of a tenant's closed month. It never changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosedStatement {
@@ -30,12 +32,14 @@ pub struct ClosedStatement {
     pub document: Bytes,
 }
 
-/// All closed statements. Cheap to clone.
+/// All closed statements, and the adjustments of closed and open months. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statements {
     by_number: OrdMap<u64, Arc<ClosedStatement>>,
     numbers: OrdMap<(TenantId, String), u64>,
     head: StatementsHead,
+    /// By tenant and id.
+    adjustments: OrdMap<(TenantId, String), Arc<Adjustment>>,
     /// The size of all documents.
     bytes: usize,
 }
@@ -73,10 +77,66 @@ impl Statements {
         month < self.head.first_month.as_str()
     }
 
-    /// Gives a statement the next number. It is ignored if its month is closed already, or if there is no room.
-    pub(crate) fn close(&mut self, statement: &ClosedStatement) {
-        let is_open = self.get(&statement.tenant, &statement.month).is_none()
-            && !self.is_deleted(&statement.month);
+    /// Whether a tenant's month has no statement, and has never had one.
+    pub fn is_open(&self, tenant: &TenantId, month: &str) -> bool {
+        self.get(tenant, month).is_none() && !self.is_deleted(month)
+    }
+
+    /// The latest month of a tenant that is closed.
+    pub fn last_month(&self, tenant: &TenantId) -> Option<&str> {
+        let from_first = self.numbers.range((tenant.clone(), String::new())..);
+        let (key, _) = from_first.take_while(|(key, _)| key.0 == *tenant).last()?;
+        Some(&key.1)
+    }
+
+    /// All adjustments.
+    pub fn adjustments(&self) -> impl Iterator<Item = &Arc<Adjustment>> {
+        self.adjustments.values()
+    }
+
+    /// A tenant's adjustment with this id.
+    pub fn adjustment(&self, tenant: &TenantId, id: &str) -> Option<&Arc<Adjustment>> {
+        self.adjustments.get(&(tenant.clone(), id.to_owned()))
+    }
+
+    /// Those of a tenant's month, oldest first.
+    pub fn adjustments_of(&self, tenant: &TenantId, month: &str) -> Vec<Arc<Adjustment>> {
+        let mut found: Vec<_> = self
+            .adjustments
+            .range((tenant.clone(), String::new())..)
+            .map(|(_, adjustment)| adjustment)
+            .take_while(|adjustment| adjustment.tenant == *tenant)
+            .filter(|adjustment| adjustment.month == month)
+            .cloned()
+            .collect();
+        found.sort_by_key(|adjustment| adjustment.at);
+        found
+    }
+
+    /// Stores an adjustment, unless its month is closed or its id is taken.
+    pub(crate) fn adjust(&mut self, adjustment: &Adjustment) {
+        if self.is_open(&adjustment.tenant, &adjustment.month) {
+            self.put_adjustment(Arc::new(adjustment.clone()));
+        }
+    }
+
+    /// Inserts an adjustment of any month, unless its id is taken.
+    pub(crate) fn put_adjustment(&mut self, adjustment: Arc<Adjustment>) {
+        let key = (adjustment.tenant.clone(), adjustment.id.clone());
+        self.adjustments.entry(key).or_insert(adjustment);
+    }
+
+    /// Gives a statement with so many adjustments the next number. It is ignored if its month is closed already or has got
+    /// a further adjustment, or if there is no room.
+    pub(crate) fn close(&mut self, statement: &ClosedStatement, adjustments: u64) {
+        if self
+            .adjustments_of(&statement.tenant, &statement.month)
+            .len() as u64
+            != adjustments
+        {
+            return;
+        }
+        let is_open = self.is_open(&statement.tenant, &statement.month);
         if planted("statement-number-skipped")
             && self
                 .iter()
@@ -99,6 +159,10 @@ impl Statements {
             return;
         }
         month.clone_into(&mut self.head.first_month);
+        let adjustments = std::mem::take(&mut self.adjustments).into_iter();
+        self.adjustments = adjustments
+            .filter(|(_, adjustment)| adjustment.month.as_str() >= month)
+            .collect();
         let old: Vec<_> = self
             .iter()
             .filter(|statement| self.is_deleted(&statement.month))
@@ -199,4 +263,47 @@ pub struct UsageSum {
     pub amount: u64,
     /// The price of the calls in restored CDRs that are newer than the backup. Its balance has not paid for them.
     pub unpaid: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_adjustment_that_races_with_a_close_is_on_the_statement_or_is_not_stored() {
+        let tenant = TenantId::parse("bakery@1").unwrap();
+        let adjustment = |id: &str, month: &str| Adjustment {
+            tenant: tenant.clone(),
+            id: id.to_owned(),
+            month: month.to_owned(),
+            amount: trunk::Sum(1),
+            currency: "EUR".to_owned(),
+            description: String::new(),
+            at: WallTime(0),
+        };
+        let statement = ClosedStatement {
+            number: 0,
+            tenant: tenant.clone(),
+            month: "2026-11".to_owned(),
+            zone: "UTC".to_owned(),
+            provider: String::new(),
+            closed_at: WallTime(0),
+            totals: Vec::new(),
+            document: Bytes::new(),
+        };
+        let mut all = Statements::default();
+        all.adjust(&adjustment("first", "2026-11"));
+        all.close(&statement, 0);
+        assert_eq!(all.last_month(&tenant), None);
+        all.close(&statement, 1);
+        assert_eq!(all.last_month(&tenant), Some("2026-11"));
+
+        all.adjust(&adjustment("late", "2026-11"));
+        all.adjust(&adjustment("first", "2026-12"));
+        let stored: Vec<_> = all
+            .adjustments()
+            .map(|one| (&*one.id, &*one.month))
+            .collect();
+        assert_eq!(stored, [("first", "2026-11")]);
+    }
 }

@@ -13,7 +13,12 @@ impl Command {
             | Command::Edit(_)
             | Command::Restore(_)
             | Command::ForTenants(_) => 1 + (crate::codec::size(self) >> 13),
-            Command::Billing(order) if matches!(**order, BillingOrder::Close(_)) => {
+            Command::Billing(order)
+                if matches!(
+                    **order,
+                    BillingOrder::Close(_) | BillingOrder::CloseAdjusted(_)
+                ) =>
+            {
                 1 + (crate::codec::size(self) >> 13)
             }
             Command::Shard(command) => command.weight(),

@@ -14,6 +14,7 @@ use super::digest::Mixer;
 use super::{Calendar, State};
 use crate::codec;
 use crate::command::Refused;
+use crate::model::adjustment::Adjustment;
 use crate::model::balance::Payment;
 use crate::model::billing::{AlertKind, BillingOrder, DAY_MS, Holding, Journal, TenantAlert};
 use crate::model::skipped::Skipped;
@@ -62,6 +63,8 @@ pub(crate) enum BooksRow {
     UsageExtent(UsageExtent),
     /// After the extent.
     Usage(Name, Arc<Vec<UsageSum>>),
+    /// Since version 17.
+    Adjustment(Arc<Adjustment>),
 }
 
 impl BooksRow {
@@ -70,6 +73,7 @@ impl BooksRow {
         statements: Statements,
         usage: Option<SavedUsage>,
     ) -> impl Iterator<Item = BooksRow> + Send {
+        let adjustments: Vec<_> = statements.adjustments().cloned().collect();
         let (head, statements) = statements.into_rows();
         let usage = usage.into_iter().flat_map(|usage| {
             let sums = usage
@@ -81,6 +85,7 @@ impl BooksRow {
         head.map(BooksRow::StatementsHead)
             .into_iter()
             .chain(statements.map(BooksRow::Statement))
+            .chain(adjustments.into_iter().map(BooksRow::Adjustment))
             .chain(usage)
     }
 }
@@ -139,6 +144,7 @@ impl Billing {
         match row {
             BooksRow::StatementsHead(head) => self.statements.put_head(&head),
             BooksRow::Statement(statement) => self.statements.put(statement),
+            BooksRow::Adjustment(adjustment) => self.statements.put_adjustment(adjustment),
             BooksRow::UsageExtent(extent) => {
                 self.saved_usage = Some(SavedUsage {
                     extent,
@@ -346,8 +352,18 @@ impl<'a> JournalWriter<'a> {
             }
             BillingOrder::Close(statements) => {
                 for statement in statements {
-                    self.billing.statements.close(statement);
+                    self.billing.statements.close(statement, 0);
                 }
+            }
+            BillingOrder::CloseAdjusted(statements) => {
+                for (statement, adjustments) in statements {
+                    self.billing.statements.close(statement, *adjustments);
+                }
+            }
+            BillingOrder::Adjust(adjustment) => {
+                // A deleted tenant gets its last statement only if it has a journal.
+                self.billing.journal(&adjustment.tenant.key());
+                self.billing.statements.adjust(adjustment);
             }
             BillingOrder::DeleteStatements(month) => self.billing.statements.delete_before(month),
         }

@@ -132,7 +132,7 @@ pub(crate) async fn pay(
     JsonBody(paid): JsonBody<Paid>,
 ) -> Result<Json<BalanceRow>, Problem> {
     let name = Name::new(&tenant).map_err(|error| Problem::bad_request(error.to_string()))?;
-    let (currency, payment) = read(&paid, &node)?;
+    let (currency, payment) = read(&paid.id, &paid.amount, &paid.currency, &node)?;
     if !node.cluster().read(|state| state.version().has_balances()) {
         return Err(Problem::upgrade_needed(
             "a node runs an older program, which does not support balances: upgrade all nodes first",
@@ -167,26 +167,32 @@ pub(crate) async fn pay(
     }
 }
 
-fn read(paid: &Paid, node: &NodeHandle) -> Result<(String, Payment), Problem> {
-    let id = paid.id.trim();
+/// Checks the fields of a payment or an adjustment. Gives the currency, and the others with the time.
+pub(super) fn read(
+    id: &str,
+    amount: &str,
+    currency: &str,
+    node: &NodeHandle,
+) -> Result<(String, Payment), Problem> {
+    let id = id.trim();
     if id.is_empty() || id.chars().count() > ID_MAX || id.chars().any(char::is_control) {
         return Err(Problem::field(
             "id",
             format!("`id` has 1 to {ID_MAX} printable characters, such as an invoice's number"),
         ));
     }
-    let amount = Sum::parse(paid.amount.trim())
+    let amount = Sum::parse(amount.trim())
         .filter(|amount| amount.0 != 0)
         .ok_or_else(|| {
             Problem::field(
                 "amount",
                 format!(
                     "`{}` is not an amount: write it as 50 or 12.50, or -12.50 to take it back",
-                    trunk::clipped(&paid.amount)
+                    trunk::clipped(amount)
                 ),
             )
         })?;
-    let currency = paid.currency.trim().to_ascii_uppercase();
+    let currency = currency.trim().to_ascii_uppercase();
     if currency.len() != 3 || !currency.bytes().all(|b| b.is_ascii_uppercase()) {
         return Err(Problem::field(
             "currency",

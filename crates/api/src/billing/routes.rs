@@ -29,6 +29,8 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/statements/{tenant}", Own(Read), statement::statement)
             .named("get_statement", "a tenant's fees, calls, payments and balance of a month")
             .gives(Content::json::<statement::Statement>()),
+        Route::post("/v1/statements/{tenant}/adjustments", Cluster(Admin), statement::adjust::adjust)
+            .named("adjust_statement", "puts a one-off charge or credit on an open statement, once for each id"),
         Route::get("/v1/tariffs/{name}/rates", Own(Read), rates::page)
             .named("list_rates", "a page of a tariff's rates"),
         Route::patch("/v1/tariffs/{name}/rates", Cluster(Admin), rates::amend)

@@ -223,6 +223,11 @@ fn check_statements(node: &NodeHandle, backup: &Restore) -> Result<(), Problem> 
             "a node runs an older program, which can't store the backup's statements or former rates: upgrade all nodes first",
         ));
     }
+    if backup.statements().adjustments().next().is_some() && !version.has_adjustments() {
+        return Err(Problem::upgrade_needed(
+            "a node runs an older program, which can't store the backup's charges and credits: upgrade all nodes first",
+        ));
+    }
     if own.conflicts_with(backup.statements()) {
         return Err(Problem::conflict(
             "this cluster has closed other statements under the backup's numbers or months: start it with empty data_dirs",

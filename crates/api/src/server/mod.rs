@@ -266,6 +266,9 @@ fn app(node: NodeHandle, authenticator: Arc<Authenticator>, budget: uploads::Bud
         .layer(Extension(cdrs::ReadPermits::default()))
         .layer(Extension(events::Events::default()))
         .layer(Extension(usage::Queries::default()))
+        .layer(Extension(
+            crate::billing::statement::close::Unfinished::default(),
+        ))
         .layer(Extension(sessions::Attempts::default()))
         .layer(DefaultBodyLimit::disable())
         .layer(from_fn(add_security_headers))

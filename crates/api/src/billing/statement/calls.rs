@@ -38,6 +38,33 @@ pub(super) fn list(
         count if count > CALLS_MAX => return Err(ListError::TooMany),
         _ => {}
     }
+    let calls = read(cluster, tenant, times, usize::MAX, |_| true)?;
+    if is_complete(&calls, statement) {
+        Ok(calls)
+    } else {
+        Err(ListError::Incomplete)
+    }
+}
+
+/// The first of a tenant's answered calls for which its tariff has no rate. Blocks while it reads.
+pub(super) fn unpriced(
+    cluster: &Cluster,
+    tenant: &TenantId,
+    times: &Range<WallTime>,
+    limit: usize,
+) -> Result<Vec<StatementCall>, ProjectionError> {
+    read(cluster, tenant, times, limit, |call| {
+        call.currency.is_some() && call.amount.is_none()
+    })
+}
+
+fn read(
+    cluster: &Cluster,
+    tenant: &TenantId,
+    times: &Range<WallTime>,
+    limit: usize,
+    is_wanted: fn(&StatementCall) -> bool,
+) -> Result<Vec<StatementCall>, ProjectionError> {
     let filter = CdrFilter {
         tenant: Some(tenant.clone()),
         since: Some(times.start),
@@ -51,20 +78,20 @@ pub(super) fn list(
     );
     let mut search = cluster.search_cdrs(&filter);
     let mut calls = Vec::new();
-    while let Some(lines) = search.step()? {
+    while calls.len() < limit
+        && let Some(lines) = search.step()?
+    {
         for line in lines.split(|byte| *byte == b'\n') {
             let Ok(record) = serde_json::from_slice(line) else {
                 continue;
             };
             // The record of an unanswered call has no `answered_at`, and is not read.
-            calls.extend(serde_json::from_value::<StatementCall>(view.record(record).into()).ok());
+            let call = serde_json::from_value::<StatementCall>(view.record(record).into());
+            calls.extend(call.ok().filter(is_wanted));
         }
     }
-    if is_complete(&calls, statement) {
-        Ok(calls)
-    } else {
-        Err(ListError::Incomplete)
-    }
+    calls.truncate(limit);
+    Ok(calls)
 }
 
 /// Whether the calls add up to the statement's totals.

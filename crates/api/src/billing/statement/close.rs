@@ -4,7 +4,7 @@
 //! interrupted can be repeated at any node, and no number is skipped or given twice.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::Extension;
 use axum::extract::State;
@@ -17,8 +17,9 @@ use trunk::TenantId;
 use utoipa::ToSchema;
 
 use super::closed::{self, StatementRow};
+use super::document::{Statement, StatementCall, StatementTotal};
 use super::month::{Account, Month, Usage};
-use super::{calls, unknown_tenant};
+use super::{calls, find_tenant};
 use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
 use crate::commit::{await_commit, fenced};
@@ -43,6 +44,9 @@ pub(crate) struct CloseMonth {
     /// Whether a month is closed although some of its calls, fees or payments may be missing
     #[serde(default)]
     incomplete: bool,
+    /// Whether nothing is stored, and the response has `preview`
+    #[serde(default)]
+    dry_run: bool,
     /// `next` of the response before
     after: Option<String>,
     /// At most so many tenants are closed now; all if left out
@@ -54,6 +58,9 @@ pub(crate) struct CloseMonth {
 pub(crate) struct MonthClosed {
     /// The new statements
     items: Vec<StatementRow>,
+    /// With `dry_run`: the statements that would be stored
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Vec<StatementPreview>>,
     /// The number of tenants whose month was closed before
     already_closed: usize,
     /// The tenants whose month stays open
@@ -64,6 +71,61 @@ pub(crate) struct MonthClosed {
     remaining: usize,
     /// Set if `limit` has ended the work: send it as `after`
     next: Option<String>,
+}
+
+/// A statement that a close would store, in short.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct StatementPreview {
+    tenant_id: String,
+    zone: String,
+    /// One for each currency
+    totals: Vec<StatementTotal>,
+    /// The number of answered calls that have no price
+    unrated: u64,
+    /// The first 100 of them whose records exist, or 10,000 if the order names the tenant
+    unrated_calls: Vec<StatementCall>,
+}
+
+/// The close that `limit` has interrupted last. Its next request need not sum the month again.
+#[derive(Clone, Default)]
+pub(crate) struct Unfinished(Arc<Mutex<Option<(Position, Run)>>>);
+
+/// What the request that continues a close must have.
+#[derive(PartialEq)]
+struct Position {
+    times: std::ops::Range<WallTime>,
+    is_preview: bool,
+    after: Option<String>,
+    /// Figures are not reused after a pause, in which the operator may have changed something.
+    at: WallTime,
+}
+
+/// The accounts that are left, and their usage at the same moment.
+struct Run {
+    accounts: VecDeque<Account>,
+    usage: Arc<Usage>,
+}
+
+impl Unfinished {
+    fn take(&self, wanted: Position) -> Option<Run> {
+        let (position, run) = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()?;
+        let is_recent = wanted.at.0.abs_diff(position.at.0) < PAUSE_MS_MAX;
+        (is_recent
+            && position
+                == Position {
+                    at: position.at,
+                    ..wanted
+                })
+        .then_some(run)
+    }
+
+    fn keep(&self, position: Position, run: Run) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((position, run));
+    }
 }
 
 /// A tenant whose month stays open.
@@ -78,6 +140,7 @@ pub(crate) async fn close(
     State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Extension(queries): Extension<Queries>,
+    Extension(unfinished): Extension<Unfinished>,
     JsonBody(order): JsonBody<CloseMonth>,
 ) -> Result<Json<MonthClosed>, Problem> {
     closed::check_version(&node).await?;
@@ -88,40 +151,45 @@ pub(crate) async fn close(
         .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
     let terms = Arc::new(Terms::read(&order, &statements, now)?);
-    let mut result = MonthClosed::default();
-    let tenants = select(
-        &node,
-        &order,
-        &statements,
-        &terms.month.label(),
-        &mut result,
-    )?;
-    if tenants.is_empty() {
-        return Ok(Json(result));
-    }
-
-    let mut query = terms.month.query();
-    if let [only] = &tenants[..] {
-        query.only.push((Dimension::Tenant, only.key().to_string()));
-    }
-    let read_state = |state: &cluster::State| {
-        tenants
-            .iter()
-            .filter_map(|id| Account::of(state, id))
-            .collect()
+    let mut result = MonthClosed {
+        preview: order.dry_run.then(Vec::new),
+        ..MonthClosed::default()
     };
-    let (mut accounts, _, report): (VecDeque<Account>, _, _) =
-        queries.run(&node, query, read_state).await?;
-    let usage = Arc::new(blocking::off_thread(move || Usage::new(report)).await?);
+    let position = |after: &Option<String>| Position {
+        times: terms.month.times.clone(),
+        is_preview: order.dry_run,
+        after: after.clone(),
+        at: node.wall(),
+    };
+    let resumed = if order.tenant.is_none() {
+        unfinished.take(position(&order.after))
+    } else {
+        None
+    };
+    let mut run = match resumed {
+        Some(run) => run,
+        None => {
+            let tenants = select(&node, &order)?;
+            if tenants.iter().all(|id| terms.is_closed(id)) {
+                result.already_closed = tenants.len();
+                return Ok(Json(result));
+            }
+            Run::start(&node, &queries, &terms.month, &tenants).await?
+        }
+    };
+    let mut accounts = run.take_open(&terms, order.limit, &mut result);
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
         let cluster = node.cluster().clone();
         let terms = terms.clone();
-        let usage = usage.clone();
+        let usage = run.usage.clone();
         let work = move || (terms.draft(&cluster, &mut accounts, &usage), accounts);
         let (drafts, rest) = blocking::off_thread(work).await?;
         accounts = rest;
         closed_tenants.extend(commit(&node, drafts, &mut result).await?);
+    }
+    if result.next.is_some() {
+        unfinished.keep(position(&result.next), run);
     }
 
     let subject = |id: TenantId| {
@@ -150,26 +218,63 @@ pub(crate) async fn close(
     }
 }
 
-/// The tenants whose month is closed now. The others are counted in `result`.
-fn select(
-    node: &NodeHandle,
-    order: &CloseMonth,
-    statements: &Statements,
-    month: &str,
-    result: &mut MonthClosed,
-) -> Result<Vec<TenantId>, Problem> {
+impl Run {
+    async fn start(
+        node: &NodeHandle,
+        queries: &Queries,
+        month: &Month,
+        tenants: &[TenantId],
+    ) -> Result<Run, Problem> {
+        let mut query = month.query();
+        if let [only] = tenants {
+            query.only.push((Dimension::Tenant, only.key().to_string()));
+        }
+        let read_state = |state: &cluster::State| {
+            tenants
+                .iter()
+                .filter_map(|id| Account::of(state, id))
+                .collect()
+        };
+        let (accounts, _, report): (VecDeque<Account>, _, _) =
+            queries.run(node, query, read_state).await?;
+        let usage = Arc::new(blocking::off_thread(move || Usage::new(report)).await?);
+        Ok(Run { accounts, usage })
+    }
+
+    /// Takes the accounts whose month is closed now. The others are counted in `result`.
+    fn take_open(
+        &mut self,
+        terms: &Terms,
+        limit: Option<usize>,
+        result: &mut MonthClosed,
+    ) -> VecDeque<Account> {
+        let limit = limit.unwrap_or(usize::MAX).max(1);
+        let mut open = VecDeque::new();
+        while open.len() < limit
+            && let Some(account) = self.accounts.pop_front()
+        {
+            if terms.is_closed(account.id()) {
+                result.already_closed += 1;
+            } else {
+                open.push_back(account);
+            }
+        }
+        result.remaining = self.accounts.len();
+        if result.remaining > 0 {
+            result.next = open.back().map(|account| account.id().to_string());
+        }
+        open
+    }
+}
+
+/// The tenants of an order that follow its `after`.
+fn select(node: &NodeHandle, order: &CloseMonth) -> Result<Vec<TenantId>, Problem> {
     let (resources, journals) = node
         .cluster()
         .read(|state| (state.resources().clone(), state.journals().clone()));
     let mut all = BTreeSet::new();
     if let Some(name) = &order.tenant {
-        let is_known = |id: &TenantId| resources.has_tenant(id) || journals.contains_key(&id.key());
-        all.insert(
-            resources
-                .find_tenant(name.trim())
-                .filter(is_known)
-                .ok_or_else(|| unknown_tenant(name))?,
-        );
+        all.insert(find_tenant(node, name)?);
     } else {
         all.extend(
             resources
@@ -188,24 +293,8 @@ fn select(
         }
         after => after.flatten(),
     };
-    let limit = order.limit.unwrap_or(usize::MAX).max(1);
-    let mut selected = Vec::new();
-    for id in all
-        .into_iter()
-        .filter(|id| after.as_ref().is_none_or(|after| id > after))
-    {
-        if selected.len() == limit {
-            result.remaining += 1;
-        } else if statements.get(&id, month).is_some() {
-            result.already_closed += 1;
-        } else {
-            selected.push(id);
-        }
-    }
-    if result.remaining > 0 {
-        result.next = selected.last().map(ToString::to_string);
-    }
-    Ok(selected)
+    all.retain(|id| after.as_ref().is_none_or(|after| id > after));
+    Ok(all.into_iter().collect())
 }
 
 /// Stores statements, and adds the outcome of each to `result`. Returns the tenants whose month it has closed.
@@ -215,20 +304,29 @@ async fn commit(
     result: &mut MonthClosed,
 ) -> Result<Vec<TenantId>, Problem> {
     result.refused.extend(drafts.refused);
+    for preview in drafts.previews {
+        result.unrated += preview.unrated;
+        result.preview.get_or_insert_default().push(preview);
+    }
     if drafts.statements.is_empty() {
         return Ok(Vec::new());
     }
     let statements = drafts
         .statements
         .iter()
-        .map(|(statement, _)| statement.clone())
+        .map(|draft| (draft.packed.clone(), draft.adjustments as u64))
         .collect();
     await_commit(node.cluster().close_statements(statements))
         .await?
         .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
     let mut tenants = Vec::new();
-    for (draft, unrated) in drafts.statements {
+    for Draft {
+        packed: draft,
+        unrated,
+        adjustments,
+    } in drafts.statements
+    {
         match statements.get(&draft.tenant, &draft.month) {
             Some(stored) if stored.document == draft.document => {
                 result.items.push(StatementRow::of(stored));
@@ -236,6 +334,12 @@ async fn commit(
                 tenants.push(draft.tenant);
             }
             Some(_) => result.already_closed += 1,
+            None if statements.adjustments_of(&draft.tenant, &draft.month).len() != adjustments => {
+                result.refused.push(TenantNotClosed {
+                    tenant_id: draft.tenant.to_string(),
+                    reason: "it has just got a charge or credit: close it again".to_owned(),
+                });
+            }
             None => result.refused.push(TenantNotClosed {
                 tenant_id: draft.tenant.to_string(),
                 reason: format!(
@@ -256,15 +360,27 @@ struct Terms {
     allows_incomplete: bool,
     /// Whether a deleted tenant without fees, calls and payments gets no statement.
     skips_idle: bool,
-    /// The statements so far, unless the order names the zone. A tenant's zone changes only if it does.
-    earlier: Option<Statements>,
+    /// A tenant's zone changes only if the order names one.
+    names_zone: bool,
+    /// In a preview: the most unrated calls of a tenant that are listed.
+    preview_calls: Option<usize>,
+    /// The statements and adjustments so far.
+    earlier: Statements,
     now: WallTime,
 }
 
-/// The statements of one command, each with the number of its unrated calls.
+/// A statement that is not stored yet, with the numbers of its unrated calls and its adjustments.
+struct Draft {
+    packed: ClosedStatement,
+    unrated: u64,
+    adjustments: usize,
+}
+
+/// The statements of one command.
 #[derive(Default)]
 struct Drafts {
-    statements: Vec<(ClosedStatement, u64)>,
+    statements: Vec<Draft>,
+    previews: Vec<StatementPreview>,
     refused: Vec<TenantNotClosed>,
 }
 
@@ -296,7 +412,8 @@ impl Terms {
             .as_deref()
             .map(str::trim)
             .or(last.map(|last| last.provider.as_str()));
-        let Some(provider) = provider else {
+        // A preview does not show the name.
+        let Some(provider) = provider.or(order.dry_run.then_some("-")) else {
             return Err(Problem::field(
                 "provider",
                 "provider: give your company's name for the first statement (--provider)",
@@ -317,8 +434,35 @@ impl Terms {
             lists_calls: order.calls,
             allows_incomplete: order.incomplete,
             skips_idle: order.tenant.is_none(),
-            earlier: order.zone.is_none().then(|| statements.clone()),
+            names_zone: order.zone.is_some(),
+            preview_calls: order.dry_run.then_some(match order.tenant {
+                Some(_) => UNRATED_OF_ONE_MAX,
+                None => UNRATED_MAX,
+            }),
+            earlier: statements.clone(),
             now,
+        })
+    }
+
+    fn is_closed(&self, tenant: &TenantId) -> bool {
+        self.earlier.get(tenant, &self.month.label()).is_some()
+    }
+
+    fn preview(
+        &self,
+        cluster: &Cluster,
+        tenant: &TenantId,
+        statement: Statement,
+        calls_max: usize,
+    ) -> Result<StatementPreview, cluster::ProjectionError> {
+        let unrated: u64 = statement.usage.iter().map(|usage| usage.unrated).sum();
+        let limit = calls_max.min(usize::try_from(unrated).unwrap_or(usize::MAX));
+        Ok(StatementPreview {
+            unrated_calls: calls::unpriced(cluster, tenant, &self.month.times, limit)?,
+            tenant_id: statement.tenant_id,
+            zone: statement.zone,
+            totals: statement.totals,
+            unrated,
         })
     }
 
@@ -329,7 +473,7 @@ impl Terms {
         while bytes < COMMAND_BYTES
             && let Some(account) = accounts.pop_front()
         {
-            let mut statement = self.month.statement(&account, usage);
+            let mut statement = self.month.statement(&account, usage, &self.earlier);
             if self.skips_idle
                 && account.is_deleted()
                 && statement.totals.is_empty()
@@ -343,11 +487,10 @@ impl Terms {
                     reason,
                 })
             };
-            let previous = self
-                .earlier
-                .as_ref()
-                .and_then(|all| all.get(account.id(), &self.month.previous_label()));
-            if let Some(previous) = previous.filter(|previous| previous.zone != self.month.zone()) {
+            if !self.names_zone
+                && let Some(previous) = self.earlier.get(account.id(), &self.month.previous_label())
+                && previous.zone != self.month.zone()
+            {
                 refuse(format!(
                     "its last month was closed in {}: name the zone with --zone",
                     previous.zone
@@ -371,15 +514,30 @@ impl Terms {
                     }
                 }
             }
+            if let Some(calls_max) = self.preview_calls {
+                match self.preview(cluster, account.id(), statement, calls_max) {
+                    Ok(preview) => drafts.previews.push(preview),
+                    Err(error) => refuse(error.to_string()),
+                }
+                continue;
+            }
+            let adjustments = statement.adjustments.len();
             let unrated = statement.usage.iter().map(|usage| usage.unrated).sum();
             let packed = closed::pack(account.id(), statement, &self.provider, self.now);
             bytes += packed.document.len();
-            drafts.statements.push((packed, unrated));
+            drafts.statements.push(Draft {
+                packed,
+                unrated,
+                adjustments,
+            });
         }
         drafts
     }
 }
 
+const UNRATED_MAX: usize = 100;
+const UNRATED_OF_ONE_MAX: usize = 10_000;
+const PAUSE_MS_MAX: u64 = 10_000;
 const PROVIDER_MAX: usize = 200;
 /// A command takes no further statement once it has this size, so that calls are committed in between.
 const COMMAND_BYTES: usize = 32 << 10;

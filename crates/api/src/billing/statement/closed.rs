@@ -62,7 +62,7 @@ pub(crate) struct StatementRow {
     totals: Vec<RoundedTotal>,
 }
 
-/// Fees and calls in one currency.
+/// Fees, calls and adjustments in one currency.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct RoundedTotal {
     currency: String,
@@ -238,7 +238,7 @@ pub(super) fn unpack(closed: &ClosedStatement) -> io::Result<Vec<u8>> {
     .concat())
 }
 
-fn month_label(parameter: &str, text: &str) -> Result<String, Problem> {
+pub(super) fn month_label(parameter: &str, text: &str) -> Result<String, Problem> {
     let first = Calendar::month(text).ok_or_else(|| {
         Problem::parameter(
             parameter,

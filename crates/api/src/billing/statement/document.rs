@@ -32,6 +32,9 @@ pub(crate) struct Statement {
     pub(super) fees: Vec<StatementFee>,
     pub(super) usage: Vec<StatementUsage>,
     pub(super) payments: Vec<StatementPayment>,
+    /// One-off charges and credits; left out if there are none
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) adjustments: Vec<StatementAdjustment>,
     /// One for each currency
     pub(super) totals: Vec<StatementTotal>,
     /// Null unless the tenant has `credit`, and has had it for all charged calls since the month began
@@ -95,13 +98,27 @@ pub(crate) struct StatementPayment {
     pub(super) currency: String,
 }
 
+/// A one-off charge, or below zero a credit.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StatementAdjustment {
+    pub(super) id: String,
+    /// When it was entered, in the statement's zone
+    pub(super) date: String,
+    pub(super) description: String,
+    pub(super) amount: String,
+    pub(super) currency: String,
+}
+
 /// The month's sums in one currency.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StatementTotal {
     pub(super) currency: String,
     pub(super) fees: String,
     pub(super) calls: String,
-    /// Fees and calls
+    /// One-off charges less credits; left out if there are none
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) adjustments: Option<String>,
+    /// Fees, calls and adjustments
     pub(super) total: String,
     pub(super) paid: String,
     /// `total`, rounded half away from zero to the currency's minor unit, such as cents

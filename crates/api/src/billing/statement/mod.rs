@@ -1,5 +1,6 @@
 //! Statements: a tenant's month, calculated while it is open, and stored once it is closed.
 
+pub(crate) mod adjust;
 mod calls;
 pub(crate) mod close;
 pub(crate) mod closed;
@@ -75,7 +76,12 @@ pub(crate) async fn statement(
     let (account, _, report) = queries
         .run(&node, query, |state| Account::of(state, &id))
         .await?;
-    let statement = month.statement(&account.ok_or_else(unknown)?, &Usage::new(report));
+    let statements = node.cluster().read(|state| state.statements().clone());
+    let statement = month.statement(
+        &account.ok_or_else(unknown)?,
+        &Usage::new(report),
+        &statements,
+    );
     Ok(if is_page {
         page_response(&statement)
     } else {
@@ -107,6 +113,17 @@ fn page_response(statement: &Statement) -> Response {
         Html(page::render(statement)),
     )
         .into_response()
+}
+
+/// The tenant with this name or id, if it exists or has left a journal.
+fn find_tenant(node: &NodeHandle, name: &str) -> Result<trunk::TenantId, Problem> {
+    let found = node.cluster().read(|state| {
+        let id = state.resources().find_tenant(name.trim())?;
+        let is_known =
+            state.resources().has_tenant(&id) || state.journals().contains_key(&id.key());
+        is_known.then_some(id)
+    });
+    found.ok_or_else(|| unknown_tenant(name))
 }
 
 fn unknown_tenant(name: &str) -> Problem {

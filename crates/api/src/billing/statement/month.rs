@@ -5,15 +5,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::{
-    Balance, DAY_MS, Dimension, Holding, Journal, Payment, State, UsageQuery, UsageReport,
-    UsageRow, UsageSum,
+    Adjustment, Balance, DAY_MS, Dimension, Holding, Journal, Payment, State, Statements,
+    UsageQuery, UsageReport, UsageRow, UsageSum,
 };
 use jiff::civil::Date;
 use machine::WallTime;
 use trunk::{Money, Resources, Sum, Tenant, TenantId};
 
 use super::document::{
-    Statement, StatementBalance, StatementFee, StatementPayment, StatementTotal, StatementUsage,
+    Statement, StatementAdjustment, StatementBalance, StatementFee, StatementPayment,
+    StatementTotal, StatementUsage,
 };
 use super::fees::{self, Fee};
 use super::{rounding, saved_usage};
@@ -217,7 +218,13 @@ impl Month {
         UsageRow::merge(own.chain(saved).collect())
     }
 
-    pub(super) fn statement(&self, account: &Account, all_usage: &Usage) -> Statement {
+    pub(super) fn statement(
+        &self,
+        account: &Account,
+        all_usage: &Usage,
+        statements: &Statements,
+    ) -> Statement {
+        let adjustments = statements.adjustments_of(&account.id, &self.label());
         let tenant = account.tenant.as_deref();
         let fees = self.fees(account);
         let all_rows = self.rows(account, all_usage);
@@ -263,7 +270,8 @@ impl Month {
             zone: self.zone().to_owned(),
             provisional: self.now < self.end(),
             complete_since: complete_since.map(|at| at.min(self.now).to_rfc3339()),
-            totals: totals(&fees, rows(), &payments),
+            totals: totals(&fees, rows(), &payments, &adjustments),
+            adjustments: adjustments.iter().map(|one| self.adjustment(one)).collect(),
             fees: fees.into_iter().map(fee).collect(),
             usage: rows()
                 .filter(|row| row.figures.answered > 0)
@@ -276,6 +284,16 @@ impl Month {
                 None
             },
             calls: None,
+        }
+    }
+
+    fn adjustment(&self, adjustment: &Adjustment) -> StatementAdjustment {
+        StatementAdjustment {
+            id: adjustment.id.clone(),
+            date: self.calendar.label(Unit::Day, adjustment.at),
+            description: adjustment.description.clone(),
+            amount: adjustment.amount.to_string(),
+            currency: adjustment.currency.clone(),
         }
     }
 
@@ -379,12 +397,14 @@ fn totals<'a>(
     fees: &[Fee],
     rows: impl Iterator<Item = &'a UsageRow>,
     payments: &[(&str, &Payment)],
+    adjustments: &[Arc<Adjustment>],
 ) -> Vec<StatementTotal> {
     #[derive(Default)]
     struct Sums {
         fees: i128,
         calls: i128,
         paid: i128,
+        adjusted: Option<i128>,
     }
 
     let mut sums: BTreeMap<&str, Sums> = BTreeMap::new();
@@ -397,20 +417,30 @@ fn totals<'a>(
     for (currency, payment) in payments {
         sums.entry(currency).or_default().paid += i128::from(payment.amount.0);
     }
-    let totals = sums
-        .into_iter()
-        .map(|(currency, Sums { fees, calls, paid })| {
-            let total_minor = rounding::to_minor(fees + calls, currency);
-            StatementTotal {
-                currency: currency.to_owned(),
-                fees: amount(fees),
-                calls: amount(calls),
-                total: amount(fees + calls),
-                paid: amount(paid),
-                total_minor,
-                total_rounded: rounding::minor_text(total_minor, currency),
-            }
-        });
+    for adjustment in adjustments {
+        let sum = &mut sums.entry(&adjustment.currency).or_default().adjusted;
+        *sum.get_or_insert(0) += i128::from(adjustment.amount.0);
+    }
+    let totals = sums.into_iter().map(|(currency, sums)| {
+        let Sums {
+            fees,
+            calls,
+            paid,
+            adjusted,
+        } = sums;
+        let total = fees + calls + adjusted.unwrap_or(0);
+        let total_minor = rounding::to_minor(total, currency);
+        StatementTotal {
+            currency: currency.to_owned(),
+            fees: amount(fees),
+            calls: amount(calls),
+            adjustments: adjusted.map(amount),
+            total: amount(total),
+            paid: amount(paid),
+            total_minor,
+            total_rounded: rounding::minor_text(total_minor, currency),
+        }
+    });
     totals.collect()
 }
 

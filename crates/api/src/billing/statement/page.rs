@@ -65,12 +65,48 @@ pub(super) fn render(statement: &Statement) -> String {
     page + "<p class=\"small\">Amounts exclude taxes. This is not a tax invoice.</p>\n</html>\n"
 }
 
-fn tables(statement: &Statement) -> String {
-    let totals = statement.totals.iter().map(|totals| {
-        let [fees, calls, total, paid] = [&totals.fees, &totals.calls, &totals.total, &totals.paid]
-            .map(|sum| money(sum, &totals.currency));
-        [totals.currency.clone(), fees, calls, total, paid]
+/// The totals. Only a statement with adjustments has their column, so that the pages of older ones stay the same.
+fn summary(statement: &Statement) -> String {
+    let rows = statement.totals.iter().map(|totals| {
+        let adjusted = totals.adjustments.as_deref().unwrap_or("0");
+        let sums: [&str; 5] = [
+            &totals.fees,
+            &totals.calls,
+            adjusted,
+            &totals.total,
+            &totals.paid,
+        ];
+        let [fees, calls, adjusted, total, paid] = sums.map(|sum| money(sum, &totals.currency));
+        [totals.currency.clone(), fees, calls, adjusted, total, paid]
     });
+    if statement.adjustments.is_empty() {
+        let rows = rows
+            .map(|[currency, fees, calls, _, total, paid]| [currency, fees, calls, total, paid]);
+        return table(
+            "Summary",
+            ["Currency", "Fees", "Calls", "Total", "Paid"],
+            rows,
+        );
+    }
+    let adjustments = statement.adjustments.iter().map(|one| {
+        [
+            format!("{} ({})", one.description, one.id),
+            one.date.clone(),
+            money(&one.amount, &one.currency),
+        ]
+    });
+    table(
+        "Summary",
+        ["Currency", "Fees", "Calls", "One-off", "Total", "Paid"],
+        rows,
+    ) + &table(
+        "One-off charges and credits",
+        ["Item", "Date", "Amount"],
+        adjustments,
+    )
+}
+
+fn tables(statement: &Statement) -> String {
     let fees = statement.fees.iter().map(|fee| {
         let item = format!(
             "{}, tariff {}",
@@ -132,11 +168,7 @@ fn tables(statement: &Statement) -> String {
         [balance.currency.clone(), opening, paid, calls, closing]
     });
     let tables = [
-        table(
-            "Summary",
-            ["Currency", "Fees", "Calls", "Total", "Paid"],
-            totals,
-        ),
+        summary(statement),
         table(
             "Recurring fees",
             ["Item", "A month, each", "Item-days", "Amount"],
