@@ -210,8 +210,16 @@ impl Conversation {
         if self.route.is_none() {
             return false;
         }
-        let may_have_missed_refusal =
-            cx.effects
+        // A NAT drops the refusal that another node sends in place of the lost one.
+        let is_caller_stranded = self.stranded_at.is_some()
+            && self.legs.iter().any(|leg| {
+                leg.phone.is_caller
+                    && leg.phone.is_calling()
+                    && cx.devices[leg.phone.device].checks_source(leg.phone.dialog)
+            });
+        let may_have_missed_refusal = is_caller_stranded
+            || cx
+                .effects
                 .lost_message(self.call_number(), self.began, cx.now)
                 == Some(Exception::ConnectionLost);
         // A spending cap outlasts the run, and with it a queue whose only agent is outside.
