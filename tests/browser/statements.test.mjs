@@ -25,7 +25,7 @@ const record = (seq, tenant, amount) => ({
   started_at: `${MONTH}-15T05:00:00.000Z`, answered_at: `${MONTH}-15T05:00:01.000Z`, ended_at: `${MONTH}-15T05:01:01.000Z`, duration_ms: 60_000,
   sip_status: 200, attempts: [], amount, currency: "EUR", billed_s: 60, destination: "Germany",
 });
-const RECORDS = [record(1, "bakery", "1.004"), record(2, "bakery", "0.231"), record(3, "cafe", "2")];
+const RECORDS = [record(1, "bakery", "1.004"), record(2, "bakery", "0.231"), record(3, "cafe", "2"), record(4, "cafe", null)];
 
 test("a month is closed for one customer, and then for all", async () => {
   mkdirSync(join(cluster.dir, "data-1"));
@@ -46,15 +46,27 @@ test("a month is closed for one customer, and then for all", async () => {
   await staff.fill({ "Your company's name": "Noord <b>BV</b>" });
   await (await staff.field("List each call")).check();
   await examine(staff, "closing a month");
+  await staff.click("Preview");
+  await staff.sees("Statements to store: 1.");
   await staff.click("Close the month");
   await staff.sees("Number 1 from Noord <b>BV</b>, for the time zone Europe/Amsterdam");
   await staff.sees(/1\.24/);
   await examine(staff, "a closed statement");
 
+  await staff.visit(`statements/cafe?month=${MONTH}`);
+  await staff.sees("Statement of cafe");
+  await staff.click("Charge or credit");
+  await staff.fill({ Amount: "0.50", Currency: "EUR", "Text on the statement": "A call without a price", Reference: "T-1" });
+  await staff.click("Add it");
+  await staff.sees(/2\.50/);
+
   await staff.menu("Statements");
   await staff.click("Close a month");
   await staff.sees("Close a month for all customers");
   await staff.fill({ Month: MONTH });
+  await staff.click("Preview");
+  await staff.sees("+4930123454");
+  await examine(staff, "the preview of a close");
   await staff.click("Close the month");
   await staff.page.getByRole("link", { name: "2", exact: true }).waitFor();
   await examine(staff, "closed statements");
@@ -63,5 +75,5 @@ test("a month is closed for one customer, and then for all", async () => {
   assert.deepEqual(staff.errors, []);
 
   const listed = await cluster.banyan("month", "list");
-  assert.deepEqual(listed.map((row) => [row.number, row.tenant, row.total_minor]), [[1, "bakery", 124], [2, "cafe", 200]]);
+  assert.deepEqual(listed.map((row) => [row.number, row.tenant, row.total_minor]), [[1, "bakery", 124], [2, "cafe", 250]]);
 });

@@ -316,7 +316,7 @@ pub enum Command {
         easycall --month 2026-12 --zone Europe/Amsterdam -o json"
     )]
     Statement(StatementArgs),
-    /// Close a month into numbered statements, list them, or delete old ones
+    /// Close a month into numbered statements, correct or list them, or delete old ones
     #[command(
         subcommand,
         after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""

@@ -382,3 +382,43 @@ fn t60_a_cap_is_refused_for_trunks_in_two_currencies() {
     assert!(apply(&trunk("c", "CHF")).contains("CHF and EUR"));
     assert!(apply("[[tariff]]\nname = 'a'\ncurrency = 'GBP'\n").contains("EUR and GBP"));
 }
+
+#[test]
+fn t60_a_preview_names_unpriced_calls_and_a_correction_outlasts_a_restore() {
+    let month = last_month();
+    let mut node = Node::new();
+    fs::create_dir_all(node.data_dir()).unwrap();
+    let records = records(&month).replace("\"0.231\"", "null");
+    fs::write(node.data_dir().join("cdrs-000000000001.jsonl"), records).unwrap();
+    node.start();
+    node.apply(SHOP);
+    let preview = run(&node, &format!("month close {month} --dry-run"));
+    assert!(
+        preview.contains("+493012343") && !preview.contains("+493012341"),
+        "{preview}"
+    );
+    assert!(run(&node, &format!("month close {month} --provider X")).contains("numbers 1 to 2"));
+    let path = format!("/v1/statements/shop?month={month}");
+    let closed = get(&node, &path);
+
+    let charge = "month charge shop 0.25 EUR --id T-1 --description <Late>";
+    assert!(run(&node, &format!("{charge} --month {month}")).contains("is closed"));
+    let stored = parse(&run(&node, &format!("{charge} -o json")));
+    run(
+        &node,
+        "month credit shop 1 EUR --id T-2 --description Outage",
+    );
+    run(&node, "backup backup");
+    lose_disk(&mut node);
+    node.start();
+    run(&node, "restore backup");
+    assert!(run(&node, charge).contains("was already"));
+    assert!(run(&node, &charge.replace("0.25", "3")).contains("another id"));
+    assert_eq!(get(&node, &path), closed);
+    let next = format!(
+        "/v1/statements/shop?month={}",
+        stored["month"].as_str().unwrap()
+    );
+    assert_eq!(parse(&get(&node, &next))["totals"][0]["total_minor"], -75);
+    assert!(get(&node, &format!("{next}&format=html")).contains("&lt;Late&gt; (T-1)"));
+}

@@ -58,7 +58,12 @@ declare namespace Api {
     totals: { currency: string; total_rounded: string }[];
   }
   interface ClosedStatements extends List<ClosedStatement> { provider: Maybe<string>; zone: Maybe<string> }
+  interface StatementPreview {
+    tenant_id: string; totals: Statement["totals"]; unrated: number;
+    unrated_calls: { id: string; answered_at: string; to: string; duration_ms: number }[];
+  }
   interface MonthClosed {
+    preview?: StatementPreview[];
     items: ClosedStatement[]; already_closed: number; refused: { tenant_id: string; reason: string }[]; unrated: number;
     remaining: number; next: Maybe<string>;
   }
@@ -71,7 +76,8 @@ declare namespace Api {
       currency: Maybe<string>;
     }[];
     payments: { id: string; date: string; amount: string; currency: string }[];
-    totals: { currency: string; fees: string; calls: string; total: string; total_rounded: string; paid: string }[];
+    adjustments?: { id: string; date: string; description: string; amount: string; currency: string }[];
+    totals: { currency: string; fees: string; calls: string; adjustments?: string; total: string; total_rounded: string; paid: string }[];
     balance: Maybe<{ currency: string; opening: string; paid: string; calls: string; closing: string }>;
   }
   interface Call {

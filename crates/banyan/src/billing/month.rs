@@ -1,4 +1,4 @@
-//! `month`: closes a month into numbered statements, lists them, and deletes old ones.
+//! `month`: closes a month into numbered statements, corrects and lists them, and deletes old ones.
 
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -19,6 +19,16 @@ pub enum MonthCommand {
         if a tenant's month stays open."
     )]
     Close(CloseArgs),
+    /// Put a one-off charge on a tenant's next statement
+    #[command(
+        after_help = "Example:\n  banyan month charge bakery 4.20 EUR --id T-17 --description \"Calls of December\""
+    )]
+    Charge(AdjustArgs),
+    /// Put a one-off credit on a tenant's next statement
+    #[command(
+        after_help = "Example:\n  banyan month credit bakery 10 EUR --id T-18 --description \"Outage in December\""
+    )]
+    Credit(AdjustArgs),
     /// Print the numbers and totals of the closed statements
     #[command(after_help = "Example:\n  banyan month list 2026-12 -o csv")]
     List {
@@ -61,6 +71,31 @@ pub struct CloseArgs {
     /// Close it although some of its calls, fees or payments may be missing
     #[arg(long)]
     incomplete: bool,
+    /// Store nothing: print the totals, and the calls without a price
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    report: Report,
+}
+
+#[derive(Debug, Args)]
+pub struct AdjustArgs {
+    /// The tenant
+    tenant: String,
+    /// The amount, as 12.50
+    #[arg(allow_negative_numbers = true)]
+    amount: String,
+    /// The currency, as EUR
+    currency: String,
+    /// A reference that is unique for the tenant. A repeated one counts once
+    #[arg(long)]
+    id: String,
+    /// The text on the statement
+    #[arg(long, value_name = "TEXT")]
+    description: String,
+    /// An open month [default: the one after the tenant's last closed month, else the current one]
+    #[arg(long)]
+    month: Option<String>,
     #[command(flatten)]
     report: Report,
 }
@@ -69,6 +104,8 @@ pub struct CloseArgs {
 pub fn run(client: &Client, command: &MonthCommand) -> Result {
     match command {
         MonthCommand::Close(args) => close(client, args),
+        MonthCommand::Charge(args) => adjust(client, args, ""),
+        MonthCommand::Credit(args) => adjust(client, args, "-"),
         MonthCommand::List {
             month,
             tenant,
@@ -96,6 +133,36 @@ pub fn run(client: &Client, command: &MonthCommand) -> Result {
     }
 }
 
+fn adjust(client: &Client, args: &AdjustArgs, sign: &str) -> Result {
+    if trunk::Money::parse(&args.amount).is_none_or(|amount| amount.0 == 0) {
+        return Err(Failure::Usage(format!(
+            "`{}` is not an amount above 0: write it as 12.50, for a charge and for a credit",
+            args.amount
+        )));
+    }
+    let request = json!({
+        "id": args.id,
+        "amount": format!("{sign}{}", args.amount),
+        "currency": args.currency,
+        "description": args.description,
+        "month": args.month,
+    });
+    let path = format!("/v1/statements/{}/adjustments", escape(&args.tenant));
+    let stored = client.post_repeatable(&path, &request)?;
+    let [amount, currency, tenant, month] =
+        ["amount", "currency", "tenant_id", "month"].map(|key| text(&stored, key));
+    let verb = if stored["repeated"] == true {
+        "was already"
+    } else {
+        "is"
+    };
+    args.report.print(
+        &format!("{amount} {currency} {verb} on the statement of {tenant} for {month}"),
+        &stored,
+    );
+    Ok(())
+}
+
 fn close(client: &Client, args: &CloseArgs) -> Result {
     let mut request = json!({
         "month": args.month,
@@ -106,9 +173,15 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         "incomplete": args.incomplete,
         "limit": if args.calls { TENANTS_AT_ONCE / 10 } else { TENANTS_AT_ONCE },
     });
-    let style = ProgressStyle::with_template("closing {bar:30} {pos} of {len} tenants")
+    // An older node refuses the key.
+    if args.dry_run {
+        request["dry_run"] = true.into();
+    }
+    let list = if args.dry_run { "preview" } else { "items" };
+    let style = ProgressStyle::with_template("{msg} {bar:30} {pos} of {len} tenants")
         .expect("a valid template");
     let progress = ProgressBar::no_length().with_style(style);
+    progress.set_message(if args.dry_run { "summing" } else { "closing" });
     let mut items = Vec::new();
     let mut refused = Vec::new();
     let mut already_closed = 0;
@@ -118,13 +191,13 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
             .post_repeatable("/v1/statements", &request)
             .inspect_err(|failure| {
                 progress.finish_and_clear();
-                if matches!(failure, Failure::Unreachable(_)) {
+                if matches!(failure, Failure::Unreachable(_)) && !args.dry_run {
                     eprintln!(
                         "banyan: some tenants may be closed. Repeat the command to close the others"
                     );
                 }
             })?;
-        items.extend_from_slice(array(&response["items"]));
+        items.extend_from_slice(array(&response[list]));
         refused.extend_from_slice(array(&response["refused"]));
         already_closed += response["already_closed"].as_u64().unwrap_or(0);
         unrated += response["unrated"].as_u64().unwrap_or(0);
@@ -138,26 +211,25 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     }
     progress.finish_and_clear();
 
-    let numbers = match (items.first(), items.last()) {
-        (Some(only), _) if items.len() == 1 => {
-            format!(": number {}, in {}", only["number"], text(only, "zone"))
-        }
-        (Some(first), Some(last)) => {
-            format!(
-                ": numbers {} to {}, in {}",
-                first["number"],
-                last["number"],
-                text(first, "zone")
-            )
-        }
-        _ => String::new(),
+    let outcome = if args.dry_run {
+        "would be stored".to_owned()
+    } else {
+        format!("stored{}", numbers(&items))
     };
-    args.report.print(
-        &format!("{} statement(s) stored{numbers}; {already_closed} closed before", items.len()),
-        &json!({"items": items, "already_closed": already_closed, "refused": refused, "unrated": unrated}),
+    if args.dry_run && !args.report.is_json() {
+        print_preview(&items)?;
+    }
+    let summary = format!(
+        "{} statement(s) {outcome}; {already_closed} closed before",
+        items.len()
     );
+    let mut result = json!({"items": [], "already_closed": already_closed, "refused": refused, "unrated": unrated});
+    result[list] = items.into();
+    args.report.print(&summary, &result);
     if unrated > 0 {
-        eprintln!("warning: {unrated} answered call(s) have no price, and are not in the totals");
+        eprintln!(
+            "warning: {unrated} answered call(s) have no price, and are not in the totals. Bill them with `banyan month charge`"
+        );
     }
     for tenant in refused.iter().take(REFUSALS_SHOWN) {
         eprintln!("{}: {}", text(tenant, "tenant_id"), text(tenant, "reason"));
@@ -170,6 +242,54 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
             refused.len()
         )))
     }
+}
+
+/// The numbers and the zone of new statements.
+fn numbers(items: &[Value]) -> String {
+    match (items.first(), items.last()) {
+        (Some(only), _) if items.len() == 1 => {
+            format!(": number {}, in {}", only["number"], text(only, "zone"))
+        }
+        (Some(first), Some(last)) => {
+            format!(
+                ": numbers {} to {}, in {}",
+                first["number"],
+                last["number"],
+                text(first, "zone")
+            )
+        }
+        _ => String::new(),
+    }
+}
+
+/// Prints the totals of a preview, and its calls without a price.
+fn print_preview(statements: &[Value]) -> Result {
+    let mut totals = Vec::new();
+    let mut calls = Vec::new();
+    let mut unrated = 0;
+    for statement in statements {
+        unrated += statement["unrated"].as_u64().unwrap_or(0);
+        for mut row in rows_by_currency(statement) {
+            row["unrated"] = statement["unrated"].clone();
+            totals.push(row);
+        }
+        for call in array(&statement["unrated_calls"]) {
+            let mut row = call.clone();
+            row["tenant_id"] = statement["tenant_id"].clone();
+            calls.push(row);
+        }
+    }
+    if !totals.is_empty() {
+        output::list("statements", &totals, Format::Table, PREVIEW_COLUMNS)?;
+    }
+    if !calls.is_empty() {
+        output::print_text(&format!(
+            "\nCalls without a price ({} of {unrated}):",
+            calls.len()
+        ));
+        output::list("calls", &calls, Format::Table, CALL_COLUMNS)?;
+    }
+    Ok(())
 }
 
 /// A flat row for each currency of a statement, or one without a total.
@@ -209,6 +329,21 @@ const COLUMNS: &[Column] = &[
     column("ZONE", "zone"),
     column("TOTAL", "total_rounded"),
     column("CURRENCY", "currency"),
+];
+const PREVIEW_COLUMNS: &[Column] = &[
+    column("TENANT", "tenant_id"),
+    column("ZONE", "zone"),
+    column("TOTAL", "total_rounded"),
+    column("CURRENCY", "currency"),
+    column("UNRATED", "unrated"),
+];
+const CALL_COLUMNS: &[Column] = &[
+    column("TENANT", "tenant_id"),
+    column("ID", "id"),
+    column("ANSWERED", "answered_at"),
+    column("FROM", "from"),
+    column("TO", "to"),
+    column("DURATION_MS", "duration_ms"),
 ];
 const TENANTS_AT_ONCE: usize = 1_000;
 const REFUSALS_SHOWN: usize = 20;

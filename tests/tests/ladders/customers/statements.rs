@@ -47,3 +47,40 @@ fn no_month_is_closed_while_a_node_runs_an_earlier_release() {
         response.body
     );
 }
+
+const ADJUSTMENTS: &str = "/v1/statements/shop/adjustments";
+const CHARGE: &str =
+    r#"{"id": "T-1", "amount": "4.20", "currency": "EUR", "description": "Calls"}"#;
+
+#[test]
+fn a_charge_that_is_repeated_after_a_takeover_and_after_the_close_counts_once() {
+    let ladder = Ladder::new(1, "[[tenant]]\nname = 'shop'");
+    let close = |month: &str| {
+        let order = json!({ "month": month, "provider": "Noord" });
+        ladder.api().post("/v1/statements", &order)["items"][0]["totals"].clone()
+    };
+    let charge = || {
+        assert_eq!(
+            ladder.api().request("POST", ADJUSTMENTS, CHARGE).status,
+            200
+        )
+    };
+    close("2020-12");
+    charge();
+    ladder.take_over();
+    charge();
+    assert_eq!(close("2021-01")[0]["total_minor"], 420);
+    charge();
+    assert_eq!(close("2021-02"), json!([]));
+}
+
+#[test]
+fn no_charge_is_stored_while_a_node_runs_an_earlier_release() {
+    let ladder = traced_cluster([16, 17, 17]);
+    let response = ladder.api().request("POST", ADJUSTMENTS, CHARGE);
+    assert!(
+        response.body.contains("upgrade_needed"),
+        "{}",
+        response.body
+    );
+}

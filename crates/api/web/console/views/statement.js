@@ -6,7 +6,7 @@ import { downloadButton } from "../lib/files.js";
 import { ZONE, duration, figure, money, time } from "../lib/format.js";
 import { DIRECTIONS } from "../parts/call-parts.js";
 import { filters } from "../parts/list.js";
-import { closeButton, monthChoices } from "../parts/month.js";
+import { adjustButton, closeButton, monthChoices } from "../parts/month.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
 import { unknownPrices } from "../parts/unknown-prices.js";
@@ -24,8 +24,9 @@ export default async function view(page) {
   const mayClose = isOpen && month < choices[0][0] && providerMay("admin");
   const address = path`statements/${name}`;
   const download = downloadButton("Download to print", `${name}-${month}.html`, address, { month, zone, format: "html" });
+  const adjust = providerMay("admin") && adjustButton(name, isOpen ? month : undefined, closed.items[0]?.totals[0]?.currency);
   return [
-    heading(`Statement of ${name}`, "Amounts exclude taxes. This is not a tax invoice.", download, mayClose && closeButton({ tenant: name, month, zone })),
+    heading(`Statement of ${name}`, "Amounts exclude taxes. This is not a tax invoice.", download, adjust, mayClose && closeButton({ tenant: name, month, zone })),
     filters(page, [{ key: "month", label: "Month", choices }, isOpen && { key: "zone", label: "Time zone", value: zone }], "Show"),
     section(page, () => get(address, { month, zone }), (data) => [closedNotice(data), statement(data)]),
   ];
@@ -38,10 +39,11 @@ function closedNotice({ number, provider, closed_at, zone, calls }) {
 }
 
 /** @param {Api.Statement} statement */
-function statement({ number, provisional, complete_since, totals, fees, usage, payments, balance }) {
+function statement({ number, provisional, complete_since, totals, fees, usage, payments, balance, adjustments }) {
   if (!totals.length && !usage.length) return empty("This month has no fees, calls or payments.");
   const sums = totals.map(({ currency, ...it }) => [
     tile("Total", money(number ? it.total_rounded : it.total, currency)), tile("Fees", money(it.fees, currency)), tile("Calls", money(it.calls, currency)), tile("Paid", money(it.paid, currency)),
+    it.adjustments !== undefined && tile("One-off", money(it.adjustments, currency)),
   ]);
   return [
     provisional && notice("note", "Provisional: the month is not over."),
@@ -60,6 +62,12 @@ function statement({ number, provisional, complete_since, totals, fees, usage, p
       ["Tariff", (it) => it.tariff, "wide"],
       ["A month, each", (it) => money(it.monthly, it.currency), "number wide"],
       ["Item-days", (it) => figure(it.days), "number"],
+      ["Amount", (it) => money(it.amount, it.currency), "number"],
+    ])),
+    adjustments && card("One-off charges and credits", table("One-off charges and credits", adjustments, [
+      ["Date", (it) => it.date, "wide"],
+      ["Item", (it) => it.description, "text"],
+      ["Reference", (it) => it.id, "text wide"],
       ["Amount", (it) => money(it.amount, it.currency), "number"],
     ])),
     payments.length > 0 && card("Payments", table("Payments", payments, [
