@@ -36,6 +36,29 @@ pub fn credentials(
     )
 }
 
+/// Whether a header field of a request answers a challenge with this nonce, for MD5 with `qop=auth`.
+pub fn is_authorized(request: &super::Message, header: &str, nonce: &str, password: &str) -> bool {
+    let given = |name: &str| field(request.header(header), name);
+    let offered = Offered {
+        realm: given("realm").as_bytes(),
+        nonce: nonce.as_bytes(),
+        algorithm: None,
+        qop: Some(b"auth"),
+        opaque: None,
+        stale: false,
+    };
+    let expected = auth::respond(
+        given("username"),
+        password,
+        &offered,
+        request.name().as_bytes(),
+        request.uri().as_bytes(),
+        u32::from_str_radix(given("nc"), 16).unwrap_or(1),
+        given("cnonce").as_bytes(),
+    );
+    expected.is_ok_and(|digest| given("response").as_bytes() == digest.response)
+}
+
 /// A field of a challenge, without quotes.
 fn field<'a>(line: &'a str, name: &str) -> &'a str {
     let fields = line.trim_start_matches("Digest ").split(", ");

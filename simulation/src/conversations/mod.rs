@@ -29,7 +29,9 @@ pub use centre::{CentreFigures, CentreScript};
 pub(crate) use neighbours::NEIGHBOURS_CALL;
 pub(crate) use numbers::conversation_of;
 pub use script::{ConversationsError, Feature, Features, Outage, Script, Step, TenantScript};
-pub(crate) use script::{draw, draw_hand_overs, part_count, retain_parts, validate};
+pub(crate) use script::{
+    draw, draw_hand_overs, draw_recorders, part_count, retain_parts, validate,
+};
 
 use crate::deployment::{self, Deployment};
 use crate::fault::Effects;

@@ -354,7 +354,7 @@ fn trunk(hosts: &Hosts) -> String {
         text += &format!("limits.paid_legs = {limit}\n");
     }
     text += &party_settings(hosts.features(Device::Pbx));
-    let recorder = format!("recording.siprec = ['{}']", hosts.uri(Device::Recorder, ""));
+    let recorder = recorders(hosts);
     let mut accounts = [Device::SecondBinding, Device::Pbx]
         .map(|device| hosts.user(device))
         .map(|user| format!("{{ username = '{user}', password = '{PASSWORD}' }}"))
@@ -429,6 +429,22 @@ fn gateway(hosts: &Hosts, [device, broken]: [Device; 2], parties: &[Party]) -> S
         "{route}[[gateway]]\nname = '{name}'\ntenant = '{tenant}'\ntargets = {targets:?}\nprefixes = {prefixes:?}\n\
          networks = ['{address}']\noutbound.number_parameters = ['npdi', 'rn']\nmedia.mode = '{mode}'\n{settings}"
     )
+}
+
+/// The keys of a trunk for its recorders.
+fn recorders(hosts: &Hosts) -> String {
+    let host = hosts.address(Device::Recorder).ip();
+    let mut uris = vec![hosts.uri(Device::Recorder, "")];
+    if hosts.has(Feature::DeadRecorder) {
+        uris.insert(0, format!("sip:{host}:5999;transport=tcp"));
+    }
+    let mut keys = format!("recording.siprec = {uris:?}");
+    if hosts.has(Feature::RecorderChallenges) {
+        keys += &format!(
+            "\nsiprec_credentials = {{ username = 'recorder-{host}', password = '{PASSWORD}' }}"
+        );
+    }
+    keys
 }
 
 fn party_settings(features: &Features) -> String {

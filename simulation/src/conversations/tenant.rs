@@ -441,7 +441,8 @@ impl Tenant {
         for line in agent.poll(tick.now) {
             tracing::debug!("{line}");
         }
-        self.recorder.respond(agent, health == Health::Failing);
+        self.recorder
+            .respond(agent, &self.shared.hosts, health == Health::Failing);
     }
 
     /// Reports a violation of the whole tenant with its first conversation.

@@ -59,6 +59,10 @@ impl NoLeak {
     fn find_leak(&self, to: IpAddr, credentials: &str) -> Option<String> {
         let username = field(credentials, "username").unwrap_or_default();
         let realm = field(credentials, "realm").unwrap_or_default();
+        // An account at a recorder is named after its address.
+        if username == format!("recorder-{to}") {
+            return None;
+        }
         // The name of a callee may lead there: a successor looks it up again, and it is that gateway's target then.
         let is_own_name = |at: &IpAddr| plan::is_callee(*at) && to == plan::nobody().ip();
         if !self

@@ -116,6 +116,7 @@ impl Plan {
             plan.add_witness();
             conversations::draw_hand_overs(&mut plan);
             conversations::draw_groups(&mut plan);
+            conversations::draw_recorders(&mut plan);
             crate::resale::draw(&mut plan);
         }
         plan

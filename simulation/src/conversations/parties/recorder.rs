@@ -3,8 +3,10 @@
 use machine::Instant;
 
 use super::voice::Receiver;
-use crate::agent::{Agent, Audio, Message};
+use super::{Device, Hosts, PASSWORD};
+use crate::agent::{Agent, Audio, Message, is_authorized};
 use crate::conversations::numbers::Number;
+use crate::conversations::script::Feature;
 
 /// The recording sessions of one tenant.
 #[derive(Default)]
@@ -27,9 +29,15 @@ pub(crate) struct Session {
 
 impl Recorder {
     /// Responds to the requests that have arrived: with 503 while it fails.
-    pub fn respond(&mut self, agent: &mut Agent, is_failing: bool) {
+    pub fn respond(&mut self, agent: &mut Agent, hosts: &Hosts, is_failing: bool) {
         for dialog in 0..agent.dialogs.len() {
             while let Some(request) = agent.dialogs[dialog].take() {
+                if !is_failing && let Some((status, field)) = demand(hosts, &request) {
+                    let mut response = agent.response(dialog, status);
+                    response.set(&field);
+                    agent.send(dialog, &response);
+                    continue;
+                }
                 let is_new = self.sessions.iter().all(|session| session.dialog != dialog);
                 if is_new && request.name() == "INVITE" && !request.has_to_tag() && !is_failing {
                     self.sessions.push(Session::new(agent, dialog, &request));
@@ -62,6 +70,28 @@ impl Recorder {
             }
         }
     }
+}
+
+/// The status and the header field of a redirect or a challenge, if the request gets one.
+fn demand(hosts: &Hosts, request: &Message) -> Option<(u16, String)> {
+    let is_initial = request.name() == "INVITE" && !request.has_to_tag();
+    if hosts.has(Feature::RecorderRedirects) && is_initial && request.user() != "member" {
+        return Some((
+            302,
+            format!("Contact: <{}>", hosts.uri(Device::Recorder, "member")),
+        ));
+    }
+    // The nonce changes within the dialog, so later requests are challenged too.
+    let nonce = if is_initial { "first" } else { request.name() };
+    let is_challenged = hosts.has(Feature::RecorderChallenges)
+        && matches!(request.name(), "INVITE" | "BYE")
+        && !is_authorized(request, "Authorization", nonce, PASSWORD);
+    is_challenged.then(|| {
+        (
+            401,
+            format!(r#"WWW-Authenticate: Digest realm="recorder", nonce="{nonce}", qop="auth""#),
+        )
+    })
 }
 
 impl Session {

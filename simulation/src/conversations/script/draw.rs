@@ -81,7 +81,12 @@ impl Generator<'_> {
                 // It depends on the conversations: see `check_dialogs`.
                 Feature::DialogCheck => return false,
                 // These have a random stream of their own.
-                Feature::HandOver | Feature::ApiHold | Feature::Resold => return false,
+                Feature::HandOver
+                | Feature::ApiHold
+                | Feature::Resold
+                | Feature::RecorderRedirects
+                | Feature::RecorderChallenges
+                | Feature::DeadRecorder => return false,
                 Feature::Agent | Feature::SecondAccount | Feature::Sofia => return false,
                 _ => true,
             };

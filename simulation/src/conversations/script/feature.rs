@@ -200,6 +200,12 @@ features! {
     Delete = ("delete", Action, 6),
     /// Its tariff is another one plus a margin, with a time band and minimum charges. It has a random stream of its own.
     Resold = ("resold", Trunk, 0),
+    /// Its recorder redirects each call. It is drawn by `draw_recorders`, as are the next two.
+    RecorderRedirects = ("recorder-redirects", Trunk, 0),
+    /// Its recorder challenges each INVITE and BYE.
+    RecorderChallenges = ("recorder-challenges", Trunk, 0),
+    /// An earlier recorder refuses connections.
+    DeadRecorder = ("dead-recorder", Trunk, 0),
 }
 
 impl Feature {

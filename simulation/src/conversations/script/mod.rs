@@ -3,6 +3,7 @@
 mod draw;
 mod feature;
 mod hand_overs;
+mod recorders;
 mod shrink;
 mod validate;
 
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use draw::draw;
 pub use feature::{Feature, Features};
 pub(crate) use hand_overs::draw_hand_overs;
+pub(crate) use recorders::draw_recorders;
 pub(crate) use shrink::{part_count, retain_parts};
 pub use validate::ConversationsError;
 pub(crate) use validate::validate;
