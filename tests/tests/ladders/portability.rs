@@ -306,3 +306,107 @@ fn the_next_host_of_a_server_is_asked_if_the_first_is_silent() {
     redirects(server, PORTED);
     completes(caller, second, PORTED);
 }
+
+/// Our number is delivered to `target`. The flow `menu` has these steps, in which `TO` is the ported number.
+fn delivering(target: &str, steps: &str) -> Ladder {
+    let to = format!("'number:{DIALLED}'");
+    let resources = RESOURCES.replace(&to, &format!("'{target}'"));
+    let steps = steps.replace("TO", &to);
+    let ladder = Ladder::new(
+        1,
+        &format!(
+            "{resources}{SERVER}
+        [[flow]]
+        name = 'menu'
+        steps = [{steps}]
+        [[group]]
+        name = 'mobiles'
+        tenant = 'acme'
+        [[member]]
+        name = 'ann'
+        trunk = 'pbx'
+        target = {to}
+        groups = ['mobiles']"
+        ),
+    );
+    ladder.set(
+        "trunk pbx",
+        "redirect = { follow = true, untrusted = 'reauthorize' }",
+    );
+    let answer = format!(r#"{{"targets": ["number:{DIALLED}"]}}"#);
+    ladder
+        .services()
+        .put_page("https://crm.example/route", &answer);
+    ladder
+}
+
+#[track_caller]
+fn assert_rated_as_ported(ladder: &Ladder) {
+    let records = ladder.records();
+    let leg = records.iter().rfind(|record| record["to"] == DIALLED);
+    assert_eq!(leg.map(rated), Some([LRN, "0.05", "0.03"]), "{records:?}");
+}
+
+#[test]
+fn a_number_that_is_named_after_admission_is_looked_up_also_by_a_successor() {
+    for target in [
+        "flow:menu",
+        "group:mobiles",
+        "lookup:https://crm.example/route",
+        "sip:192.0.2.1",
+    ] {
+        let ladder = delivering(target, "{ connect = [TO] }");
+        let [pbx, first, second, server] = peers(&ladder);
+        let caller = first.calls(OURS);
+        if target.starts_with("sip:") {
+            redirects(pbx, &format!("{DIALLED};npdi;rn=+12025330000"));
+        }
+        server.is_called();
+        ladder.wait(Duration::from_millis(200));
+        ladder.kill(ladder.holder());
+        redirects(server.within(5), PORTED);
+        completes(caller, second, PORTED);
+        assert_rated_as_ported(&ladder);
+    }
+}
+
+#[test]
+fn the_number_of_a_queue_a_later_step_or_an_order_is_looked_up() {
+    for (way, steps) in [
+        ("queue", "{ queue = { targets = [TO] } }"),
+        (
+            "step",
+            "{ answer = {} }, { connect = ['sip:192.0.2.1'] }, { connect = [TO] }",
+        ),
+        ("order", "{ queue = { targets = ['sip:192.0.2.1'] } }"),
+    ] {
+        let ladder = delivering("flow:menu", steps);
+        let [pbx, first, second, server] = peers(&ladder);
+        let caller = first.calls(OURS).receives(200).sends("ACK");
+        if way != "queue" {
+            pbx.is_called().responds(486);
+        }
+        if way == "order" {
+            // The order returns only after its look-up, so another call fills the cache.
+            let other = pbx.calls(DIALLED);
+            redirects(server, PORTED);
+            second.is_called().responds(486);
+            other.receives(486);
+            let api = ladder.api();
+            api.order(
+                &api.only_call(),
+                "transfer",
+                &serde_json::json!({ "to": DIALLED }),
+            );
+        } else {
+            redirects(server, PORTED);
+        }
+        let callee = second
+            .is_called()
+            .with(PORTED)
+            .responds(200)
+            .receives("ACK");
+        caller.hangs_up_on(callee);
+        assert_rated_as_ported(&ladder);
+    }
+}

@@ -195,3 +195,120 @@ fn probes_of_a_recorder_commit_nothing_and_a_successor_continues_above_them() {
     caller.hangs_up_on(agent);
     assert!(cseq(session.receives("BYE").responds(200)) > 3);
 }
+
+const WITH_ACCOUNT: &str = "recording = { siprec = ['sip:192.0.2.40'], required = true }
+    siprec_credentials = { username = 'src', password = 'quince-71' }";
+
+/// Challenges the open request, and checks the digest of its repetition.
+#[track_caller]
+fn challenge(session: Leg<'_>, status: u16, nonce: &str) {
+    let (demand, answer) = match status {
+        401 => ("WWW-Authenticate", "Authorization"),
+        _ => ("Proxy-Authenticate", "Proxy-Authorization"),
+    };
+    let request = session.last();
+    let field = format!(r#"{demand}: Digest realm="srs", nonce="{nonce}", qop="auth""#);
+    let repeated = session
+        .response(status)
+        .with(&field)
+        .send()
+        .receives(request.name())
+        .last();
+    assert_eq!(repeated.cseq().0, request.cseq().0 + 1);
+    assert!(simulation::agent::is_authorized(
+        &repeated,
+        answer,
+        nonce,
+        "quince-71"
+    ));
+}
+
+#[test]
+fn a_recorder_redirects_challenges_and_moves_across_a_takeover() {
+    let ladder = cluster(WITH_ACCOUNT);
+    let [front, busy, member, moved] =
+        [40, 41, 42, 43].map(|host| ladder.udp(&format!("192.0.2.{host}")));
+    let [caller, agent] = connect(&ladder);
+    let redirect = front
+        .is_called()
+        .response(302)
+        .with("Contact: <sip:b@192.0.2.42;pool=7>;q=0.5, <sip:a@192.0.2.41>")
+        .send();
+    busy.is_called().responds(486);
+    assert!(redirect.is_refusal_acknowledged());
+    let session = member.is_called();
+    assert_eq!(session.first().uri(), "sip:b@192.0.2.42;pool=7");
+    challenge(session, 407, "proxy");
+    challenge(session, 401, "first");
+    session.with("nc=00000002");
+    ladder.take_over();
+    let streams = "m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2);
+    session.response(200).media(&streams).send().receives("ACK");
+    // The successor can't know which of the two bodies was accepted.
+    challenge(session.receives("INVITE"), 401, "second");
+    accept(session);
+    assert_two_way_audio(caller, agent);
+    session.received_audio().has(CALLER_HERTZ, 900);
+
+    session
+        .request("UPDATE")
+        .with("Contact: <sip:c@192.0.2.43>")
+        .send()
+        .receives(200);
+    caller.hangs_up_on(agent);
+    let bye = moved.receives("BYE");
+    challenge(bye, 401, "third");
+    bye.responds(200);
+}
+
+#[test]
+fn a_recorder_fails_by_its_fourth_redirect_or_by_refusing_the_password() {
+    for is_redirect in [true, false] {
+        let ladder = cluster(WITH_ACCOUNT);
+        let recorder = ladder.udp("192.0.2.40");
+        let [caller, _] = connect(&ladder);
+        let session = recorder.is_called();
+        if is_redirect {
+            let redirect = |user| {
+                session
+                    .response(302)
+                    .with(&format!("Contact: <sip:{user}@192.0.2.40>"))
+                    .send()
+            };
+            for user in 1..=3 {
+                redirect(user).receives("INVITE");
+            }
+            redirect(4);
+        } else {
+            challenge(session, 401, "first");
+            session
+                .response(401)
+                .with(r#"WWW-Authenticate: Digest realm="srs", nonce="next""#)
+                .send();
+        }
+        caller.receives("BYE").responds(200);
+        session.receives_nothing(1);
+    }
+}
+
+#[test]
+fn a_silent_recorder_goes_last_until_it_answers_a_probe() {
+    let ladder = cluster("recording.siprec = ['sip:srs.example.net:5060', 'sip:192.0.2.41']");
+    ladder.outside().host("srs.example.net", "192.0.2.40");
+    let [first, spare] = ["192.0.2.40", "192.0.2.41"].map(|address| ladder.udp(address));
+    let [carrier, desk] = peers(&ladder);
+    desk.answers(carrier.calls(NUMBER));
+    first.is_called();
+    spare.within(5).is_called().responds(486);
+
+    desk.answers(carrier.calls(NUMBER));
+    let second_call = spare.is_called();
+    first.is_not_called();
+    second_call.responds(486);
+    first.is_called().responds(100);
+
+    ladder.wait(seconds(7));
+    desk.answers(carrier.calls(NUMBER));
+    first.is_called();
+    spare.is_not_called();
+}
