@@ -269,6 +269,15 @@ pub(super) fn judge_silent_failures(conversation: &mut Conversation, records: &[
 
 /// Whether a record is that of a call to a route which one of these rules has refused.
 fn is_refusal(record: &Value, route: usize, restrictions: &BTreeSet<Restriction>) -> bool {
+    // The permission to follow redirects is deleted with its trunk.
+    if restrictions.contains(&Restriction::Deletion)
+        && let Some(last) = record["attempts"].as_array().and_then(|all| all.last())
+        && last["status"] == 302
+        && let Some(target) = last["target"].as_str().and_then(Number::find)
+        && target.route == route
+    {
+        return true;
+    }
     // A call to a flow by its name has no route's number.
     let called = record["to"].as_str().and_then(Number::find);
     let status = record["sip_status"]
@@ -294,6 +303,16 @@ const FAILURE_EVENTS: [&str; 6] = [
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_deletion_explains_that_a_route_ends_at_a_redirect() {
+        let record = serde_json::json!({
+            "attempts": [{ "target": "sip:+3130999000171@10.0.64.17", "status": 302 }],
+        });
+        assert!(is_refusal(&record, 1, &[Restriction::Deletion].into()));
+        assert!(!is_refusal(&record, 2, &[Restriction::Deletion].into()));
+        assert!(!is_refusal(&record, 1, &[Restriction::Block].into()));
+    }
 
     #[test]
     fn a_rule_explains_only_its_own_status_and_reason() {
