@@ -378,24 +378,23 @@ pub(crate) fn current_address(
     for (_, binding) in registrations.bindings(name, *account) {
         let port = binding.port.unwrap_or(Transport::Tcp.default_port());
         let address = binding.host.ip().map(|ip| SocketAddr::new(ip, port));
-        if address == Some(planned)
-            && target.from_former_source.is_some()
-            && binding.route.is_empty()
-        {
+        let reached_at = if target.from_former_source.is_some() && binding.route.is_empty() {
             // The connection of its REGISTER ends at another address of ours.
-            return address_of(&binding.uri)
+            address_of(&binding.uri)
                 .filter(|contact| contact.ip() == planned.ip())
-                .or(address);
-        }
+                .or(address)
+        } else {
+            address
+        };
         if address == Some(planned) {
-            return address;
+            return reached_at;
         }
         let is_device = binding.transport == Transport::Tcp
             && !binding.is_source
             && binding.host == target.host
             && address_of(&binding.uri) == address_of(&target.uri);
         if is_device {
-            current = address;
+            current = reached_at;
         }
     }
     current.or(Some(planned))
