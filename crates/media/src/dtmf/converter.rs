@@ -325,8 +325,12 @@ impl Converter {
             let event = self.event.filter(|event| !event.is_over);
             let is_lost = |event: IncomingEvent| {
                 let end = event.timestamp.wrapping_add(event.duration.into());
-                header.timestamp.wrapping_sub(end).cast_signed()
-                    > ticks(EVENT_TIMEOUT, self.from).cast_signed()
+                // After a transfer, the clock of the new source can be days behind.
+                let has_jumped =
+                    event.timestamp.wrapping_sub(header.timestamp).cast_signed() > PAST_MAX;
+                has_jumped
+                    || header.timestamp.wrapping_sub(end).cast_signed()
+                        > ticks(EVENT_TIMEOUT, self.from).cast_signed()
             };
             if event.is_some_and(is_lost)
                 && let Some(press) = self.held()
@@ -474,7 +478,12 @@ impl Converter {
             return Action::Omit;
         }
         if self.presses.is_empty() && self.pause == 0 {
-            return if is_event { Action::Omit } else { Action::Pass };
+            if is_event {
+                return Action::Omit;
+            }
+            // A clock that jumps back would pass that timestamp again.
+            self.generated_to = None;
+            return Action::Pass;
         }
         let timestamp = generated_to.unwrap_or(span.at);
         self.generated_to = Some(timestamp.wrapping_add(span.length));

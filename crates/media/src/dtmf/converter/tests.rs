@@ -258,6 +258,21 @@ fn events_become_tones_whether_their_ends_come_paced_or_at_once() {
 }
 
 #[test]
+fn audio_continues_if_its_clock_jumps_back_during_or_after_an_event() {
+    for count in [1, usize::MAX] {
+        let mut converter = Converter::new(EVENTS, TONES);
+        let mut sequence = 0;
+        for report in event(&mut sequence, (16_000, 5), 200).iter().take(count) {
+            convert(&mut converter, report);
+        }
+        for n in 1..150u16 {
+            let audio = packet(8, sequence + n, u32::from(n) * 160, &[0xD5; 160]);
+            assert!(convert(&mut converter, &audio).is_some(), "{count}: {n}");
+        }
+    }
+}
+
+#[test]
 fn lost_packets_of_an_event_cost_no_digit() {
     let mut sequence = 0;
     let all = event(&mut sequence, (0, 5), 200);
