@@ -73,6 +73,14 @@ impl Link {
         }
     }
 
+    /// The key whose tone the transform is sending as an event.
+    pub fn running_key(&self) -> Option<char> {
+        match &self.transform {
+            Transform::Pass | Transform::Law(_) => None,
+            Transform::Dtmf(converter) => converter.running_key(),
+        }
+    }
+
     /// Sets the DTMF methods of the source and the destination; `None`: no conversion.
     pub fn convert_dtmf(&mut self, methods: Option<(DigitsAs, DigitsAs)>) {
         match (methods, &mut self.transform) {

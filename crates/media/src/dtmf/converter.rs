@@ -159,6 +159,12 @@ impl Converter {
         self.numbers.omitted()
     }
 
+    /// The key that is still down, if its event has begun.
+    pub fn running_key(&self) -> Option<char> {
+        let press = self.presses.front()?;
+        (self.outgoing.is_some() && !press.is_over).then_some(press.key)
+    }
+
     /// Queues a digit that was received by SIP INFO.
     pub fn press(&mut self, key: char, ms: u16) {
         self.push(Press {

@@ -31,6 +31,8 @@ pub(super) struct Keypad {
     earlier_ms: u32,
     tones: Option<ToneDetector>,
     tone: Option<Key>,
+    /// A tone that was running at this time, and whose start has bypassed the processor.
+    continued: Option<(char, Instant)>,
     /// The last key that was reported, its time, and whether it came as an event.
     reported: Option<(char, Instant, bool)>,
 }
@@ -39,6 +41,11 @@ impl Keypad {
     /// From now on it gets the packets of a stream that is running.
     pub const fn join(&mut self, now: Instant) {
         self.joined = Some(now);
+    }
+
+    /// The rest of this running tone is no new key.
+    pub const fn continue_tone(&mut self, now: Instant, key: char) {
+        self.continued = Some((key, now));
     }
 
     /// Takes an event packet.
@@ -98,7 +105,13 @@ impl Keypad {
         let tones = self
             .tones
             .get_or_insert_with(|| ToneDetector::new(is_relaxed));
-        let begun = tones.detect(samples.iter().copied());
+        let mut begun = tones.detect(samples.iter().copied());
+        if let Some((key, at)) = self.continued
+            && begun == Some(key)
+            && now.since(at) < NEXT_TONE_AFTER
+        {
+            begun = None;
+        }
         let key = match (begun, tones.pressed(), self.tone) {
             (_, Some((key, lasted)), _) => Key {
                 key,
@@ -142,6 +155,8 @@ impl Keypad {
 }
 
 const SAME_DIGIT_WITHIN: Duration = Duration::from_millis(600);
+/// The shortest pause and the shortest tone (ITU-T Q.24).
+const NEXT_TONE_AFTER: Duration = Duration::from_millis(80);
 /// The first packet of an event reports up to one packet time.
 const EVENT_STEP: Duration = Duration::from_millis(20);
 /// No packet of an event follows the one before by more than this.

@@ -425,6 +425,13 @@ impl Processor {
         }
     }
 
+    /// Takes over a side's audio during a tone that the other side has had as a digit already.
+    pub fn continue_tone(&mut self, now: Instant, from: RelaySide, key: char) {
+        of_side(&mut self.peers, from)
+            .keypad
+            .continue_tone(now, key);
+    }
+
     /// Queues a digit for a side. `is_from_peer`: the other side has sent it by SIP INFO.
     pub fn press(
         &mut self,
