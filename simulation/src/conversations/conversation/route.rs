@@ -382,7 +382,14 @@ pub(super) fn expected_progress(
             && cx
                 .conditions
                 .had_outage(Some(Service::Streams), since, cx.now);
-    let within = if is_suspended {
+    // A transferor sends its REFER after its own re-INVITEs, which wait up to 4 s after glare and have their own deadline.
+    let awaits_transferor = conversation.transfer.as_ref().is_some_and(|transfer| {
+        !transfer.is_requested
+            && transfer
+                .transferor
+                .is_some_and(|leg| conversation.legs[leg].phone.wanted().is_some())
+    });
+    let within = if is_suspended || awaits_transferor {
         SUSPENDED_MAX
     } else {
         route.stage_max()
