@@ -388,6 +388,14 @@ pub(super) fn fail_transfer(
             conversation.exception(cx, transfer.began)
         };
         let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
+        // A flow whose target is at a limit ends with 480, and only its record names that limit.
+        let is_flow_limited = route.has_flow()
+            && failure.status() == Some(480)
+            && [Restriction::PaidLegs, Restriction::Channel]
+                .iter()
+                .any(|limit| restrictions.contains(limit));
+        let unnamed = Failure::silent("its flow ends");
+        let failure = if is_flow_limited { &unnamed } else { failure };
         judge_failure(
             conversation,
             (route.index, failure),
