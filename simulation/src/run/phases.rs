@@ -117,7 +117,14 @@ async fn check_for_leaks(
     {
         injector.run_until(clock.now() + STEP).await;
     }
-    if let Err(problem) = await_recovery(injector, LINGER_MAX, false).await {
+    let may_register_on_stream = !injector.plan.tenants.is_empty()
+        && (injector.plan.deployment.tcp || injector.plan.deployment.tls);
+    let wait = if may_register_on_stream {
+        LAST_BYE_MAX
+    } else {
+        LINGER_MAX
+    };
+    if let Err(problem) = await_recovery(injector, wait, false).await {
         injector
             .oracle
             .found(clock.now(), LIVENESS, after_all_calls(injector, &problem));
@@ -347,6 +354,8 @@ const HEAL_MAX: Duration = Duration::from_secs(30);
 const CATCH_UP: Duration = Duration::from_secs(2);
 /// A 2xx that nobody acknowledges is repeated for 64·T1, and the BYE that must wait for that (RFC 3261 §15) as long again.
 const LINGER_MAX: Duration = Duration::from_secs(70);
+/// A BYE waits 64 s for a registered peer's connection, and its transaction lasts a further 64·T1.
+const LAST_BYE_MAX: Duration = Duration::from_secs(100);
 /// Time for which accounts are observed to stay registered.
 const REGISTERED: Duration = Duration::from_secs(3);
 /// Time for which ends send RTP before two-way audio is checked.
