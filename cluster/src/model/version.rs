@@ -198,6 +198,8 @@ gates! {
         notes_unreported_terms,
         /// Whether a refusal prefers a limit that calls have reached to one whose rest is lent to shards.
         names_reached_limits,
+        /// Whether the forwarded leg of an emergency call is charged only within the tenant's credit.
+        limits_emergency_forwards,
         /// Whether the API can hold a party, and join the caller of a flow or bot to another call.
         hands_over,
         /// Whether tariffs can have bands, minimums, named origins and a base, and money is reserved by the rate of a leg's own answer.

@@ -377,8 +377,9 @@ impl State {
                     Arc::make_mut(&mut cdr).drop_incoming_price_without_gateway();
                 }
             }
+            let is_emergency = record.is_some_and(|record| record.admit.emergency);
             self.balances
-                .settle(&mut cdr, &self.resources, self.version());
+                .settle(&mut cdr, is_emergency, &self.resources, self.version());
         }
         if self.closing.get(cdr.id).is_none() {
             self.deleted_parties.remove(cdr.id);

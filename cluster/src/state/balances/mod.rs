@@ -127,7 +127,13 @@ impl Balances {
 
     /// Charges the cost in a call's CDR. Beyond the call's reservation only available money is charged, and the CDR
     /// records that: nobody pays for the time by which a node's failure prolongs a call.
-    pub(super) fn settle(&mut self, cdr: &mut Arc<Cdr>, resources: &Resources, version: Version) {
+    pub(super) fn settle(
+        &mut self,
+        cdr: &mut Arc<Cdr>,
+        is_emergency: bool,
+        resources: &Resources,
+        version: Version,
+    ) {
         if planted("money-kept-aside") && cdr.sip_status == 487 {
             return;
         }
@@ -163,10 +169,13 @@ impl Balances {
         if !self.accepts_currency(&tenant.name, &price.currency) {
             return;
         }
+        // No leg of an emergency call has a reservation, also if it is forwarded to an ordinary number.
+        let is_exempt =
+            cdr.facts.is_exempt() || (is_emergency && version.limits_emergency_forwards());
         // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
             Some(_) => self.headroom(tenant),
-            None if version.keeps_payers() && !cdr.facts.is_exempt() => (cost, LimitedBy::Credit),
+            None if version.keeps_payers() && !is_exempt => (cost, LimitedBy::Credit),
             None => (
                 tenant
                     .credit
