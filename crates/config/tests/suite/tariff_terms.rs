@@ -175,6 +175,7 @@ friend +35312345 +4930123456 2027-02-26 60 0.05   # its minimum, not 0.0135 x 0.
 friend +35312345 +4930123456 2027-03-26 60 0.07   # its own price
 friend -         +4990012345 2027-03-26 60 2.7009 # the longer prefix: 3.001 x 0.9
 friend -         +5215512345 2027-03-26 60 -      # its block covers longer prefixes
+friend -         +1876555010 2027-03-26 1  0.1134 # its own increments, not Jamaica's: 0.126 x 0.9
 friend -         +3180012345 2027-03-26 60 0
 ",
     );

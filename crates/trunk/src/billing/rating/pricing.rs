@@ -199,10 +199,10 @@ impl<'a> Pricing<'a> {
         per_minute: UnitPrice,
         number: &str,
     ) -> Quote<'r> {
-        let increments = rate
-            .increments
-            .unwrap_or_else(|| self.increments_for(number));
         if depth == 0 {
+            let increments = rate
+                .increments
+                .unwrap_or_else(|| self.increments_for(number));
             return Quote {
                 rate,
                 per_minute,
@@ -213,6 +213,7 @@ impl<'a> Pricing<'a> {
         }
         let base = self.inherited().expect("the rate was found in a base");
         let cost = base.quote(rate, depth - 1, per_minute, number);
+        let increments = self.stated_increments(number).unwrap_or(cost.increments);
         if rate.is_free() {
             return Quote { increments, ..cost };
         }
@@ -234,8 +235,14 @@ impl<'a> Pricing<'a> {
             return self.increments;
         }
         self.chain()
-            .find_map(|link| link.increments_in_country(number))
-            .unwrap_or_else(|| self.common_increments())
+            .find_map(|link| link.stated_increments(number))
+            .unwrap_or(self.increments)
+    }
+
+    /// The increments that the tariff itself sets for a number. They replace all inherited ones.
+    fn stated_increments(self, number: &str) -> Option<[u32; 2]> {
+        let common = (self.increments != [1, 1]).then_some(self.increments);
+        self.increments_in_country(number).or(common)
     }
 
     /// The first `increments` in the chain that are not the default, so that whole minutes are not sold by the second.

@@ -127,7 +127,7 @@ impl PriceList {
         if usual.minimum.0 > 0 || stored.minimum.is_some() {
             rate.minimum = Some(usual.minimum);
         }
-        if usual.increments != tariff.common_increments() {
+        if stored.increments.is_some() || usual.increments != tariff.common_increments() {
             rate.increments = Some(usual.increments);
         }
         if !owner.origin_groups.is_empty() && !stored.origins.is_empty() {
