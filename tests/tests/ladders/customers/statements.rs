@@ -54,7 +54,10 @@ const CHARGE: &str =
 
 #[test]
 fn a_charge_that_is_repeated_after_a_takeover_and_after_the_close_counts_once() {
-    let ladder = Ladder::new(1, "[[tenant]]\nname = 'shop'");
+    let ladder = Ladder::new(
+        1,
+        "[[tenant]]\nname = 'shop'\n[[tariff]]\nname = 'retail'\ncurrency = 'EUR'",
+    );
     let close = |month: &str| {
         let order = json!({ "month": month, "provider": "Noord" });
         ladder.api().post("/v1/statements", &order)["items"][0]["totals"].clone()
@@ -66,6 +69,15 @@ fn a_charge_that_is_repeated_after_a_takeover_and_after_the_close_counts_once() 
         )
     };
     close("2020-12");
+    for mistyped in [
+        CHARGE.replace("EUR", "EUT"),
+        CHARGE.replace('{', r#"{"month": "2012-01", "#),
+    ] {
+        assert_eq!(
+            ladder.api().request("POST", ADJUSTMENTS, &mistyped).status / 100,
+            4
+        );
+    }
     charge();
     ladder.take_over();
     charge();

@@ -65,6 +65,7 @@ pub(crate) async fn adjust(
         ));
     }
     let new = read(&node, find_tenant(&node, &name)?, &order)?;
+    cluster.read(|state| check_plausible(state, &new))?;
     await_commit(cluster.adjust(new.clone()))
         .await?
         .ok_or_else(fenced)?;
@@ -146,6 +147,48 @@ fn read(node: &NodeHandle, tenant: TenantId, order: &NewAdjustment) -> Result<Ad
         description: description.to_owned(),
         at: entry.at,
     })
+}
+
+/// Refuses what is probably a typing error, since an adjustment can't be removed.
+fn check_plausible(state: &cluster::State, new: &Adjustment) -> Result<(), Problem> {
+    let statements = state.statements();
+    if statements.adjustment(&new.tenant, &new.id).is_some() {
+        return Ok(());
+    }
+    let year_ago = Calendar::UTC.label(Unit::Month, WallTime(new.at.0 - 365 * cluster::DAY_MS));
+    if new.month <= year_ago
+        && month_after_last(statements, &new.tenant).as_ref() != Some(&new.month)
+    {
+        return Err(Problem::field(
+            "month",
+            format!(
+                "month: {} is a year ago or more, and not the next to be closed",
+                new.month
+            ),
+        ));
+    }
+    let tariffs = &state.resources().tariffs;
+    let last = statements
+        .last_month(&new.tenant)
+        .and_then(|month| statements.get(&new.tenant, month));
+    let is_in_use = tariffs
+        .values()
+        .any(|tariff| tariff.currency == new.currency)
+        || last.is_some_and(|last| {
+            last.totals
+                .iter()
+                .any(|(currency, _)| *currency == new.currency)
+        });
+    if !is_in_use && tariffs.values().next().is_some() {
+        return Err(Problem::field(
+            "currency",
+            format!(
+                "currency: neither a tariff nor the tenant's last statement has {}",
+                new.currency
+            ),
+        ));
+    }
+    Ok(())
 }
 
 /// The month after a tenant's last closed one.
