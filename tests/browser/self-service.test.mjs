@@ -58,7 +58,7 @@ test("an administrator manages what the provider allows, and a colleague signs i
   await owner.click("Add a flow");
   await owner.fill({ Name: "bakery.menu" });
   await owner.click("Add a step");
-  await owner.fill({ "Kind of step": "Hang up" });
+  await owner.fill({ "Kind of step": "hangup" });
   await examine(owner, "a customer's new flow");
   await owner.apply("bakery.menu");
   await owner.click("bakery.menu");

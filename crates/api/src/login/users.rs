@@ -208,6 +208,9 @@ pub(crate) async fn change(
     )
     .await?;
     let role = body.role.as_deref().map(parse_role).transpose()?;
+    if role > Some(user.role) {
+        require_no_expiry(&node, &client)?;
+    }
     let generated =
         (body.reset_password && body.password.is_none()).then(|| passwords::generate(&node));
     if let Some(password) = body.password.or(generated.clone()) {
@@ -286,17 +289,23 @@ async fn hash_password(
     name: &str,
     password: String,
 ) -> Result<PasswordHash, Problem> {
-    if accounts::expiry(node, client).is_some() {
-        return Err(Problem::forbidden(
-            "your token expires and a password does not: sign in as a user, or use a token without an expiry",
-        ));
-    }
+    require_no_expiry(node, client)?;
     // Sign-ins wait in the same queue, so a tenant must not fill it.
     let _place = match client.tenant {
         Some(_) => Some(attempts.join_queue(client.from)?),
         None => None,
     };
     passwords::hash(node, name, password).await
+}
+
+/// Refuses a tenant's token that expires, which could otherwise keep its access through a user.
+fn require_no_expiry(node: &NodeHandle, client: &Client) -> Result<(), Problem> {
+    if accounts::expiry(node, client).is_some() {
+        return Err(Problem::forbidden(
+            "your token expires and a user does not: sign in as a user, or use a token without an expiry",
+        ));
+    }
+    Ok(())
 }
 
 /// Checks a new name, which may begin with the prefix of its tenant.

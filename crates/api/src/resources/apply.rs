@@ -185,7 +185,7 @@ pub(crate) async fn put_all(
     let given = set.resources.len();
     // A later attempt finds the handover done already, so its warnings are kept across attempts.
     let mut handover_warnings = BTreeSet::new();
-    for _ in 0..TRIES {
+    for attempt in 0..TRIES {
         set.resources.truncate(given);
         let (resources, version) = node
             .cluster()
@@ -215,7 +215,7 @@ pub(crate) async fn put_all(
         };
         let mut stored = client.prepare_to_store(set.resources.clone(), &resources);
         let overwritten = record_authors(node, client, &mut stored, &before, &resources);
-        check_overwritten(&overwritten, condition)?;
+        check_overwritten(node, &overwritten, condition)?;
         let outcome = if dry_run {
             node.cluster().dry_run(stored)
         } else {
@@ -225,7 +225,8 @@ pub(crate) async fn put_all(
                 || keeps_stored
                 || changes_hands
                 || condition.protects_tenant_changes
-                || tenant_changes::are_in(&before);
+                // Only a warning depends on these, so they must not starve the request.
+                || (attempt < TRIES_FOR_WARNINGS && tenant_changes::are_in(&before));
             let seen = depends.then_some(resources.version);
             let cluster = client.cluster_for(
                 node,
@@ -305,8 +306,23 @@ fn former_tenants(before: &[Stored], set: &[Resource], all: &Resources) -> BTree
 }
 
 /// Refuses a set that overwrites changes of tenants, if its request protects them.
-fn check_overwritten(overwritten: &[String], condition: &Condition) -> Result<(), Problem> {
-    if overwritten.is_empty() || !condition.protects_tenant_changes {
+fn check_overwritten(
+    node: &NodeHandle,
+    overwritten: &[String],
+    condition: &Condition,
+) -> Result<(), Problem> {
+    if !condition.protects_tenant_changes {
+        return Ok(());
+    }
+    if !node
+        .cluster()
+        .read(|state| state.version().has_self_service())
+    {
+        return Err(Problem::upgrade_needed(
+            "a node runs an older program, so the changes of tenants are not recorded: upgrade all nodes first",
+        ));
+    }
+    if overwritten.is_empty() {
         return Ok(());
     }
     Err(Problem::conflict(format!(
@@ -435,3 +451,6 @@ fn differences(old: Option<&Resource>, new: &Resource) -> Vec<KeyChange> {
         })
         .collect()
 }
+
+/// The attempts that a concurrent change restarts only to keep the warnings exact.
+const TRIES_FOR_WARNINGS: usize = 3;

@@ -152,6 +152,9 @@ async fn a_tenant_gains_no_right_and_no_time_through_a_new_secret() {
     admin.token = brief["secret"].as_str().unwrap().to_owned();
     admin.send("PATCH users/eve", reset, 403).await;
     admin.send("POST users", account("house:anna"), 403).await;
+    admin
+        .send("PATCH users/eve", json!({"role": "admin"}), 403)
+        .await;
     let longer = json!({"name": "house.crm", "role": "read", "expires": "2d"});
     admin.send("POST tokens", longer, 403).await;
     let player = json!({"name": "house.crm", "role": "read", "play_recordings": true});
