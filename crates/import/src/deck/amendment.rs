@@ -59,6 +59,8 @@ pub(super) fn check(
         other => other,
     };
     if let Some(note) = claim
+        // A whole deck may say `other rates are unchanged` of its unmarked rows.
+        && (is_most || note.has("not unlisted"))
         && !given.replace
         && !notes.iter().any(calls_it_whole)
     {

@@ -151,7 +151,7 @@ impl Side {
         let words = cell::words(text);
         let at = words.iter().position(|word| is_in("eea noneea", word))?;
         let mut before = words.iter().take(at + 1).rev().take(4);
-        if before.any(|word| word == "noneea" || is_in(NEGATIONS, word)) {
+        if before.any(|word| is_in("noneea out than", word) || is_in(NEGATIONS, word)) {
             Some(Side::Outside)
         } else {
             Some(Side::Inside)
@@ -225,5 +225,5 @@ pub(super) fn prefixes(list: &str) -> Result<Vec<String>, RowError> {
 }
 
 const EEA_STATES: usize = 30;
-const NEGATIONS: &str = "non not outside outsidethe fromnon fromoutside";
+const NEGATIONS: &str = "non not no ex excl excluding except without extra nicht hors outside outsidethe fromnon fromoutside";
 const ALL_CALLERS: &str = "all any default other others allother allothers row restofworld restoftheworld alle tous todos";

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use trunk::SmolStr;
 
-use super::callers::{self, Groups};
+use super::callers::{self, Callers, Groups};
 use crate::cell::{self, is_blank, is_digits, quoted};
 use crate::error::{OptionError, ReadError, RowError};
 use crate::options::RateOptions;
@@ -51,6 +51,8 @@ enum Form {
 pub(super) enum Origins {
     /// Sorted; none: all callers.
     Listed(Vec<String>),
+    /// Those outside a group. They get the rate without origins.
+    Outside,
     /// Those of the destination's country.
     Local,
 }
@@ -139,7 +141,10 @@ impl Destinations {
             return Ok(Origins::Local);
         }
         if !cell::parse_bool(row.get(self.exact))? {
-            return Ok(Origins::Listed(self.groups.callers(text)?.into_origins()));
+            return Ok(match self.groups.callers(text)? {
+                Callers::Inside(origins) => Origins::Listed(origins),
+                Callers::Outside(_) => Origins::Outside,
+            });
         }
         let mut origins = Vec::new();
         for origin in text.split(',').map(str::trim) {

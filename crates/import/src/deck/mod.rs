@@ -202,7 +202,7 @@ fn read(
         reader.read(row, reading)
     });
     let dates = reader.dates().clone();
-    let (mut deck, findings) = reader.finish()?;
+    let (mut deck, findings) = reader.finish(reading)?;
     if reading.rows == 0 {
         return Err(ReadError::NoRates);
     }

@@ -80,7 +80,8 @@ pub(super) fn check(
 }
 
 fn charges(note: &Note) -> Vec<Charge> {
-    let is_denied = note.has("included include includes inclusive waived removed keine kein")
+    let is_denied = (note.has("included include includes inclusive waived removed keine kein")
+        && !note.has("not don doesn"))
         || note.has_phrase(&[
             "no surcharge",
             "no surcharges",

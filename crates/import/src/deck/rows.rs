@@ -33,6 +33,8 @@ pub(super) struct RowReader<'a> {
     variants: Vec<(usize, Variant)>,
     /// The first digits of the prefixes so far.
     checked_starts: BTreeSet<SmolStr>,
+    /// The prefixes with a row for the callers outside a group.
+    outside_prefixes: BTreeSet<SmolStr>,
     /// The last start that was read, with its text: most rows repeat it.
     last_start: (String, Option<WallTime>),
     increments: Option<[u32; 2]>,
@@ -110,6 +112,7 @@ impl<'a> RowReader<'a> {
                 .with_format_of(table.heading(columns.dates[0])),
             states: States::new(table),
             checked_starts: BTreeSet::new(),
+            outside_prefixes: BTreeSet::new(),
             last_start: (String::new(), None),
             increments: increments.map_err(|cause| OptionError::InvalidValue {
                 option: "--increments",
@@ -181,8 +184,16 @@ impl<'a> RowReader<'a> {
     }
 
     /// The deck, with the price information from its table.
-    pub(super) fn finish(self) -> Result<(Deck, Findings), ReadError> {
+    pub(super) fn finish(mut self, reading: &mut Reading) -> Result<(Deck, Findings), ReadError> {
         self.reserved?;
+        for entry in &self.deck.entries {
+            if !entry.rate.origins.is_empty() {
+                self.outside_prefixes.remove(&entry.rate.prefix);
+            }
+        }
+        if let Some(prefix) = self.outside_prefixes.first() {
+            reading.warn(&format!("prefixes such as {prefix} have a row only for callers outside a group: the group pays that price too, unless the tariff keeps a rate for it"));
+        }
         Ok((self.deck, self.prices.finish()))
     }
 
@@ -225,6 +236,9 @@ impl<'a> RowReader<'a> {
         let origins = self.destinations.origins(row)?;
         self.deck.increments =
             increments::pair(row.get(self.columns.increments[3]))?.or(self.deck.increments);
+        if let Origins::Outside = origins {
+            self.outside_prefixes.extend(prefixes.iter().cloned());
+        }
         let is_local = matches!(origins, Origins::Local);
         if let Origins::Listed(origins) = origins
             && !origins.is_empty()

@@ -187,6 +187,7 @@ fn the_eea_needs_no_option() {
         "Code,Rate,Origin\n43,0.01,EEA\n43,0.2,Non-EEA\n",
         "Code,Rate,Destination\n43,0.01,Austria from EEA\n43,0.2,Austria\n",
         "Code,Rate,Destination\n43,0.01,Austria\n43,0.2,Austria (non-EEA)\n",
+        "Code,Rate,Destination\n43,0.01,Austria\n43,0.2,Austria excl. EEA\n",
     ] {
         assert_eq!(rates(file), "+43 0.01 for EEA; +43 0.2", "{file}");
     }
