@@ -288,11 +288,7 @@ impl Timekeeper {
             );
             // Only the date shows how much of two outages came after a commit between them.
             let latest = later(time, calendar.unplaced_after(committed_at, unreported));
-            Some(if (time..latest).contains(&date) {
-                date
-            } else {
-                time
-            })
+            Some(date_within(time, latest, date))
         };
         // Only the date continues an answer from before the calendar. A later attempt of a flow is no substitute: it is
         // dated to the end of the previous one, which can be long before its commit.
@@ -310,6 +306,16 @@ impl Timekeeper {
             Some(time) => time.max(record.ringing_at.unwrap_or(time)),
             None => date,
         }
+    }
+}
+
+/// The date, if it fits the bounds of a call's time, and else the earliest. Both bounds lack the time that a commit took.
+fn date_within(earliest: WallTime, latest: WallTime, date: WallTime) -> WallTime {
+    let limit = later(latest, Duration::from_millis(DRIFT_MS_MAX));
+    if (earliest..limit).contains(&date) {
+        date.min(latest)
+    } else {
+        earliest
     }
 }
 
@@ -337,6 +343,19 @@ mod tests {
     use cluster::Command;
 
     use super::*;
+
+    #[test]
+    fn an_outage_that_lies_wholly_after_a_commit_is_billed_and_a_wrong_date_is_not() {
+        for (date, expected) in [
+            (9_000, 10_000),
+            (12_000, 12_000),
+            (14_050, 14_000),
+            (60_000, 10_000),
+        ] {
+            let time = date_within(WallTime(10_000), WallTime(14_000), WallTime(date));
+            assert_eq!(time, WallTime(expected), "{date}");
+        }
+    }
 
     fn at(ms: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(ms)
