@@ -34,6 +34,15 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &["unrecorded-connection"],
         faults: &[],
     },
+    // A witness is not probed, so neither node can tell whose link has failed, and no home moves.
+    KnownFailure {
+        name: "dead-link-of-two-nodes",
+        plans: &["dead-link-of-two-nodes"],
+        invariant: "I-8 I-42",
+        texts: &["hears nothing for"],
+        circumstances: &["two-nodes"],
+        faults: &[Kind::DeadLink],
+    },
 ];
 
 impl KnownFailure {

@@ -169,14 +169,29 @@ pub fn judge(
         let mut gaps = reception.gaps.iter();
         let long = gaps.find(|gap| is_too_long(*number, reception, **gap, effects, plan));
         if let Some((from, until)) = long {
+            let tags = circumstances((*from, *until), plan);
             let ms = until.since(*from).as_millis();
             let from = from.as_nanos() / 1_000_000;
             oracle.found(
                 at,
                 BRIEF,
-                format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on"),
+                format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on{tags}"),
             );
         }
+    }
+}
+
+/// The tag of a gap that ends with a dead link between two nodes and a witness, for the known failures.
+pub(super) fn circumstances((from, until): (Instant, Instant), plan: &Plan) -> &'static str {
+    let is_of_dead_link = plan.faults.iter().any(|fault| {
+        fault.kind == Kind::DeadLink
+            && from < fault.until
+            && (fault.from..fault.until + FAULT_AFTERMATH).contains(&until)
+    });
+    if is_of_dead_link && plan.witness && plan.nodes == 3 {
+        " [two-nodes]"
+    } else {
+        ""
     }
 }
 

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use machine::Instant;
 
 use super::Oracle;
-use super::media::{is_skipped, is_too_long};
+use super::media::{circumstances, is_skipped, is_too_long};
 use crate::fault::Effects;
 use crate::plan::Plan;
 use crate::rtp::{RtpNetwork, RtpReception};
@@ -46,10 +46,12 @@ pub fn judge(
                 })
             });
             if let Some((from, until)) = silent {
+                let tags = circumstances((from, until), plan);
                 let ms = until.since(from).as_millis();
                 let from = from.as_nanos() / 1_000_000;
-                let found =
-                    format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on");
+                let found = format!(
+                    "call #{number}: {end} hears nothing for {ms} ms from {from} ms on{tags}"
+                );
                 oracle.found(at, PASSES, found);
             }
         }

@@ -124,10 +124,8 @@ impl Plan {
 
     /// Makes the last node a witness in some worlds where no peer calls a node's own address, and shards can do without it.
     fn add_witness(&mut self) {
-        // Probes find a dead link only among three nodes that carry calls.
-        let has_dead_link = self.faults.iter().any(|fault| fault.kind == Kind::DeadLink);
         let is_possible = matches!(self.variety.homes, Homes::Floating)
-            && self.nodes >= 3 + u64::from(has_dead_link)
+            && self.nodes >= 3
             && self.nodes > 2 * u64::from(self.shard_size);
         self.witness = is_possible && Rng::from_u64(self.seed ^ WITNESS).below(6) == 0;
     }
