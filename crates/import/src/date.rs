@@ -54,6 +54,14 @@ impl DateParser {
         })
     }
 
+    /// A parser for one date outside the table, which may show its own order.
+    pub(crate) fn for_note(&self, text: &str) -> DateParser {
+        DateParser {
+            order: self.order.or_else(|| proven_order(text)),
+            ..self.clone()
+        }
+    }
+
     /// Follows a heading such as `Date (MM/DD/YYYY)`. The cells come first: a spreadsheet may have rewritten them.
     pub(crate) fn with_format_of(mut self, heading: &str) -> DateParser {
         let words = cell::words(heading).join(" ");

@@ -169,7 +169,12 @@ fn check_roles(table: &mut Table, reading: &mut Reading) -> Result<(), ReadError
             letter: letter(last),
         };
         // A fax number is near its main number too.
-        let heading = cell::words(table.heading(last)).concat();
+        let heading = match table.heading(last) {
+            // A row of unknown headings counts as data.
+            "" => table.values(last).next().unwrap_or_default(),
+            known => known,
+        };
+        let heading = cell::words(heading).concat();
         let is_named = ["range", "block", "last"]
             .iter()
             .any(|word| heading.contains(word))

@@ -241,7 +241,7 @@ impl Notes {
                     title: quoted(&note.text),
                     cause: why,
                 };
-                return dates.start(&text).map_err(unclear);
+                return dates.for_note(&text).start(&text).map_err(unclear);
             }
         }
         Ok(None)
@@ -262,12 +262,12 @@ impl Notes {
             if date::has_passed(&text, now) || !note.is_plain_start(&text) {
                 continue;
             }
-            let start = dates
-                .start(&text)
-                .map_err(|cause| ReadError::InvalidTitleDate {
+            let start = dates.for_note(&text).start(&text).map_err(|cause| {
+                ReadError::InvalidTitleDate {
                     title: quoted(&note.text),
                     cause,
-                })?;
+                }
+            })?;
             if let Some(start) = start
                 && start > now
             {
@@ -298,6 +298,7 @@ impl Notes {
                 continue;
             }
             if !dates
+                .for_note(&text)
                 .start(&text)
                 .is_ok_and(|start| start <= Some(now) || start == used)
             {

@@ -35,6 +35,7 @@ fn a_cover_gives_the_currency_the_start_and_the_increments() {
         assert_eq!(with(cover), "+43 0.01 30/6 from 2027-03-01", "{cover}");
         assert!(with(&cover.replace("EUR", "USD")).contains("prices are in USD"));
     }
+    assert_eq!(with("Valid from 15/03/2027\n"), "+43 0.01 from 2027-03-15");
     assert!(with("Increases are effective 1 March 2027\n").contains("--effective"));
     assert!(with("Billed 60/60:\nPeru\n").contains("--increments"));
 }
