@@ -43,13 +43,19 @@ impl Cursor {
 
     /// Reads what [`Cursor::encode`] has written.
     pub fn decode(text: &str) -> Option<Cursor> {
-        let (day, start, (), last): (String, String, (), Option<(i64, String)>) =
+        let (day, start, end, last): (String, String, Option<String>, Option<(i64, String)>) =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
         let last = last.map(|(ms, name)| Position {
             modified: WallTime(ms),
             name: name.into(),
         });
-        start.is_empty().then_some(Cursor { day, last })
+        // A place in such a batch is none in the day, which begins again so that no file is missed.
+        let last = if start.is_empty() && end.is_none() {
+            last
+        } else {
+            None
+        };
+        Some(Cursor { day, last })
     }
 }
 

@@ -41,7 +41,17 @@ impl Checksum {
 
     pub(crate) fn save(self, store: &dyn Store, file: &str) -> io::Result<()> {
         let line = format!("{self}  {file}\n");
-        put_or_keep(store, &checksum_name(file), line.as_bytes()).map(drop)
+        if put_or_keep(store, &checksum_name(file), line.as_bytes())? {
+            return Ok(());
+        }
+        let kept = Checksum::load(store, file)?.ok_or(io::ErrorKind::PermissionDenied)?;
+        if kept != self {
+            tracing::warn!(
+                file,
+                "the storage keeps an earlier checksum of a recording, so its verification will fail"
+            );
+        }
+        Ok(())
     }
 
     /// Withdraws the checksum of a file that is about to change. It writes, since a storage may refuse deletions.

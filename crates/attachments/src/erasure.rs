@@ -22,6 +22,7 @@ pub(crate) fn remove_marked(store: &dyn Store, recording: &str) -> io::Result<()
     let marker = marker_name(recording);
     let result = remove_files(store, recording);
     if result.as_ref().is_err_and(is_refusal)
+        && store.length(recording)?.is_some()
         && store.delete(&marker).is_err()
         && !put_or_keep(store, &marker, &[])?
     {

@@ -39,17 +39,20 @@ pub(crate) fn call_of(name: &str) -> Option<&str> {
     day_of(name)?;
     let (_, rest) = name.split_once('/')?;
     let (tenant, file) = rest.split_once('/')?;
-    let call = file
-        .strip_suffix(".wav")
-        .or_else(|| file.strip_suffix(".opus"))?;
-    let is_id = call.len() == 16
-        && call
-            .bytes()
-            .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    let call = call_in(file)?;
     let is_tenant_folder = || {
         tenant == PROVIDER || TenantId::parse(tenant).is_some_and(|id| id.key().as_str() == tenant)
     };
-    (is_id && is_tenant_folder()).then_some(call)
+    is_tenant_folder().then_some(call)
+}
+
+/// The call's id, if a name without folders is `CALL.wav` or `.opus`.
+pub(crate) fn call_in(file: &str) -> Option<&str> {
+    let (call, extension) = file.split_at_checked(16)?;
+    let is_id = call
+        .bytes()
+        .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    (is_id && matches!(extension, ".wav" | ".opus")).then_some(call)
 }
 
 /// The tenant's folder in a name of `DATE/TENANT/CALL.wav` or `.opus`, unless the recording is the provider's.

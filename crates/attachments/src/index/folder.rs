@@ -10,7 +10,7 @@ use machine::{Instant, WallTime};
 
 use super::Entry;
 use crate::erasure;
-use crate::names::recording_of;
+use crate::names::{call_in, recording_of};
 use crate::store::{Object, Store};
 
 /// The files of a day, or of one tenant in a day.
@@ -46,16 +46,33 @@ impl Position {
 
 impl Folder {
     pub fn read(store: &dyn Store, name: &str, version: Option<i64>) -> io::Result<Folder> {
-        let mut folder = Folder {
+        let mut lengths = Vec::new();
+        let mut times = Vec::new();
+        // Checking a day and a tenant costs more than reading a name, so it is done once for each folder.
+        let mut checked = "";
+        let objects = store.scan(name, "", usize::MAX)?;
+        for object in &objects {
+            if object
+                .name
+                .strip_prefix(checked)
+                .and_then(call_in)
+                .is_none()
+            {
+                if recording_of(&object.name).is_none() {
+                    continue;
+                }
+                checked = object.name.trim_end_matches(|letter| letter != '/');
+            }
+            let position = Position::of(object);
+            times.push((position.name.clone(), object.modified));
+            lengths.push((position, object.length));
+        }
+        Ok(Folder {
+            lengths: lengths.into_iter().collect(),
+            times: times.into_iter().collect(),
             version,
             ..Folder::default()
-        };
-        for object in store.scan(name, "", usize::MAX)? {
-            if recording_of(&object.name).is_some() {
-                folder.insert(&object);
-            }
-        }
-        Ok(folder)
+        })
     }
 
     pub fn files(&self) -> usize {
@@ -91,18 +108,17 @@ impl Folder {
         name: &str,
         version: Option<i64>,
     ) -> io::Result<()> {
-        if self.amended.len() > AMENDED_MAX {
-            // After an outage, one listing takes fewer requests.
-            *self = Folder::read(store, name, version).map(|read| Folder {
-                expected: std::mem::take(&mut self.expected),
-                announcements: self.announcements,
-                ..read
-            })?;
-        }
         let names: Vec<String> = self.expected.keys().cloned().collect();
         let mut found = store.find(name, &names)?;
-        for recording in self.amended.keys() {
-            found.extend(erasure::files_of(store, recording)?);
+        if self.amended.len() > AMENDED_MAX {
+            // After an outage, one listing takes fewer requests.
+            let read = Folder::read(store, name, version)?;
+            self.lengths = read.lengths;
+            self.times = read.times;
+        } else {
+            for recording in self.amended.keys() {
+                found.extend(erasure::files_of(store, recording)?);
+            }
         }
         for object in &found {
             self.expected.remove(&object.name);

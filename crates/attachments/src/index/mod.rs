@@ -73,11 +73,13 @@ impl Index {
         lock(&self.late_files).retain(|_, late| !is_old(late.read_at));
         let mut announcements = lock(&self.announcements);
         announcements.now = now;
-        while announcements
-            .recent
-            .pop_front_if(|(at, _)| is_old(*at))
-            .is_some()
+        while announcements.recent.len() > ANNOUNCEMENTS_MAX
+            || announcements
+                .recent
+                .front()
+                .is_some_and(|(at, _)| is_old(*at))
         {
+            announcements.recent.pop_front();
             announcements.expired += 1;
         }
     }
@@ -103,7 +105,10 @@ impl Index {
             .clone();
         let mut cached = lock(&shared);
         let version = version_of(store, name)?;
-        if let Some(folder) = &mut *cached {
+        let expired = lock(&self.announcements).expired;
+        if let Some(folder) = &mut *cached
+            && folder.announcements >= expired
+        {
             self.pass_announcements(name, folder, Folder::expect_file);
             if folder.files() >= BATCH_OBJECTS && folder.explains(version) {
                 folder.update(now, store, name, version)?;
@@ -207,3 +212,5 @@ fn version_of(store: &dyn Store, folder: &str) -> io::Result<Option<i64>> {
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
 /// Each takes about 200 bytes. A single folder may have more.
 const FILES_MAX: usize = 500_000;
+/// A folder that has missed any is read again.
+const ANNOUNCEMENTS_MAX: usize = 50_000;

@@ -95,6 +95,10 @@ fn a_refused_deletion_loses_no_audio_and_can_be_repeated_after_the_lock() {
 
     *lock(&storage.hook) = None;
     playback.delete(WAVE).unwrap();
+    // A refusal that passes does not undo the deletion.
+    storage.refuse(|request| request.starts_with("scan"));
+    assert!(storage.record(WAVE, 2).is_err());
+    *lock(&storage.hook) = None;
     storage.record(WAVE, 2).unwrap();
     assert!(playback.files_of(WAVE).unwrap().is_empty());
 }
