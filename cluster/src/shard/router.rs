@@ -156,12 +156,11 @@ impl Router {
         let member = self.members.get(&route.group);
         let main = &*self.main;
         route.is_blocked = !route.is_emergency && !is_final(&command);
-        // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
         let frees_agent = is_end(&command)
             && main
                 .replica
                 .read(|state| state.is_release_awaited(key.2, 0));
-        route.is_urgent |= is_end(&command) && urgency == Urgency::Urgent && !frees_agent;
+        route.is_urgent |= is_end(&command) && urgency == Urgency::Urgent;
         let (command, mut urgency) = if let Some(member) = member {
             let command = for_shard(main, command);
             let step = QueueStep::of(member, key.2, &command);

@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use record::{CallId, Limited, LimitedBy, QueueId, QueueKey};
-use trunk::{Name, Resources, Scope, Slot, changed_keys};
+use trunk::{Name, Resources, Scope, changed_keys};
 
 use super::LiveCall;
 
@@ -175,22 +175,14 @@ impl Queues {
             .take_while(|scope| scope.is_of_members())
     }
 
-    /// Whether a caller waits for a channel of a limit.
+    /// Whether a caller waits for a channel of a limit. A caller of any group counts for every member.
     pub(super) fn is_awaited(&self, scope: &Scope) -> bool {
+        if scope.is_of_members() {
+            return self.awaited_members().next().is_some();
+        }
         self.by_scope
             .get(scope)
             .is_some_and(|callers| callers.values().rev().any(|has_channel| !has_channel))
-    }
-
-    /// Whether a caller may be waiting for one of these slots. Any caller of a group counts for any member.
-    pub(super) fn awaits_any(&self, slots: &[Slot]) -> bool {
-        slots.iter().any(|slot| {
-            if slot.scope.is_of_members() {
-                self.awaited_members().next().is_some()
-            } else {
-                self.is_awaited(&slot.scope)
-            }
-        })
     }
 
     /// The callers for whom a limit has room, with that limit. `free` gives the free channels of a limit; without a limit, one

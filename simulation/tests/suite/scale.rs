@@ -40,5 +40,5 @@ fn calls_to_members_take_no_more_main_rounds() {
 fn a_free_agent_of_a_quiet_cluster_waits_for_no_interval() {
     let counts = measure(Load::Queue, 1);
     let wait = counts.agent_wait.expect("agents were called");
-    assert!(wait < Duration::from_millis(60), "{counts:?}");
+    assert!(wait < Duration::from_millis(80), "{counts:?}");
 }

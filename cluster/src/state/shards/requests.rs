@@ -19,7 +19,8 @@ impl State {
     /// Whether a queued caller may get its turn when a call gives up all its slots but `kept`.
     pub(crate) fn is_release_awaited(&self, call: CallId, kept: usize) -> bool {
         self.live_call(call).is_some_and(|call| {
-            call.slots().len() > kept && self.calls.queues().awaits_any(call.slots())
+            call.slots().len() > kept
+                && call.slots().iter().any(|slot| self.is_awaited(&slot.scope))
         })
     }
 }

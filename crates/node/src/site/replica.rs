@@ -175,7 +175,7 @@ impl Replica {
             let slots_max = state.call_counts().all() as u64 * 2;
             call.slots().iter().any(|slot| {
                 // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
-                if matches!(call, cluster::LiveCall::Summary(_)) && state.is_awaited(&slot.scope) {
+                if self.cluster.shards().is_used() && state.is_awaited(&slot.scope) {
                     return false;
                 }
                 if let trunk::Scope::Trunk(trunk) = &slot.scope
