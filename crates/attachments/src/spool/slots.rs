@@ -35,6 +35,8 @@ struct Table {
     /// The position after the last slot that was ever used.
     end: u64,
     is_dirty: bool,
+    /// Whether a slot could not be read at the start. The next process may succeed, so the file stays.
+    has_unread: bool,
     /// Whether it takes no more audio, because it has failed or was deleted.
     is_closed: bool,
 }
@@ -80,6 +82,7 @@ impl SlotFile {
                 }
                 Ok(None) => table.removed.push(Slot { start, length: 0 }),
                 Err(error) => {
+                    table.has_unread = true;
                     tracing::error!(%error, "a part of the spool can't be read; check the disk of node.data_dir");
                 }
             }
@@ -210,7 +213,7 @@ impl SlotFile {
     /// Returns whether it has no segments. If so, it takes none from now on.
     pub fn close_if_empty(&self) -> bool {
         let mut table = lock(&self.table);
-        let is_empty = table.segments.is_empty();
+        let is_empty = table.segments.is_empty() && !table.has_unread;
         table.is_closed |= is_empty;
         is_empty
     }
