@@ -145,7 +145,7 @@ impl Bucket {
         self.roots[0].path(name)
     }
 
-    /// The root whose listing shows the nodes' probes; until there is one, the first.
+    /// The root whose listing shows the nodes' probes; until there is one, the first that exists.
     fn root(&self) -> io::Result<&Root> {
         if let [only] = &self.roots[..] {
             return Ok(only);
@@ -153,14 +153,17 @@ impl Bucket {
         if let Some(index) = self.confirmed_root.get() {
             return Ok(&self.roots[*index]);
         }
-        let mut fallback = Ok(&self.roots[0]);
+        let mut fallback: io::Result<&Root> = Ok(&self.roots[0]);
         for (index, root) in self.roots.iter().enumerate() {
+            let is_missing = fallback
+                .as_ref()
+                .is_err_and(|error| error.to_string().contains("404 Not Found"));
             match list_in(root, PROBES) {
                 Ok(names) if names.iter().any(|name| name.starts_with(PROBES)) => {
                     self.confirmed_root.get_or_init(|| index);
                     return Ok(root);
                 }
-                Err(error) if index == 0 => fallback = Err(error),
+                result if index == 0 || is_missing => fallback = result.map(|_| root),
                 // What is no bucket may give any error, or something that reads as an empty listing.
                 Ok(_) | Err(_) => {}
             }
