@@ -188,8 +188,8 @@ struct Window {
 impl Window {
     /// Places calls, measures, and waits for their end.
     fn of_calls(options: &Options, site: &Site) -> Result<Window, BenchError> {
-        // The additional second is for the readings.
-        let seconds = RAMP_S + options.seconds + 1;
+        // The additional seconds are for the readings.
+        let seconds = RAMP_S + options.seconds + 3;
         site.centre
             .place(options.rate * seconds, options.rate.into(), None);
         wait::pass(Duration::from_secs(RAMP_S.into()));
@@ -206,6 +206,11 @@ impl Window {
             return Err(BenchError::Generator(format!(
                 "calls were lost: {counts:?}"
             )));
+        }
+        if window.last.calls.placed == counts.placed {
+            return Err(BenchError::Generator(
+                "its calls were over before the last reading; use an idle machine".to_owned(),
+            ));
         }
         Ok(window)
     }
