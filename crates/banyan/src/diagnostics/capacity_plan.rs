@@ -262,8 +262,8 @@ impl Plan {
 
 /// The size of the smallest cluster that can have shards.
 const SHARDED_FROM: u64 = 6;
-const USE_SHARDS: &str =
-    "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n";
+const USE_SHARDS: &str = "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n\
+     That saves memory, and above about 30 calls a second work on the leader. Each commit takes up to 50 ms longer.\n";
 
 /// The number of ports from 10,000 up.
 const PORTS_MAX: u64 = 55_536;
