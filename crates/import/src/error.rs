@@ -182,6 +182,10 @@ pub enum ReadError {
     BadLine { line: u32, cause: RowError },
     #[error("the terms outside the table concern too many rates: import the deck in parts")]
     TooManyTerms,
+    #[error(
+        "{note} withdraws codes that have a price: give them rows with that status, or leave it out with {ignore}"
+    )]
+    NoteWithdrawsCodes { note: String, ignore: String },
     #[error("{column} may hold {what}: decide with --column {role}={letter} or ignore={letter}")]
     MaybePartOfNumber {
         column: String,

@@ -21,6 +21,16 @@ pub(super) fn check(
         return Ok(());
     };
     if given.amend {
+        let mut old = deck.entries.iter().flat_map(|entry| {
+            tariff
+                .rates
+                .of_prefix(&entry.rate.prefix, entry.rate.incoming)
+        });
+        if deck.bands.is_empty()
+            && let Some(rate) = old.find(|rate| rate.band.is_some())
+        {
+            reading.warn(&format!("the amendment has no time bands, so prefixes such as {} keep their prices within the tariff's bands", rate.prefix));
+        }
         return Ok(());
     }
     let listed: BTreeSet<&str> = deck

@@ -1,4 +1,4 @@
-//! Notes that name a charge beside the prices. A sentence is no safe source of an amount, so an option must give it.
+//! Notes that name a charge or withdraw a code. A sentence is no safe source for either, so the import stops.
 
 use super::assumptions::Assumptions;
 use super::callers::Side;
@@ -49,6 +49,12 @@ pub(super) fn check(
                 note.describe()
             ));
         }
+        if withdraws_a_priced_code(&note, deck) {
+            doubts.add(ReadError::NoteWithdrawsCodes {
+                note: note.describe(),
+                ignore: note.ignore_option(),
+            });
+        }
         for charge in charges(&note) {
             let (option, is_held) = match charge {
                 Charge::Surcharge => (&given.surcharges, has_origins),
@@ -61,8 +67,8 @@ pub(super) fn check(
             let amounts = amounts(&note);
             // No tariff can hold a charge for calls of bad quality.
             let is_penalty = note.has(PENALTIES) && Side::of(&note.text).is_none();
-            let has_amount =
-                !amounts.is_empty() || (note.text.contains('%') && Side::of(&note.text).is_some());
+            let has_amount = !amounts.is_empty()
+                || (note.text.contains('%') && note.has("eea destinations mobile"));
             if is_held || is_penalty || !has_amount {
                 reading.warn(&format!(
                     "{} mentions a charge, which is not added to the prices",
@@ -77,6 +83,33 @@ pub(super) fn check(
             });
         }
     }
+}
+
+/// Whether a note plainly blocks or removes a code whose calls the deck prices.
+fn withdraws_a_priced_code(note: &Note, deck: &Deck) -> bool {
+    let blocks = note.has("blocked barred");
+    let is_plain = note.has_only("note the calls to code codes prefix prefixes and is are now blocked barred removed deleted");
+    // `Codes removed: 49` may be a count.
+    if !(blocks || note.has("removed deleted")) || !is_plain || !note.has("is are") {
+        return false;
+    }
+    note.words
+        .iter()
+        .filter(|word| crate::cell::is_digits(word))
+        .any(|digits| {
+            let code = format!("+{digits}");
+            let covering = deck
+                .entries
+                .iter()
+                .filter(|entry| code.starts_with(entry.rate.prefix.as_str()));
+            let longest =
+                covering.max_by_key(|entry| (entry.rate.prefix.len(), entry.rate.effective_from));
+            longest.is_some_and(|entry| {
+                !entry.rate.blocked
+                    && !entry.is_removal()
+                    && (blocks || entry.rate.prefix.len() == code.len())
+            })
+        })
 }
 
 fn charges(note: &Note) -> Vec<Charge> {
@@ -94,9 +127,12 @@ fn charges(note: &Note) -> Vec<Charge> {
     if is_denied || note.has(OTHER_SUBJECTS) {
         return Vec::new();
     }
+    let is_per_call = note.has_phrase(&["per call"])
+        || (note.has("each every") && note.has("call") && !note.has("minute min"));
     let is_extra = note.has("extra additional more plus")
-        && (Side::of(&note.text).is_some() || note.has("callers originating originated"));
-    let is_per_call = note.has_phrase(&["per call"]);
+        && (Side::of(&note.text).is_some()
+            || note.has("callers originating originated")
+            || is_per_call);
     let is_surcharge = surcharges::is_named_in(&note.text) || is_extra;
     let is_minimum = note.has_phrase(&[
         "minimum charge",

@@ -27,7 +27,7 @@ pub(super) struct Note {
     row_key: String,
     line: u32,
     pub(super) text: String,
-    words: Vec<String>,
+    pub(super) words: Vec<String>,
     is_title: bool,
 }
 
@@ -408,6 +408,7 @@ impl Note {
             .iter()
             .any(|stem| self.row_key.contains(stem) || text.contains(stem))
             || self.has("charged charging")
+            || self.has_phrase(MINIMUM_DURATION)
     }
 
     /// The conflict, if it names other increments than these.
@@ -495,6 +496,15 @@ impl Note {
             return Some(60);
         }
         for three in self.words.windows(3) {
+            if self.has_phrase(MINIMUM_DURATION)
+                && !self.has("average acd")
+                && is_in("duration of is", &three[0])
+                && is_in(unit::SECOND, &three[2])
+                && let Ok(seconds) = three[1].parse::<u32>()
+                && seconds > first
+            {
+                return Some(seconds);
+            }
             if is_in("increment increments interval pulse", &three[0])
                 && is_in(unit::SECOND, &three[2])
                 && let Ok(seconds) = three[1].parse::<u32>()
@@ -630,6 +640,7 @@ const COVER_START_LABELS: &str = "start effect activation apply applicable";
 const START_FILLERS: &str = "date time from on as of the these this all new are is will be become take takes list deck sheet \
     utc gmt ab die sind d a partir du de desde fecha";
 const CONTRACT: &str = "invoice invoices invoicing payment payments bank iban cycle address office credit agreement contract rechnung";
+const MINIMUM_DURATION: &[&str] = &["minimum duration", "minimum call duration"];
 const ENDS: &str = "until till to through bis tot jusqu hasta";
 const ZONES: &str =
     "CET CEST MEZ MESZ EET EEST BST MSK EST EDT CST CDT MST MDT PST PDT IST SGT HKT JST AEST";

@@ -36,6 +36,9 @@ fn a_cover_gives_the_currency_the_start_and_the_increments() {
         assert!(with(&cover.replace("EUR", "USD")).contains("prices are in USD"));
     }
     assert_eq!(with("Valid from 15/03/2027\n"), "+43 0.01 from 2027-03-15");
+    assert!(with("Minimum call duration 30 seconds\n").contains("--increments"));
+    assert!(with("Each call costs an additional 0.05 EUR\n").contains("--setup 0.05"));
+    assert!(with("Calls to 43900 are blocked\n").contains("withdraws codes"));
     assert!(with("Increases are effective 1 March 2027\n").contains("--effective"));
     assert!(with("Billed 60/60:\nPeru\n").contains("--increments"));
 }
