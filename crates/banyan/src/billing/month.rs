@@ -227,8 +227,13 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     result[list] = items.into();
     args.report.print(&summary, &result);
     if unrated > 0 {
+        let month = if args.dry_run {
+            format!(" --month {}", args.month)
+        } else {
+            String::new()
+        };
         eprintln!(
-            "warning: {unrated} answered call(s) have no price, and are not in the totals. Bill them with `banyan month charge`"
+            "warning: {unrated} answered call(s) have no price, and are not in the totals. Bill them with `banyan month charge{month}`"
         );
     }
     for tenant in refused.iter().take(REFUSALS_SHOWN) {

@@ -155,6 +155,15 @@ fn check_plausible(state: &cluster::State, new: &Adjustment) -> Result<(), Probl
     if statements.adjustment(&new.tenant, &new.id).is_some() {
         return Ok(());
     }
+    // Nobody is likely to close a month that was skipped.
+    if let Some(last) = statements.last_month(&new.tenant)
+        && new.month.as_str() < last
+    {
+        return Err(Problem::conflict(format!(
+            "{last} is closed for {}: name no month, and the next statement gets it",
+            new.tenant
+        )));
+    }
     let year_ago = Calendar::UTC.label(Unit::Month, WallTime(new.at.0 - 365 * cluster::DAY_MS));
     if new.month <= year_ago
         && month_after_last(statements, &new.tenant).as_ref() != Some(&new.month)
