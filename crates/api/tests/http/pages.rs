@@ -173,6 +173,9 @@ async fn a_tenant_reads_final_prices_and_neither_base_nor_margin() {
          [[trunk]]\nname = 'three'\ntenant = 'b'\ntariff = 'retail'\n",
     )
     .await;
+    // A file that sets only a fee keeps the base and the margin.
+    api.applied("[[tariff]]\nname = 'retail'\ncurrency = 'EUR'\ntrunk_fee = 0")
+        .await;
     let token = json!({"name": "b", "role": "admin", "tenant": "b"}).to_string();
     let made = api
         .request("POST", "/v1/tokens", "application/json", &token)

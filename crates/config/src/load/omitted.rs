@@ -145,18 +145,21 @@ fn omitted_by(item: &Item) -> Vec<&'static str> {
         .filter(|key| is_omitted(key))
         .collect();
     if keys.contains(&"rates") {
-        keys.extend(DECK_TERMS.into_iter().filter(|key| is_omitted(key)));
+        keys.extend(PRICE_TERMS.into_iter().filter(|key| is_omitted(key)));
     }
     keys
 }
 
 /// The keys of a tariff that are part of its prices, and so stay with its rates.
-const DECK_TERMS: [&str; 5] = [
+const PRICE_TERMS: [&str; 8] = [
     "increments",
     "country_increments",
     "minimum",
     "origin_groups",
     "bands",
+    "base",
+    "margin_percent",
+    "margin_per_minute",
 ];
 
 /// The most resources that one warning names.
