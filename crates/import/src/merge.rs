@@ -146,6 +146,7 @@ pub fn merge(
             .warnings
             .extend(export_warning(deck, options, changes.kept));
         changes.warnings.extend(copies.warning());
+        changes.warnings.extend(base_warning(&tariff));
     }
     if uncovered > 0 {
         changes.warnings.push(format!(
@@ -179,6 +180,14 @@ fn add_bands(tariff: &mut Tariff, deck: &Deck) {
             tariff.bands.push(band.clone());
         }
     }
+}
+
+/// A deck for a tariff with a base is more often meant for that base.
+fn base_warning(tariff: &Tariff) -> Option<String> {
+    let base = tariff.base.as_ref()?;
+    Some(format!(
+        "these rates become the tariff's own: they get no margin, and no longer follow its base {base}"
+    ))
 }
 
 /// Explains how an export is taken that may not be the tariff's own. `kept` counts the old rates that stay.
