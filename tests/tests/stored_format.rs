@@ -108,6 +108,7 @@ fn violations(
 ) -> Vec<String> {
     let mut found: Vec<_> = released
         .difference(current)
+        .filter(|line| !has_more_variants(line, current))
         .map(|line| format!("- {line}"))
         .collect();
     for line in current.difference(released) {
@@ -125,6 +126,13 @@ fn violations(
         }
     }
     found
+}
+
+/// Whether a `non_exhaustive` enumeration, which is listed in one line, has only gained variants at its end.
+fn has_more_variants(released: &str, current: &BTreeSet<String>) -> bool {
+    let start = format!("{released}, ");
+    released.starts_with("#[non_exhaustive] enum ")
+        && current.iter().any(|line| line.starts_with(&start))
 }
 
 /// One line for each setting, numbered field, variant and positional struct, and for each constant or alias that they name.
