@@ -456,6 +456,14 @@ impl State {
         self.calls.queues().is_awaited(scope)
     }
 
+    /// Whether a queued caller may get its turn when a call gives up all its slots but `kept`.
+    pub(crate) fn is_release_awaited(&self, call: CallId, kept: usize) -> bool {
+        self.live_call(call).is_some_and(|call| {
+            call.slots().len() > kept
+                && call.slots().iter().any(|slot| self.is_awaited(&slot.scope))
+        })
+    }
+
     /// All callers in queues, the longest wait first.
     pub fn queued(&self) -> Vec<(CallId, QueuedCaller)> {
         let callers = self.calls.queues().callers().into_iter();

@@ -15,16 +15,6 @@ use crate::state::members::Allotment;
 use crate::state::step::slot_limited;
 use crate::state::{Delta, State, tenant_limit};
 
-impl State {
-    /// Whether a queued caller may get its turn when a call gives up all its slots but `kept`.
-    pub(crate) fn is_release_awaited(&self, call: CallId, kept: usize) -> bool {
-        self.live_call(call).is_some_and(|call| {
-            call.slots().len() > kept
-                && call.slots().iter().any(|slot| self.is_awaited(&slot.scope))
-        })
-    }
-}
-
 /// The state, as it serves one call of a shard.
 pub(super) struct ShardCall<'a> {
     state: &'a mut State,
