@@ -151,7 +151,7 @@ impl RightsChange {
             }
             if !has_it && !own.has(right) {
                 return Err(Problem::forbidden(format!(
-                    "`{}`: only a user or token with this right can grant it; the token of http.token_file has it",
+                    "`{}`: only a user or token with this right can grant it; ask the provider, or use the token of http.token_file",
                     key(right)
                 )));
             }
