@@ -21,6 +21,19 @@ pub(super) fn check(
         return Ok(());
     };
     if given.amend {
+        let has_origins = deck
+            .entries
+            .iter()
+            .any(|entry| !entry.rate.origins.is_empty());
+        let had_origins = deck.entries.iter().any(|entry| {
+            tariff
+                .rates
+                .of_prefix(&entry.rate.prefix, entry.rate.incoming)
+                .any(|rate| !rate.origins.is_empty())
+        });
+        if had_origins && !has_origins {
+            reading.warn("the amendment has no origins or surcharges, so its prefixes keep their old prices by origin");
+        }
         let mut old = deck.entries.iter().flat_map(|entry| {
             tariff
                 .rates

@@ -229,7 +229,7 @@ fn read(
     };
     outside.read_sheets(&sheets, doubts, reading)?;
     outside.read_notes(&mut settled, doubts, reading)?;
-    outside.apply()?;
+    outside.apply(reading)?;
     noted_charges::check(&deck, &facts, &mut settled, doubts, reading);
     doubts.check(facts.check_notes_against_options(&findings, &mut settled));
     kept.save(&table, given, &options, settled, reading)?;

@@ -114,16 +114,8 @@ fn withdraws_a_priced_code(note: &Note, deck: &Deck) -> bool {
 
 fn charges(note: &Note) -> Vec<Charge> {
     let is_denied = (note.has("included include includes inclusive waived removed keine kein")
-        && !note.has("not don doesn"))
-        || note.has_phrase(&[
-            "no surcharge",
-            "no surcharges",
-            "no minimum",
-            "no connection",
-            "no setup",
-            "no set up",
-            "no longer",
-        ]);
+        && !note.has("not don doesn vat tax taxes"))
+        || note.has_phrase(&["no longer"]);
     if is_denied || note.has(OTHER_SUBJECTS) {
         return Vec::new();
     }
@@ -151,6 +143,9 @@ fn charges(note: &Note) -> Vec<Charge> {
         "flagfall",
         "starttarief",
     ]) || (note.has("call calls") && note.has_phrase(&["setup", "set up"]));
+    let is_surcharge = is_surcharge && !note.has_phrase(&["no surcharge", "no surcharges"]);
+    let is_minimum = is_minimum && !note.has_phrase(&["no minimum"]);
+    let is_setup = is_setup && !note.has_phrase(&["no connection", "no setup", "no set up"]);
     let all = [
         (is_surcharge && !is_per_call, Charge::Surcharge),
         (is_minimum, Charge::Minimum),

@@ -533,7 +533,7 @@ impl Outside<'_> {
     }
 
     /// Changes the rates by all terms that were read.
-    pub(super) fn apply(mut self) -> Result<(), ReadError> {
+    pub(super) fn apply(mut self, reading: &mut Reading) -> Result<(), ReadError> {
         let options = self.facts.options;
         let minimum = options
             .minimum
@@ -575,7 +575,7 @@ impl Outside<'_> {
                 rate.setup = setup;
             }
         }
-        self.terms.surcharges.apply(&mut self.places)
+        self.terms.surcharges.apply(&mut self.places, reading)
     }
 
     /// The increments of rates for which the file states none.

@@ -8,6 +8,7 @@ use super::Entry;
 use super::callers::Callers;
 use super::places::{Place, Places};
 use crate::error::ReadError;
+use crate::reading::Reading;
 
 /// The surcharges of a deck, by prefix.
 #[derive(Debug, Default)]
@@ -48,7 +49,11 @@ impl Surcharges {
         Ok(agrees)
     }
 
-    pub(super) fn apply(self, places: &mut Places<'_>) -> Result<(), ReadError> {
+    pub(super) fn apply(
+        self,
+        places: &mut Places<'_>,
+        reading: &mut Reading,
+    ) -> Result<(), ReadError> {
         for (prefix, mut amounts) in self.0 {
             let rows = places.of_prefix(&prefix);
             let entries = places.entries();
@@ -58,6 +63,7 @@ impl Surcharges {
                 .flat_map(|at| entries[*at].rate.origins.iter())
                 .collect();
             if !priced.is_empty() {
+                reading.warn("where a prefix has prices by origin in the table, only the surcharges of further listed origins are added");
                 amounts.0.retain(|origin, amount| {
                     !origin.is_empty() && !priced.contains(origin) && amount.per_minute.0 > 0
                 });
