@@ -98,9 +98,12 @@ impl Prober {
         self.began_at = Some(now);
         self.is_requested = false;
         self.probes += 1;
+        // One upload that keeps failing must not fill a locked storage with probes.
+        let may_write =
+            !self.is_locked || self.failure.is_some() || is_older(self.written_at, PAID_INTERVAL);
         Some(ProbeSteps {
             number: self.probes,
-            writes: is_suspect
+            writes: (is_suspect && may_write)
                 || !(self.is_paid_by_request || self.is_locked)
                 || is_older(self.written_at, PAID_WRITE_INTERVAL),
             searches: is_older(self.searched_at, SEARCH_INTERVAL),

@@ -57,7 +57,9 @@ impl<'a> Deletion<'a> {
 
     /// Deletes the probes that a lock has kept. Those that it still keeps are no failure.
     pub fn delete_probes(&self) {
-        if let Ok(names) = self.store.list(SINGLE_USE_PROBES) {
+        if let Ok(mut names) = self.store.list(SINGLE_USE_PROBES) {
+            let prefix = format!("{SINGLE_USE_PROBES}node-");
+            names.retain(|name| name.starts_with(&prefix));
             let _ = self.store.delete_all(&names);
         }
     }

@@ -20,6 +20,8 @@ pub(crate) struct RetentionSchedule {
     stalled_passes: usize,
     /// The number of the pass at which a pause after failures ends.
     resumes_at: u64,
+    /// The number of the pass that has last deleted probes.
+    probes_deleted_at: u64,
     failed_passes: u64,
     failures: u64,
 }
@@ -45,7 +47,8 @@ impl RetentionSchedule {
             if self.stalled_passes < rank {
                 return self.finish(0);
             }
-        } else if self.passes.is_multiple_of(PASSES_PER_DAY) {
+        } else if self.passes >= self.probes_deleted_at + PASSES_PER_DAY {
+            self.probes_deleted_at = self.passes;
             Deletion::new(store).delete_probes();
         }
         self.finish(Deletion::new(store).expire(now, settings.keep_days, has_ended))
