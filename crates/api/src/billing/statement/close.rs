@@ -501,7 +501,7 @@ impl Terms {
                 && !self.allows_incomplete
             {
                 refuse(format!(
-                    "calls, fees or payments before {since} may be missing: close it with --incomplete to accept that"
+                    "calls, fees or payments before {since} may be missing: add --incomplete to accept that"
                 ));
                 continue;
             }
