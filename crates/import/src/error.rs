@@ -178,6 +178,11 @@ pub enum ReadError {
         cause: Box<ReadError>,
         ignore: String,
     },
+    #[error(
+        "the tariff prices {prefix} by origin or time band, and the amendment does not: decide with \
+         --other-prices keep or --other-prices remove, or add the carrier's --surcharge"
+    )]
+    OtherPrices { prefix: String },
     #[error("line {line}: {cause}")]
     BadLine { line: u32, cause: RowError },
     #[error("the terms outside the table concern too many rates: import the deck in parts")]

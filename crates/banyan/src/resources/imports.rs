@@ -120,6 +120,9 @@ pub struct RateArgs {
     /// Which of several rows with the same prefix, origin and date applies
     #[arg(long, value_name = "WHICH", value_parser = ["first", "last", "highest", "lowest"])]
     duplicates: Option<String>,
+    /// What becomes of a prefix's prices by origin or time band if an amendment has none
+    #[arg(long, value_name = "WHAT", value_parser = ["keep", "remove"])]
+    other_prices: Option<String>,
     /// Neither use nor keep the options of the tariff's last import
     #[arg(long)]
     forget_options: bool,
@@ -164,6 +167,7 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("setup", args.setup.clone()),
                 ("ignore", joined(&args.ignore)),
                 ("duplicates", args.duplicates.clone()),
+                ("other_prices", args.other_prices.clone()),
                 ("unit", args.unit.clone()),
                 ("forget_options", flag(args.forget_options)),
             ];

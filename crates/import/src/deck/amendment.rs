@@ -17,35 +17,9 @@ pub(super) fn check(
     target: Target<'_>,
     reading: &mut Reading,
 ) -> Result<(), ReadError> {
-    let Some(tariff) = target.tariff else {
+    let (Some(tariff), false) = (target.tariff, given.amend) else {
         return Ok(());
     };
-    if given.amend {
-        let has_origins = deck
-            .entries
-            .iter()
-            .any(|entry| !entry.rate.origins.is_empty());
-        let had_origins = deck.entries.iter().any(|entry| {
-            tariff
-                .rates
-                .of_prefix(&entry.rate.prefix, entry.rate.incoming)
-                .any(|rate| !rate.origins.is_empty())
-        });
-        if had_origins && !has_origins {
-            reading.warn("the amendment has no origins or surcharges, so its prefixes keep their old prices by origin");
-        }
-        let mut old = deck.entries.iter().flat_map(|entry| {
-            tariff
-                .rates
-                .of_prefix(&entry.rate.prefix, entry.rate.incoming)
-        });
-        if deck.bands.is_empty()
-            && let Some(rate) = old.find(|rate| rate.band.is_some())
-        {
-            reading.warn(&format!("the amendment has no time bands, so prefixes such as {} keep their prices within the tariff's bands", rate.prefix));
-        }
-        return Ok(());
-    }
     let listed: BTreeSet<&str> = deck
         .entries
         .iter()

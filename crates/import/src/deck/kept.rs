@@ -188,7 +188,7 @@ fn persistent_values(options: &mut RateOptions) -> Vec<(String, String)> {
 }
 
 /// The options that describe a carrier's files, and not one import.
-fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 15] {
+fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<String>); 16] {
     [
         ("sheet", &mut options.sheet),
         ("separator", &mut options.separator),
@@ -205,6 +205,7 @@ fn persistent_options(options: &mut RateOptions) -> [(&'static str, &mut Option<
         ("surcharge", &mut options.surcharges),
         ("minimum", &mut options.minimum),
         ("setup", &mut options.setup),
+        ("other-prices", &mut options.other_prices),
     ]
 }
 

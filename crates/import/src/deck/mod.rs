@@ -14,6 +14,7 @@ mod kept;
 mod median;
 mod noted_charges;
 mod notes;
+mod other_prices;
 mod outside;
 mod places;
 mod prices;
@@ -235,6 +236,7 @@ fn read(
     kept.save(&table, given, &options, settled, reading)?;
     deck.options = kept;
     check_whole(&mut deck, &facts, &findings, weak_doubts, doubts, reading);
+    other_prices::settle(&mut deck, &facts, reading, reserve)?;
     Ok(deck)
 }
 

@@ -255,6 +255,44 @@ fn an_amendment_changes_only_the_bands_that_it_lists() {
 }
 
 #[test]
+fn an_amendment_with_one_price_decides_on_those_by_origin_and_band() {
+    let amend = |choice: Option<&str>| RateOptions {
+        amend: true,
+        other_prices: choice.map(str::to_owned),
+        ..options()
+    };
+    for (role, calls) in [("from:EEA", "for EEA"), ("during:peak", "during peak")] {
+        let given = RateOptions {
+            columns: Some(format!("{role}=C")),
+            ..options()
+        };
+        let old = tariff("Code,Rate,Other\n43,0.01,0.02\n", &given);
+        let file = "Code,Rate\n43,0.03\n";
+        assert!(next(&old, file, &amend(None)).contains("--other-prices keep"));
+        assert_eq!(
+            next(&old, file, &amend(Some("keep"))),
+            format!("+43 0.02 {calls}; +43 0.03")
+        );
+        assert_eq!(next(&old, file, &amend(Some("remove"))), "+43 0.03");
+        let dated = "Code,Rate,Effective date\n43,0.03,2027-03-01\n";
+        assert_eq!(
+            next(&old, dated, &amend(Some("remove"))),
+            format!(
+                "+43 0.01 until 2027-03-01; +43 0.02 {calls} until 2027-03-01; +43 0.03 from 2027-03-01"
+            )
+        );
+        let block = "Code,Rate,Status\n43,0.01,blocked\n";
+        assert_eq!(next(&old, block, &amend(None)), "+43 blocked");
+    }
+    // As in release 0.5.
+    let old = tariff("Code,Rate,Origin\n43,0.01,\n43,0.02,41\n", &options());
+    assert_eq!(
+        next(&old, "Code,Rate\n43,0.03\n", &amend(None)),
+        "+43 0.02 for +41; +43 0.03"
+    );
+}
+
+#[test]
 fn naming_one_price_does_not_drop_another_that_applies_too() {
     let given = RateOptions {
         columns: some("per_minute=B"),
