@@ -130,7 +130,7 @@ const UNSAFE: &[&str] = &[
 ];
 
 /// Crates in which no import cycle may pass through a top-level folder of `src`.
-const ACYCLIC: &[&str] = &["cluster", "crates/call", "crates/node"];
+const ACYCLIC: &[&str] = &["cluster", "crates/api", "crates/call", "crates/node"];
 
 /// Re-exports that only give a folder's modules their public path: the file, and the folder.
 const PUBLIC_PATHS: &[(&str, &str)] = &[("crates/node/src/world/mod.rs", "background")];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::{AccountChange, Principal, Refused, Role};
+use cluster::{AccountChange, Cluster, Principal, Refused, Role, UserOrder};
 use machine::WallTime;
 use node::NodeHandle;
 use serde::Serialize;
@@ -126,4 +126,23 @@ impl From<SelfServiceError> for Problem {
             SelfServiceError::ForeignName(..) => Problem::forbidden(detail).at("name"),
         }
     }
+}
+
+/// Commits a user's change of its own sessions or password.
+pub(crate) async fn commit_own(cluster: &Cluster, order: UserOrder) -> Result<(), Problem> {
+    require_users(cluster).await?;
+    await_commit(cluster.order_users(order))
+        .await?
+        .ok_or_else(fenced)?
+        .map_err(refusal)
+}
+
+pub(crate) async fn require_users(cluster: &Cluster) -> Result<(), Problem> {
+    cluster.version_agreed().await;
+    if !cluster.read(|state| state.version().has_users()) {
+        return Err(Problem::upgrade_needed(
+            "a node runs an older program, which has no users: upgrade all nodes first",
+        ));
+    }
+    Ok(())
 }

@@ -15,8 +15,7 @@ use machine::Instant;
 use node::NodeHandle;
 use sha2::{Digest, Sha256};
 
-use crate::access::{AccessScope, Client, Credential, accounts};
-use crate::login::{cookie, sessions};
+use crate::access::{AccessScope, Client, Credential, accounts, cookie};
 use crate::problem::Problem;
 
 /// Authenticates and rate-limits the requests to all routes but the probes.
@@ -51,6 +50,10 @@ pub(crate) fn digest(secret: &[u8]) -> [u8; 32] {
     Sha256::digest(secret).into()
 }
 
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 impl Authenticator {
     pub(crate) fn new(
         token: Option<String>,
@@ -78,7 +81,7 @@ impl Authenticator {
             .map(HeaderValue::as_bytes)
             .and_then(bearer);
         if let (None, Some(secret)) = (given, cookie::read(headers)) {
-            let client = sessions::client_of(node, secret, from)?;
+            let client = cookie::client_of(node, secret, from)?;
             cookie::check_csrf(request.method(), headers, secret)?;
             // No token has a space in its name.
             let quota = self.count_request_with_limit(

@@ -3,8 +3,8 @@
 pub(crate) mod accounts;
 pub(crate) mod audit;
 pub(crate) mod auth;
+pub(crate) mod cookie;
 pub(crate) mod rights;
-pub(crate) mod routes;
 pub(crate) mod tokens;
 
 use std::collections::BTreeSet;

@@ -1,8 +1,7 @@
-//! Money: balances and payments, tariffs' rates, usage and statements.
+//! Money: balances and payments, usage and statements.
 
 pub(crate) mod balances;
 pub(crate) mod currencies;
-pub(crate) mod rates;
 pub(crate) mod routes;
 pub(crate) mod statement;
 pub(crate) mod usage;

@@ -1,10 +1,10 @@
-//! The routes of balances, rates, usage and statements.
+//! The routes of balances, usage and statements.
 
 use cluster::Role::{Admin, Operate, Read};
 
-use super::{balances, rates, statement, usage};
+use super::{balances, statement, usage};
 use crate::route::Access::{Cluster, Own};
-use crate::route::{Content, Route, any_object};
+use crate::route::{Content, Route};
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
@@ -31,13 +31,5 @@ pub(crate) fn routes() -> Vec<Route> {
             .gives(Content::json::<statement::Statement>()),
         Route::post("/v1/statements/{tenant}/adjustments", Cluster(Admin), statement::adjust::adjust)
             .named("adjust_statement", "puts a one-off charge or credit on an open statement, once for each id"),
-        Route::get("/v1/tariffs/{name}/rates", Own(Read), rates::page)
-            .named("list_rates", "a page of a tariff's rates"),
-        Route::patch("/v1/tariffs/{name}/rates", Cluster(Admin), rates::amend)
-            .named(
-                "amend_tariff",
-                "stores or removes the body's `rates`, and sets its other keys; the rest stays",
-            )
-            .takes_large(Content::Json(any_object)),
     ]
 }

@@ -15,11 +15,11 @@ use trunk::{Party, ServiceUrl, TargetSpec};
 use utoipa::ToSchema;
 
 use crate::access::Client;
-use crate::calls::idempotency::{self, Idempotency};
 use crate::calls::pause;
 use crate::http::JsonBody;
 use crate::problem::{Code, Problem};
 use crate::resources::reserved::{self, OwnAddresses};
+use crate::route::idempotency::{self, Idempotency};
 use crate::view::VisibleCalls;
 
 /// A prompt to play.

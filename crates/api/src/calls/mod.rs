@@ -2,7 +2,6 @@
 
 pub(crate) mod bots;
 pub(crate) mod control;
-pub(crate) mod idempotency;
 pub(crate) mod live;
 mod originate;
 pub(crate) mod pause;

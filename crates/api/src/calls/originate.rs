@@ -13,11 +13,11 @@ use utoipa::ToSchema;
 use super::control::{
     Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_version, parse_target,
 };
-use super::idempotency::{self, Idempotency};
 use crate::access::Client;
 use crate::cdrs;
 use crate::http::JsonBody;
 use crate::problem::{Code, Problem};
+use crate::route::idempotency::{self, Idempotency};
 
 /// A call to place. It needs the header Idempotency-Key: for a day, the same key and trunk give the same call.
 #[derive(Debug, Deserialize, ToSchema)]

@@ -12,9 +12,9 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::calls::control::{self, Leg};
-use crate::calls::idempotency::Idempotency;
 use crate::http::JsonBody;
 use crate::problem::Problem;
+use crate::route::idempotency::Idempotency;
 use crate::view::VisibleCalls;
 
 /// A transfer: exactly one of `to` and `call`.

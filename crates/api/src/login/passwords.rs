@@ -52,7 +52,7 @@ pub(super) async fn verify(
 pub(super) fn generate(node: &NodeHandle) -> String {
     node.draw::<12>()
         .chunks(3)
-        .map(super::hex)
+        .map(crate::access::auth::hex)
         .collect::<Vec<_>>()
         .join("-")
 }

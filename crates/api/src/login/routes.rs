@@ -1,13 +1,27 @@
-//! The routes of sessions and users.
+//! The routes of tokens, the audit log, sessions and users.
 
 use cluster::Role::{Admin, Read};
 
 use super::{sessions, users};
+use crate::access::{audit, tokens};
 use crate::route::Access::{Anybody, Own, SelfService};
 use crate::route::{Content, Route};
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
+        Route::get("/v1/tokens", SelfService(Admin), tokens::list)
+            .named("list_tokens", "who may use the API")
+            .ignores_unknown_parameters(),
+        Route::post("/v1/tokens", SelfService(Admin), tokens::create)
+            .named("create_token", "makes a token; its secret is shown once"),
+        Route::get("/v1/tokens/{name}", SelfService(Admin), tokens::by_name)
+            .named("get_token", "one token"),
+        Route::patch("/v1/tokens/{name}", SelfService(Admin), tokens::change)
+            .named("change_token", "sets a token's rights"),
+        Route::delete("/v1/tokens/{name}", SelfService(Admin), tokens::revoke)
+            .named("revoke_token", "revokes a token"),
+        Route::get("/v1/audit", Own(Admin), audit::list)
+            .named("list_changes", "who changed what through the API"),
         Route::post("/v1/session", Anybody, sessions::sign_in)
             .named("sign_in", "signs a user in, and sets the session's cookie")
             .takes(Content::json::<sessions::SignIn>())

@@ -16,11 +16,11 @@ use trunk::{Share, Word};
 use utoipa::ToSchema;
 
 use super::throttle::{Throttle, source_of};
-use super::{commit, cookie, normalize_name, passwords};
+use super::{normalize_name, passwords};
 use crate::access::accounts::{self, Allowance};
-use crate::access::auth::digest;
+use crate::access::auth::{digest, hex};
 use crate::access::rights::Rights;
-use crate::access::{Client, Credential};
+use crate::access::{Client, Credential, cookie};
 use crate::http::read_json;
 use crate::problem::Problem;
 
@@ -124,39 +124,6 @@ impl Attempts {
     }
 }
 
-/// The client of a session's cookie. Records the session's use at intervals.
-pub(crate) fn client_of(
-    node: &NodeHandle,
-    secret: &str,
-    from: Option<IpAddr>,
-) -> Result<Client, Problem> {
-    let digest = digest(secret.as_bytes());
-    let now = node.wall();
-    let (found, tenant_ids) = node.cluster().read(|state| {
-        let found = state
-            .users()
-            .session(&digest)
-            .map(|(user, session)| (user.clone(), session));
-        (found, state.resources().former_tenants.clone())
-    });
-    let (user, session) = found
-        .filter(|(_, session)| session.ends_at() > now)
-        .ok_or_else(|| Problem::unauthorized("the session has ended: sign in again"))?;
-    // Without a majority, commands would pile up.
-    if session.records_use_at(now) && node.cluster().may_send() {
-        let node = node.clone();
-        tokio::spawn(async move { commit(node.cluster(), UserOrder::Use(digest, now)).await });
-    }
-    Ok(Client {
-        who: user.name,
-        from,
-        role: user.role,
-        tenant: user.tenant,
-        credential: Credential::Session(digest),
-        tenant_ids,
-    })
-}
-
 /// POST /v1/session.
 pub(crate) async fn sign_in(
     State(node): State<NodeHandle>,
@@ -176,19 +143,19 @@ pub(crate) async fn sign_in(
     let given = read_json(&body)?;
     let user = attempts.verify(&node, given, Some(peer.ip())).await?;
     let user = user.ok_or_else(|| Problem::unauthorized("the name or the password is wrong"))?;
-    let secret = super::hex(&node.draw::<32>());
+    let secret = hex(&node.draw::<32>());
     let now = node.wall();
     let session = Session {
         digest: digest(secret.as_bytes()),
         made_at: now,
         used_at: now,
     };
-    commit(
+    accounts::commit_own(
         node.cluster(),
         UserOrder::SignIn(user.name, user.password, session),
     )
     .await?;
-    let client = client_of(&node, &secret, Some(peer.ip()))?;
+    let client = cookie::client_of(&node, &secret, Some(peer.ip()))?;
     tracing::info!(user = client.who, from = %peer.ip(), "a user has signed in");
     let cookie = [(
         header::SET_COOKIE,
@@ -218,7 +185,7 @@ pub(crate) async fn sign_out(
             .cluster()
             .read(|state| state.users().session(&digest).is_some())
     {
-        commit(node.cluster(), UserOrder::SignOut(digest)).await?;
+        accounts::commit_own(node.cluster(), UserOrder::SignOut(digest)).await?;
     }
     let removed = [false, true].map(|is_secure| (header::SET_COOKIE, cookie::set("", is_secure)));
     Ok((AppendHeaders(removed), Json(serde_json::json!({}))).into_response())
@@ -247,7 +214,7 @@ pub(crate) async fn change_password(
         .await?
         .ok_or_else(|| Problem::field("current", "current: wrong password"))?;
     let password = passwords::hash(&node, &client.who, change.password).await?;
-    commit(
+    accounts::commit_own(
         &client.cluster_for(&node, &client.tenant),
         UserOrder::SetPassword(client.who.clone(), password, Some(session)),
     )

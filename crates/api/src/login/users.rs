@@ -10,7 +10,7 @@ use trunk::{Managed, Name, Word};
 use utoipa::ToSchema;
 
 use super::sessions::Attempts;
-use super::{normalize_name, passwords, require_users};
+use super::{normalize_name, passwords};
 use crate::access::rights::{self, Rights, RightsChange};
 use crate::access::tokens::parse_role;
 use crate::access::{Client, accounts};
@@ -277,7 +277,7 @@ async fn commit(
     owner: Option<&Name>,
     order: UserOrder,
 ) -> Result<(), Problem> {
-    require_users(node.cluster()).await?;
+    accounts::require_users(node.cluster()).await?;
     accounts::commit(node, client, owner, AccountChange::User(order)).await
 }
 

@@ -1,11 +1,10 @@
-//! The routes of the overview, events, metrics and probes, and of the API's own description.
+//! The routes of the overview, events, metrics and probes.
 
 use cluster::Role::Read;
 
 use super::{events, overview, probes};
 use crate::route::Access::{Cluster, Own, Probe};
-use crate::route::{Content, Header, Route, any_object, openapi};
-use crate::server::shares::RoutePool;
+use crate::route::{Content, Header, Route, RoutePool};
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
@@ -32,9 +31,6 @@ pub(crate) fn routes() -> Vec<Route> {
             .named("is_alive", "whether the process is alive; no token needed"),
         Route::get("/readyz", Probe, probes::ready)
             .named("is_ready", "whether new calls are taken; no token needed"),
-        Route::get("/openapi.json", Own(Read), openapi::document)
-            .named("get_openapi", "these routes as an OpenAPI 3.1 document")
-            .gives(Content::Json(any_object)),
     ]
 }
 

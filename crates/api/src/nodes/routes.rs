@@ -7,7 +7,7 @@ use utoipa::PartialSchema as _;
 use super::{backup, certificates, homes, join_tokens, members, record_backup, status, takeovers};
 use crate::route::Access::Cluster;
 use crate::route::{Content, Route};
-use crate::server::BACKUP_MAX;
+use crate::uploads::BACKUP_MAX;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![

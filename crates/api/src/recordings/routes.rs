@@ -4,8 +4,7 @@ use cluster::Role::Read;
 
 use super::{delete, list, play};
 use crate::route::Access::Own;
-use crate::route::{Content, Header, Route};
-use crate::server::shares::RoutePool;
+use crate::route::{Content, Header, Route, RoutePool};
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![

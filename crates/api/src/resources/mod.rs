@@ -14,6 +14,7 @@ pub(crate) mod lists;
 pub(crate) mod numbers;
 pub(crate) mod precedence;
 pub(crate) mod prompts;
+pub(crate) mod rates;
 pub(crate) mod reserved;
 pub(crate) mod routes;
 mod self_service;

@@ -2,7 +2,7 @@
 
 use cluster::Role::{Admin, Operate, Read};
 
-use super::{apply, blocklists, forms, imports, lists, numbers, prompts, suspension};
+use super::{apply, blocklists, forms, imports, lists, numbers, prompts, rates, suspension};
 use crate::route::Access::{Cluster, Own, SelfService};
 use crate::route::{Content, Header, Route, any_object};
 
@@ -32,6 +32,20 @@ Route::get("/v1/prompts/{name}", Own(Read), prompts::download).named("get_prompt
 Route::post("/v1/prompts/{name}", Own(Admin), prompts::upload).named("put_prompt", "stores a WAV file as a prompt on all nodes, or replaces one").takes_large(Content::File("audio/wav")),
 Route::delete("/v1/prompts/{name}", Own(Admin), prompts::delete).named("delete_prompt", "deletes an uploaded prompt"),
 ]
+}
+
+/// The manual lists these with the routes of billing.
+pub(crate) fn of_rates() -> Vec<Route> {
+    vec![
+        Route::get("/v1/tariffs/{name}/rates", Own(Read), rates::page)
+            .named("list_rates", "a page of a tariff's rates"),
+        Route::patch("/v1/tariffs/{name}/rates", Cluster(Admin), rates::amend)
+            .named(
+                "amend_tariff",
+                "stores or removes the body's `rates`, and sets its other keys; the rest stays",
+            )
+            .takes_large(Content::Json(any_object)),
+    ]
 }
 
 const IF_MATCH: Header = Header::optional(

@@ -5,8 +5,8 @@
 //! [`Query`](crate::http::Query), [`JsonBody`](crate::http::JsonBody) or `Json`. Anything else is declared with the
 //! methods of [`Route`].
 
+pub(crate) mod idempotency;
 pub(crate) mod openapi;
-mod router;
 mod signature;
 
 use axum::handler::Handler;
@@ -18,42 +18,21 @@ use node::NodeHandle;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::calls::idempotency;
-use crate::server::BODY_MAX;
-use crate::server::shares::RoutePool;
+use crate::uploads::BODY_MAX;
 pub(crate) use openapi::{Content, Header, Operation};
-pub(crate) use router::router;
 pub(crate) use signature::Input;
 use signature::Signature;
 
-/// All routes, in the order of the manual.
-pub(crate) fn all() -> Vec<Route> {
-    let subjects = [
-        crate::resources::routes::routes(),
-        crate::billing::routes::routes(),
-        crate::trunks::routes::routes(),
-        crate::calls::routes::routes(),
-        crate::members::routes::routes(),
-        crate::recordings::routes::routes(),
-        crate::cdrs::routes::routes(),
-        crate::nodes::routes::routes(),
-        crate::access::routes::routes(),
-        crate::login::routes::routes(),
-        crate::monitoring::routes::routes(),
-    ];
-    subjects.into_iter().flatten().collect()
-}
-
 /// One method at one path.
 pub(crate) struct Route {
-    method: Method,
+    pub(crate) method: Method,
     /// A path that begins with `/v1/{kind}` is documented once for each kind of resource.
-    path: &'static str,
-    access: Access,
-    body_max: usize,
-    pool: Option<RoutePool>,
-    handler: MethodRouter<NodeHandle>,
-    operation: Operation,
+    pub(crate) path: &'static str,
+    pub(crate) access: Access,
+    pub(crate) body_max: usize,
+    pub(crate) pool: Option<RoutePool>,
+    pub(crate) handler: MethodRouter<NodeHandle>,
+    pub(crate) operation: Operation,
 }
 
 /// Who may use a route.
@@ -71,6 +50,13 @@ pub(crate) enum Access {
     Anybody,
     /// Anybody. The response is plain text, also with 503.
     Probe,
+}
+
+/// A pool that a route's requests use beside a connection.
+#[derive(Clone, Copy)]
+pub(crate) enum RoutePool {
+    EventStreams,
+    Recordings,
 }
 
 /// A route that still needs its name.
@@ -191,4 +177,4 @@ pub(crate) fn any_object() -> Value {
 }
 
 /// The largest body of a route that declares no other size.
-const JSON_BODY_MAX: usize = 256 << 10;
+pub(crate) const JSON_BODY_MAX: usize = 256 << 10;

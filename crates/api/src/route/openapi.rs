@@ -1,7 +1,6 @@
 //! The OpenAPI 3.1 document, written from the declared routes. Bodies are described by their types, and resources by the
 //! tables that parse them.
 
-use axum::response::Json;
 use serde_json::{Map, Value, json};
 use trunk::{Kind, Word};
 use utoipa::ToSchema;
@@ -12,13 +11,13 @@ use crate::problem::{Code, ProblemDocument};
 /// The description of a route. Its schemas are built only when they are needed.
 #[derive(Default)]
 pub(crate) struct Operation {
-    pub(super) id: &'static str,
+    pub(crate) id: &'static str,
     pub(super) summary: &'static str,
-    pub(super) query: Option<fn() -> Value>,
-    pub(super) ignores_unknown_parameters: bool,
+    pub(crate) query: Option<fn() -> Value>,
+    pub(crate) ignores_unknown_parameters: bool,
     pub(super) headers: Vec<Header>,
-    pub(super) request: Option<Content>,
-    pub(super) response: Option<Content>,
+    pub(crate) request: Option<Content>,
+    pub(crate) response: Option<Content>,
     pub(super) other_schemas: Vec<Component>,
 }
 
@@ -51,17 +50,13 @@ pub(crate) enum Content {
 type Component = fn(&mut Schemas) -> Value;
 type Schemas = Map<String, Value>;
 
-/// GET /openapi.json.
-pub(crate) async fn document() -> Json<Value> {
-    Json(build_document())
-}
-
-fn build_document() -> Value {
+/// The document that describes these routes.
+pub(crate) fn document(routes: Vec<Route>) -> Value {
     let mut schemas = Schemas::new();
     component::<ProblemDocument>(&mut schemas);
     schemas["ProblemDocument"]["properties"]["error_code"]["x-extensible-enum"] = Code::described();
     let mut paths = json!({});
-    for route in super::all() {
+    for route in routes {
         let method = route.method.as_str().to_ascii_lowercase();
         if route.path.starts_with("/v1/{kind}") {
             for &kind in Kind::ALL.iter() {
@@ -166,7 +161,7 @@ impl Operation {
     }
 
     /// The schema of each query parameter.
-    pub(super) fn query_parameters(&self) -> Map<String, Value> {
+    pub(crate) fn query_parameters(&self) -> Map<String, Value> {
         match self.query.map(|schema| schema()["properties"].take()) {
             Some(Value::Object(properties)) => properties,
             _ => Map::new(),
@@ -290,79 +285,4 @@ fn capitalised(word: &str) -> String {
     letters.next().map_or_else(String::new, |first| {
         first.to_ascii_uppercase().to_string() + letters.as_str()
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    /// Every reference in a value.
-    fn references(value: &Value, found: &mut BTreeSet<String>) {
-        match value {
-            Value::Object(map) => {
-                found.extend(map.get("$ref").and_then(Value::as_str).map(str::to_owned));
-                for value in map.values() {
-                    references(value, found);
-                }
-            }
-            Value::Array(items) => {
-                for value in items {
-                    references(value, found);
-                }
-            }
-            _ => {}
-        }
-    }
-
-    #[test]
-    fn references_resolve_and_operation_ids_are_unique() {
-        let document = build_document();
-        let mut found = BTreeSet::new();
-        references(&document, &mut found);
-        for reference in &found {
-            let pointer = reference.trim_start_matches('#');
-            assert!(document.pointer(pointer).is_some(), "{reference}");
-        }
-        assert!(found.len() > 40, "{found:?}");
-        let paths = document["paths"].as_object().unwrap();
-        let operations: Vec<&Value> = paths
-            .values()
-            .flat_map(|path| path.as_object().unwrap().values())
-            .collect();
-        let names: BTreeSet<&str> = operations
-            .iter()
-            .filter_map(|operation| operation["operationId"].as_str())
-            .collect();
-        assert_eq!(names.len(), operations.len());
-        assert_eq!(
-            document["paths"]["/v1/trunks/{name}"]["put"]["x-role"],
-            "admin"
-        );
-        assert_eq!(document["paths"]["/v1/cdrs"]["get"]["x-tenants"], true);
-    }
-
-    /// A handler that returns a plain `Response` or takes `Bytes` compiles without a description of them.
-    #[test]
-    fn every_route_describes_its_response_and_a_large_body() {
-        for route in crate::route::all() {
-            let operation = &route.operation;
-            let has_no_content = route.access == Access::Probe || operation.id == "sign_out";
-            assert_eq!(
-                operation.response.is_none(),
-                has_no_content,
-                "{}",
-                operation.id
-            );
-            let is_large = route.body_max > crate::route::JSON_BODY_MAX;
-            assert!(operation.request.is_some() || !is_large, "{}", operation.id);
-        }
-        assert!(
-            build_document()["components"]["schemas"]
-                .get("Value")
-                .is_none(),
-            "`Json<Value>` needs `gives`"
-        );
-    }
 }

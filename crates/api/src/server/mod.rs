@@ -5,7 +5,9 @@ pub(crate) mod https;
 pub(crate) mod in_memory;
 mod pages;
 mod proxies;
-pub(crate) mod shares;
+mod router;
+mod routes;
+mod shares;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -31,7 +33,7 @@ use crate::login::sessions;
 use crate::monitoring::events;
 use crate::problem::Problem;
 use crate::server::https::Https;
-use crate::{cdrs, route, uploads};
+use crate::{cdrs, uploads};
 
 /// Options of the HTTP server.
 #[derive(Clone)]
@@ -77,10 +79,6 @@ pub struct Server {
     thread: Option<thread::JoinHandle<()>>,
 }
 
-/// A resource file may be as large as this.
-pub const BODY_MAX: usize = 32 << 20;
-/// A backup may be as large as this: more than a cluster at all its limits writes.
-pub const BACKUP_MAX: usize = 2 << 30;
 /// A connection is closed when its client reads nothing of a response for this long.
 #[cfg(target_os = "linux")]
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -260,7 +258,7 @@ const STARTING: &str = "the node is starting; it waits for a majority of the clu
     Its log says why other nodes can't be reached, such as another secret in cluster.secret_file";
 
 fn app(node: NodeHandle, authenticator: Arc<Authenticator>, budget: uploads::Budget) -> Router {
-    route::router(&node, authenticator, budget)
+    router::router(&node, authenticator, budget)
         // The console's files have nothing that is secret.
         .merge(pages::routes())
         .layer(Extension(cdrs::ReadPermits::default()))

@@ -17,6 +17,7 @@ use super::connections::CONNECTIONS_MAX;
 use crate::access::Client;
 use crate::monitoring::events::STREAMS_MAX;
 use crate::problem::Problem;
+use crate::route::RoutePool;
 
 /// The requests in progress at one node. Each pool enforces its own capacity; this only keeps a part of it for others.
 pub(crate) struct Shares {
@@ -25,13 +26,6 @@ pub(crate) struct Shares {
     recordings: SharedPool,
     /// The read permits of the tenants that have a read in progress.
     reads: Mutex<BTreeMap<Name, Weak<Semaphore>>>,
-}
-
-/// A pool that a route's requests use beside a connection.
-#[derive(Clone, Copy)]
-pub(crate) enum RoutePool {
-    EventStreams,
-    Recordings,
 }
 
 struct SharedPool {

@@ -12,9 +12,13 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use trunk::Name;
 
-use crate::server::BODY_MAX;
 pub(crate) use body::receive;
 pub(crate) use permit::FilePermit;
+
+/// A resource file may be as large as this.
+pub const BODY_MAX: usize = 32 << 20;
+/// A backup may be as large as this: more than a cluster at all its limits writes.
+pub const BACKUP_MAX: usize = 2 << 30;
 
 /// The budget of one node.
 pub(crate) struct Budget {

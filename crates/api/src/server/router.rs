@@ -12,16 +12,16 @@ use axum::routing::MethodRouter;
 use cluster::Role;
 use node::NodeHandle;
 
-use super::{Access, JSON_BODY_MAX, Operation, Route};
 use crate::access::AccessScope;
 use crate::access::auth::{self, AuthState, Authenticator};
 use crate::calls::bots;
 use crate::problem::{self, Code, Problem};
+use crate::route::{Access, JSON_BODY_MAX, Operation, Route};
 use crate::server::shares::{self, Shares};
 use crate::uploads::{self, Budget};
 
 /// The router of all routes. Only a client with valid credentials learns that a path or method is not served.
-pub(crate) fn router(
+pub(super) fn router(
     node: &NodeHandle,
     authenticator: Arc<Authenticator>,
     budget: Budget,
@@ -34,7 +34,7 @@ pub(crate) fn router(
         needs,
     };
     let mut router = Router::new();
-    for route in super::all() {
+    for route in super::routes::all() {
         // The router can't match a suffix, so the handler gets it as part of the last parameter.
         let path = route.path.replace("}.json", "}");
         router = router.route(
