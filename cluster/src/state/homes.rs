@@ -14,7 +14,7 @@ use trunk::Name;
 
 use super::placement::{Adopter, Reason};
 use super::takeovers::TakeoverWriter;
-use super::{Delta, State};
+use super::{Delta, Node, State};
 use crate::command::{Boot, Held, Refused};
 use crate::model::connections::{Connection, ConnectionUpdate};
 use crate::model::home::{Home, HomeKind};
@@ -40,21 +40,15 @@ impl State {
 
     /// Whether a node holds a home in this epoch.
     pub fn holds(&self, node: NodeId, home: HomeId, epoch: Epoch) -> bool {
-        self.roster
-            .homes()
-            .get(&home)
+        self.home(home)
             .is_some_and(|state| state.holder == Some(node) && state.epoch == epoch)
     }
 
     /// The homes that a node holds.
     pub fn held(&self, node: NodeId) -> Vec<Held> {
-        let held = self
-            .roster
-            .homes()
-            .iter()
-            .filter(|(_, state)| state.holder == Some(node));
+        let held = self.held_by(node);
         held.map(|(home, state)| Held {
-            home: *home,
+            home,
             name: state.name.clone(),
             epoch: state.epoch,
         })
@@ -63,11 +57,12 @@ impl State {
 
     /// A home by its name.
     pub fn home_named(&self, name: &Name) -> Option<(HomeId, &Home)> {
-        self.roster
-            .homes()
-            .iter()
-            .find(|(_, home)| home.name == *name)
-            .map(|(id, home)| (*id, home))
+        self.homes().find(|(_, home)| home.name == *name)
+    }
+
+    pub(super) fn held_by(&self, node: NodeId) -> impl Iterator<Item = (HomeId, &Home)> {
+        self.homes()
+            .filter(move |(_, home)| home.holder == Some(node))
     }
 
     pub(super) fn has_calls(&self, home: HomeId) -> bool {
@@ -79,31 +74,27 @@ impl State {
         for spec in &boot.floating {
             // The newest definition of a home wins: node files change one node at a time.
             let known = self
-                .roster
                 .homes()
-                .iter()
                 .find(|(_, home)| home.floating().is_some_and(|known| known.name == spec.name));
             let kind = HomeKind::Floating(spec.clone());
-            match known.map(|(home, state)| (*home, state.clone())) {
+            match known.map(|(home, state)| (home, state.clone())) {
                 Some((home, state)) => self.roster.set_home(home, Some(Home { kind, ..state })),
                 None => {
                     self.add_home(&spec.name, kind);
                 }
             }
         }
-        let own: Vec<HomeId> = self.homes_of(id);
-        for home in own {
+        // The new epoch fences the former process. A home that has left the node file is given up.
+        for home in self.homes_of(id) {
             let holder = self.can_hold(id, home).then_some(id);
             self.assign_home(home, holder, deltas);
         }
         for name in &boot.homes {
             let known = self
-                .roster
                 .homes()
-                .iter()
                 .find(|(_, home)| home.is_fixed_of(id) && home.name == *name);
             let home = match known {
-                Some((home, _)) => *home,
+                Some((home, _)) => home,
                 None => self.add_home(name, HomeKind::Fixed { of: id }),
             };
             if self.home(home).is_some_and(|state| state.holder.is_none()) {
@@ -115,15 +106,7 @@ impl State {
 
     /// Returns to a node those of its fixed homes that have no holder.
     pub(super) fn take_fixed_homes_back(&mut self, id: NodeId, deltas: &mut Vec<Delta>) {
-        let free = |home: &super::Home| home.is_fixed_of(id) && home.holder.is_none();
-        let back: Vec<HomeId> = self
-            .roster
-            .homes()
-            .iter()
-            .filter(|(_, home)| free(home))
-            .map(|(id, _)| *id)
-            .collect();
-        for home in back {
+        for home in self.free_homes(|home| home.is_fixed_of(id)) {
             self.assign_home(home, Some(id), deltas);
         }
     }
@@ -163,14 +146,12 @@ impl State {
             return Err(Refused::Stale);
         }
         let is_fixed = self
-            .roster
-            .homes()
-            .get(&home)
+            .home(home)
             .is_some_and(|state| state.floating().is_none());
-        let can_adopt = |adopter: &Adopter| adopter.node != from && !adopter.drained;
         let to = self.next_holder(home, Reason::Yielded);
         // A fixed home can't move, so other nodes adopt its calls.
-        let has_taker = to.is_some() || is_fixed && self.adopters().iter().any(can_adopt);
+        let has_taker =
+            to.is_some() || is_fixed && self.adopters().any(|adopter| adopter.can_relieve(from));
         if !has_taker {
             return Err(Refused::NoTaker(home));
         }
@@ -185,23 +166,14 @@ impl State {
     /// Whether a node that serves has lost its own address: it was resumed while it gave that up. It gets it back by
     /// `Return`.
     pub fn has_lost_own_home(&self, id: NodeId) -> bool {
-        let serves = self
-            .roster
-            .nodes()
-            .get(&id)
-            .is_some_and(|node| node.alive && node.drained.is_none());
+        let serves = self.node(id).is_some_and(Node::is_in_service);
         let lost = |home: &Home| home.is_fixed_of(id) && home.holder.is_none();
         serves && self.apply_version >= FIRST && self.roster.homes().values().any(lost)
     }
 
     /// Finds holders for homes without one, and other homes for the calls of those that stay so.
     pub(super) fn place_orphans(&mut self, deltas: &mut Vec<Delta>) {
-        let free = self
-            .roster
-            .homes()
-            .iter()
-            .filter(|(_, home)| home.holder.is_none());
-        let mut free: Vec<HomeId> = free.map(|(id, _)| *id).collect();
+        let mut free = self.free_homes(|_| true);
         if planted("order-of-hashes") {
             free.sort_by_cached_key(|home| RandomState::new().hash_one(home.0));
         }
@@ -229,11 +201,10 @@ impl State {
         if orphans.is_empty() {
             return;
         }
-        let adopters = self.adopters();
+        let adopters: Vec<_> = self.adopters().collect();
         for mut row in orphans {
-            let from = self.home(row.record.home);
-            let region = from.and_then(|home| self.region_of(home)).cloned();
-            let Some(to) = Adopter::choose(&adopters, row.record.id, region.as_ref()) else {
+            let region = self.region_of(row.record.home);
+            let Some(to) = Adopter::choose(&adopters, row.record.id, region) else {
                 return;
             };
             Arc::make_mut(&mut Arc::make_mut(&mut row).record).adopt(to.home, to.epoch);
@@ -244,7 +215,7 @@ impl State {
 
     /// Re-homes the calls of lost homes. Their ids spread them over the surviving nodes, by weight.
     fn adopt(&mut self, lost: &BTreeSet<HomeId>, deltas: &mut Vec<Delta>) {
-        let adopters = self.adopters();
+        let adopters: Vec<_> = self.adopters().collect();
         let orphans = self
             .calls
             .records()
@@ -252,13 +223,8 @@ impl State {
             .filter(|record| lost.contains(&record.home));
         let orphans: Vec<_> = orphans.map(|record| (record.id, record.home)).collect();
         for (call, from) in orphans {
-            let region = self
-                .roster
-                .homes()
-                .get(&from)
-                .and_then(|home| self.region_of(home))
-                .cloned();
-            let Some(to) = Adopter::choose(&adopters, call, region.as_ref()) else {
+            let Some(to) = Adopter::choose(&adopters, call, self.region_of(from)) else {
+                // No node holds a home. The calls wait for the next that boots or returns.
                 return;
             };
             let epoch = to.epoch;
@@ -275,36 +241,35 @@ impl State {
 
     /// Removes homes that have no holder and no calls, and that no node configures.
     pub(super) fn forget_homes(&mut self) {
-        let unwanted = |home: &Home| match &home.kind {
-            HomeKind::Fixed { of } => !self.roster.nodes().contains_key(of),
-            HomeKind::Floating(spec) => !self
-                .roster
-                .nodes()
-                .values()
-                .any(|node| node.floating.contains(&spec.name)),
-        };
-        let unwanted = self
-            .roster
-            .homes()
-            .iter()
-            .filter(|(_, home)| home.holder.is_none() && unwanted(home));
-        let unwanted: Vec<HomeId> = unwanted
-            .map(|(id, _)| *id)
-            .filter(|home| !self.has_calls(*home) && self.shards.claimed_at(*home).is_none())
-            .collect();
-        for home in unwanted {
-            self.roster.set_home(home, None);
-            self.connections.remove_home(home);
+        for home in self.free_homes(|home| !self.is_configured(home)) {
+            // A shard may still hand over calls that the main group has not counted.
+            if !self.has_calls(home) && self.shards.claimed_at(home).is_none() {
+                self.roster.set_home(home, None);
+                self.connections.remove_home(home);
+            }
         }
     }
 
-    fn homes_of(&self, node: NodeId) -> Vec<HomeId> {
-        self.roster
-            .homes()
-            .iter()
-            .filter(|(_, home)| home.holder == Some(node))
-            .map(|(id, _)| *id)
+    /// Whether any node has a home in its node file. A dead one counts, since it may return.
+    fn is_configured(&self, home: &Home) -> bool {
+        match &home.kind {
+            HomeKind::Fixed { of } => self.node(*of).is_some(),
+            HomeKind::Floating(spec) => self
+                .nodes()
+                .any(|(_, node)| node.floating.contains(&spec.name)),
+        }
+    }
+
+    /// The homes without a holder that meet a condition.
+    fn free_homes(&self, condition: impl Fn(&Home) -> bool) -> Vec<HomeId> {
+        self.homes()
+            .filter(|(_, home)| home.holder.is_none() && condition(home))
+            .map(|(id, _)| id)
             .collect()
+    }
+
+    fn homes_of(&self, node: NodeId) -> Vec<HomeId> {
+        self.held_by(node).map(|(id, _)| id).collect()
     }
 
     fn add_home(&mut self, name: &Name, kind: HomeKind) -> HomeId {
@@ -319,22 +284,19 @@ impl State {
 
     /// Assigns a home to a node, or to none. Always starts a new epoch.
     fn assign_home(&mut self, id: HomeId, to: Option<NodeId>, deltas: &mut Vec<Delta>) {
-        debug_assert!(
-            self.roster.homes().contains_key(&id),
-            "only an existing home is assigned"
-        );
-        let Some(home) = self.roster.homes().get(&id) else {
-            return;
-        };
-        assert!(
-            to.is_none_or(|to| self.roster.nodes().get(&to).is_some_and(|node| node.alive)),
-            "only a live node holds a home"
-        );
+        debug_assert!(self.home(id).is_some(), "only an existing home is assigned");
+        let Some(home) = self.home(id) else { return };
+        if let Some(to) = to {
+            let is_alive = self.node(to).is_some_and(|node| node.alive);
+            debug_assert!(is_alive, "only a live node holds a home");
+            debug_assert!(self.can_hold(to, id), "a holder configures its home");
+        }
         let from = home.holder;
         let mut epoch = Epoch(home.epoch.0 + 1);
         if planted("epoch-unchanged") {
             epoch = home.epoch;
         }
+        // A restart is no move, so it does not delay the balancing of other homes.
         let moved_at = if from == to { home.moved_at } else { self.time };
         let home = Home {
             holder: to,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use machine::ClusterTime;
 use machine::museum::planted;
-use record::{HomeId, Incarnation, NodeId};
+use record::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use trunk::Name;
 
@@ -50,6 +50,16 @@ pub struct Node {
 }
 
 impl Node {
+    /// Whether it is alive, and not drained.
+    pub(super) fn is_in_service(&self) -> bool {
+        self.alive && self.drained.is_none()
+    }
+
+    /// Whether it yields its floating homes, and takes only those that would have no holder.
+    pub(super) fn sheds_homes(&self) -> bool {
+        self.drained.is_some() || self.exhausted
+    }
+
     /// The random nonce of its current incarnation's `Boot`.
     pub(crate) fn boot_nonce(&self) -> u64 {
         self.nonce
@@ -64,11 +74,10 @@ impl Node {
 impl State {
     /// Checks that a batch is the next of its node's stream, and records its sequence number.
     pub(super) fn accept(&mut self, batch: &Batch) -> Result<(), Verdict> {
+        // A process has no incarnation before its boot, so only its nonce identifies a repetition.
         if let ([Command::Boot(boot)], 0) = (batch.commands.as_slice(), batch.incarnation.0) {
             let known = self
-                .roster
-                .nodes()
-                .get(&batch.node)
+                .node(batch.node)
                 .is_some_and(|node| node.nonce == boot.nonce);
             return if known {
                 Err(Verdict::Repeated)
@@ -76,7 +85,7 @@ impl State {
                 Ok(())
             };
         }
-        let Some(node) = self.roster.nodes().get(&batch.node) else {
+        let Some(node) = self.node(batch.node) else {
             return Err(Verdict::Fenced);
         };
         if node.incarnation != batch.incarnation {
@@ -124,6 +133,7 @@ impl State {
             cdrs_durable: before.map_or(0, |node| node.cdrs_durable),
             alive: true,
             since: self.time,
+            // A restart ends the drain of a shutdown, but not an operator's.
             drained: before
                 .and_then(|node| node.drained)
                 .filter(|until| *until == DrainedUntil::Resume),
@@ -144,11 +154,7 @@ impl State {
 
     /// The result of an earlier `Boot` with this nonce, for a process that repeats it.
     pub fn booted(&self, id: NodeId, nonce: u64) -> Option<Booted> {
-        let node = self
-            .roster
-            .nodes()
-            .get(&id)
-            .filter(|node| node.nonce == nonce)?;
+        let node = self.node(id).filter(|node| node.nonce == nonce)?;
         Some(Booted {
             incarnation: node.incarnation,
             homes: self.held(id),
@@ -157,9 +163,7 @@ impl State {
 
     /// Whether this incarnation of a node is alive. Only then may a leader grant it a lease.
     pub fn is_alive(&self, node: NodeId, incarnation: Incarnation) -> bool {
-        self.roster
-            .nodes()
-            .get(&node)
+        self.node(node)
             .is_some_and(|node| node.alive && node.incarnation == incarnation)
     }
 
@@ -222,12 +226,7 @@ impl State {
 
     /// Whether the state lacks this zone and weight for a node, and every node supports the command that sets it.
     pub fn lacks_placement(&self, id: NodeId, placement: &NodePlacement) -> bool {
-        self.apply_version >= SECOND
-            && self
-                .roster
-                .nodes()
-                .get(&id)
-                .is_some_and(|node| node.seat != *placement)
+        self.apply_version >= SECOND && self.node(id).is_some_and(|node| node.seat != *placement)
     }
 
     /// Sets a node's zone and weight.
@@ -236,14 +235,9 @@ impl State {
         id: NodeId,
         placement: NodePlacement,
     ) -> Result<(), Refused> {
-        let node = self.known_node(id)?.clone();
-        self.roster.set_node(
-            id,
-            Some(Node {
-                seat: placement,
-                ..node
-            }),
-        );
+        let mut node = self.known_node(id)?.clone();
+        node.seat = placement;
+        self.roster.set_node(id, Some(node));
         Ok(())
     }
 
@@ -326,7 +320,7 @@ impl State {
         let mut node = self.known_node(id)?.clone();
         let others = self
             .workers()
-            .any(|(other, node)| other != id && node.alive && node.drained.is_none());
+            .any(|(other, node)| other != id && node.is_in_service());
         if !others {
             return Err(Refused::LastNode(id));
         }
@@ -370,31 +364,15 @@ impl State {
 
     /// Removes a node permanently.
     pub(super) fn remove(&mut self, id: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
-        let node = self.known_node(id)?;
-        if node.alive
-            && self
-                .roster
-                .homes()
-                .values()
-                .any(|home| home.holder == Some(id))
-        {
+        if self.known_node(id)?.alive && self.held_by(id).next().is_some() {
             return Err(Refused::HoldsHomes(id));
         }
         self.place_orphans(deltas);
         // Calls that a shard has yet to hand over find a home when they come.
-        let has_calls = |home: HomeId| {
-            self.calls
-                .records()
-                .values()
-                .any(|record| record.home == home)
-        };
-        let stuck = self
-            .roster
-            .homes()
-            .iter()
-            .find(|(home, state)| state.is_fixed_of(id) && has_calls(**home));
-        if let Some((home, _)) = stuck {
-            return Err(Refused::NoTaker(*home));
+        for (home, _) in self.homes().filter(|(_, home)| home.is_fixed_of(id)) {
+            if self.calls.records().values().any(|call| call.home == home) {
+                return Err(Refused::NoTaker(home));
+            }
         }
         self.roster.set_node(id, None);
         self.shards

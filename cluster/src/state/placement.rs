@@ -5,6 +5,7 @@
 //! and its id wins), so that a key moves only when it must. Hashing alone often puts three homes of a dead node on one
 //! survivor.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use machine::ClusterTime;
@@ -28,41 +29,51 @@ pub(super) enum Reason {
 /// A node that can adopt calls, and the home in which it would.
 #[derive(Clone, Debug)]
 pub(super) struct Adopter {
-    pub(super) node: NodeId,
+    node: NodeId,
     pub(super) home: HomeId,
     pub(super) epoch: Epoch,
-    pub(super) drained: bool,
+    is_drained: bool,
     is_impaired: bool,
     region: Option<Name>,
     weight: u64,
 }
 
+/// Compared field by field; the adopters of the lowest class share the calls.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AdopterClass {
+    is_impaired: bool,
+    is_drained: bool,
+    is_in_other_region: bool,
+}
+
 impl Adopter {
+    /// Whether `node` may give it calls while it could still carry them itself.
+    pub(super) fn can_relieve(&self, node: NodeId) -> bool {
+        self.node != node && !self.is_drained
+    }
+
+    fn class(&self, region: Option<&Name>) -> AdopterClass {
+        AdopterClass {
+            is_impaired: self.is_impaired,
+            is_drained: self.is_drained,
+            is_in_other_region: is_foreign(region, self.region.as_ref()),
+        }
+    }
+
     /// Chooses the adopter of a call whose home is lost.
     pub(super) fn choose<'a>(
         all: &'a [Adopter],
         call: CallId,
         region: Option<&Name>,
     ) -> Option<&'a Adopter> {
-        let class = |adopter: &Adopter| {
-            (
-                adopter.is_impaired,
-                adopter.drained,
-                is_foreign(region, adopter.region.as_ref()),
-            )
-        };
+        let best = all.iter().map(|adopter| adopter.class(region)).min()?;
+        let equals = || all.iter().filter(|adopter| adopter.class(region) == best);
         let draw = |adopter: &Adopter| score(b'c', &call.0.to_le_bytes(), adopter.node);
-        let first = all.iter().min_by_key(|adopter| {
-            (
-                class(adopter),
-                std::cmp::Reverse(draw(adopter)),
-                adopter.node,
-            )
-        })?;
-        let equals = || all.iter().filter(|adopter| class(adopter) == class(first));
+        let first = equals().min_by_key(|adopter| (Reverse(draw(adopter)), adopter.node))?;
         if equals().all(|adopter| adopter.weight == first.weight) {
             return Some(first);
         }
+        // Weighted rendezvous hashing needs floats, on which nodes may disagree. So the hash draws a lot instead.
         let ticket = draw(first) % equals().map(|adopter| adopter.weight).sum::<u64>();
         let mut passed = 0;
         equals().find(|adopter| {
@@ -70,6 +81,29 @@ impl Adopter {
             ticket < passed
         })
     }
+}
+
+/// A node that could take a floating home. Compared field by field; the lowest gets it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_impaired: bool,
+    is_drained: bool,
+    /// Decides only in versions that do not avoid impaired nodes.
+    is_exhausted: bool,
+    rank: Rank,
+    /// It would have to read the frozen calls from other nodes.
+    lacks_shard: bool,
+    score: Reverse<u64>,
+    node: NodeId,
+}
+
+/// How well a home fits a node. Compared field by field; only a lower rank is worth a move.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_in_other_region: bool,
+    /// In fixed point. Includes the new home, so that weights also decide among empty nodes.
+    homes_per_weight: u64,
+    homes_in_zone: u64,
 }
 
 /// Ranks the nodes for one floating home, given the holders of the others.
@@ -81,43 +115,29 @@ struct Shares<'a> {
 
 impl<'a> Shares<'a> {
     fn excluding(state: &'a State, id: HomeId) -> Shares<'a> {
-        let region = state
-            .roster
-            .homes()
-            .get(&id)
-            .and_then(|home| state.region_of(home));
         let mut shares = Shares {
-            region,
+            region: state.region_of(id),
             by_node: BTreeMap::new(),
             by_zone: BTreeMap::new(),
         };
-        let others = state
-            .roster
-            .homes()
-            .iter()
-            .filter(|(other, home)| **other != id && home.floating().is_some());
-        for (holder, node) in
-            others.filter_map(|(_, home)| state.roster.nodes().get_key_value(&home.holder?))
-        {
-            *shares.by_node.entry(*holder).or_default() += 1;
-            *shares.by_zone.entry(node.seat.zone.as_ref()).or_default() += 1;
+        for (other, home) in state.floating_homes() {
+            if other != id
+                && let Some((holder, node)) = state.holding_node(home)
+            {
+                *shares.by_node.entry(holder).or_default() += 1;
+                *shares.by_zone.entry(node.seat.zone.as_ref()).or_default() += 1;
+            }
         }
         shares
     }
 
-    /// The lower, the better.
-    fn rank(&self, id: NodeId, node: &Node) -> (bool, u64, u64) {
-        let then = self.by_node.get(&id).copied().unwrap_or(0) + 1;
-        let in_zone = self
-            .by_zone
-            .get(&node.seat.zone.as_ref())
-            .copied()
-            .unwrap_or(0);
-        (
-            is_foreign(self.region, node.region.as_ref()),
-            (then << 32) / u64::from(node.seat.weight.get()),
-            in_zone,
-        )
+    fn rank(&self, id: NodeId, node: &Node) -> Rank {
+        let homes = self.by_node.get(&id).unwrap_or(&0) + 1;
+        Rank {
+            is_in_other_region: is_foreign(self.region, node.region.as_ref()),
+            homes_per_weight: (homes << 32) / u64::from(node.seat.weight.get()),
+            homes_in_zone: *self.by_zone.get(&node.seat.zone.as_ref()).unwrap_or(&0),
+        }
     }
 }
 
@@ -126,74 +146,51 @@ impl State {
     /// proposes `Yield`. One at a time, and none shortly after the last move. `now` is the node's estimate of cluster
     /// time, since the state's time stands still in an idle cluster.
     pub fn next_yield(&self, node: NodeId, now: ClusterTime) -> Option<HomeId> {
-        let state = self.roster.nodes().get(&node).filter(|state| state.alive)?;
-        let held = || {
-            self.roster
-                .homes()
-                .iter()
-                .filter(move |(_, home)| home.holder == Some(node))
-        };
-        let floating = held().filter(|(_, home)| home.floating().is_some());
-        let due = floating
-            .map(|(id, _)| *id)
-            .find(|home| self.should_yield(node, state, *home, now));
-        due.or_else(|| {
-            let others = self
-                .adopters()
-                .iter()
-                .any(|adopter| adopter.node != node && !adopter.drained);
-            let drains = state.drained.is_some() && others;
-            held()
-                .find(|(_, home)| drains && home.is_fixed_of(node))
-                .map(|(id, _)| *id)
-        })
+        let state = self.node(node).filter(|state| state.alive)?;
+        for (id, _) in self.held_by(node) {
+            if self.should_yield(node, state, id, now) {
+                return Some(id);
+            }
+        }
+        // Its own address goes last, because each call there needs a re-INVITE.
+        if state.drained.is_none() || !self.adopters().any(|adopter| adopter.can_relieve(node)) {
+            return None;
+        }
+        self.held_fixed_home(node).map(|(id, _)| id)
     }
 
     /// The home at a node's own address, if a node that can carry calls would adopt its calls.
     pub fn own_home_to_evacuate(&self, node: NodeId) -> Option<HomeId> {
-        let is_better =
-            |adopter: &Adopter| adopter.node != node && !adopter.drained && !adopter.is_impaired;
-        if !self.version().avoids_impaired_nodes() || !self.adopters().iter().any(is_better) {
+        let is_better = |adopter: Adopter| adopter.can_relieve(node) && !adopter.is_impaired;
+        if !self.version().avoids_impaired_nodes() || !self.adopters().any(is_better) {
             return None;
         }
-        let mut homes = self.roster.homes().iter();
-        homes
-            .find(|(_, home)| home.holder == Some(node) && home.is_fixed_of(node))
-            .map(|(id, _)| *id)
+        self.held_fixed_home(node).map(|(id, _)| id)
     }
 
     /// The first node that can take homes and adopt calls.
     pub fn first_available_node(&self) -> Option<NodeId> {
         self.workers()
-            .find(|(_, node)| node.alive && !node.exhausted && node.drained.is_none())
+            .find(|(_, node)| node.alive && !node.sheds_homes())
             .map(|(id, _)| id)
     }
 
     /// Whether a node's hold-down would move a floating home away from it, or leave one without a next holder.
     pub fn is_needed_for_homes(&self, node: NodeId) -> bool {
-        self.roster
-            .homes()
-            .iter()
-            .any(|(id, home)| match home.floating().and(home.holder) {
-                Some(holder) if holder == node => self
-                    .roster
+        self.floating_homes()
+            .any(|(id, home)| match self.holding_node(home) {
+                Some((holder, _)) if holder == node => self
                     .nodes()
-                    .keys()
-                    .any(|other| *other != node && self.can_hold(*other, *id)),
-                Some(holder) => {
-                    let is_leaving = self
-                        .roster
-                        .nodes()
-                        .get(&holder)
-                        .is_some_and(|holder| holder.exhausted || holder.drained.is_some());
-                    let is_only_candidate = self.can_hold(node, *id)
-                        && self
-                            .next_holder(*id, Reason::Yielded)
-                            .is_none_or(|next_holder| next_holder == node);
-                    is_leaving && is_only_candidate
-                }
+                    .any(|(other, _)| other != node && self.can_hold(other, id)),
+                Some((_, holder)) => holder.sheds_homes() && self.is_next_in_line(node, id),
                 None => false,
             })
+    }
+
+    /// Whether a node can hold a home, and no other would get it first.
+    fn is_next_in_line(&self, node: NodeId, home: HomeId) -> bool {
+        let next = self.next_holder(home, Reason::Yielded);
+        self.can_hold(node, home) && next.is_none_or(|next| next == node)
     }
 
     /// The pending moves of floating homes, if nothing else changes. Nodes yield in any order, so among equals another
@@ -206,33 +203,21 @@ impl State {
         };
         let mut is_moving = true;
         while std::mem::take(&mut is_moving) {
-            for id in self.roster.homes().keys() {
-                let holder = then
-                    .roster
-                    .homes()
-                    .get(id)
-                    .and_then(|home| then.roster.nodes().get_key_value(&home.holder?));
-                if holder
-                    .is_some_and(|(holder, node)| then.should_yield(*holder, node, *id, self.time))
+            for (id, _) in self.floating_homes() {
+                if let Some(home) = then.home(id)
+                    && let Some((holder, node)) = then.holding_node(home)
+                    && then.should_yield(holder, node, id, self.time)
                 {
-                    let holder = then.next_holder(*id, Reason::Yielded);
-                    let moved = then.home(*id).map(|home| Home {
-                        holder,
-                        ..home.clone()
-                    });
-                    then.roster.set_home(*id, moved);
+                    let mut moved = home.clone();
+                    moved.holder = then.next_holder(id, Reason::Yielded);
+                    then.roster.set_home(id, Some(moved));
                     is_moving = true;
                 }
             }
         }
-        let moved = then
-            .roster
-            .homes()
-            .iter()
-            .zip(self.roster.homes().values())
-            .filter(|((_, then), now)| then.holder != now.holder);
-        moved
-            .filter_map(|((id, home), _)| Some((*id, home.holder?)))
+        then.homes()
+            .filter(|(id, home)| self.home(*id) != Some(*home))
+            .filter_map(|(id, home)| Some((id, home.holder?)))
             .collect()
     }
 
@@ -242,7 +227,7 @@ impl State {
         let last = self.sink(sink)?.node;
         let alive = self.workers().filter(|(_, state)| state.alive);
         let best = alive.min_by_key(|(node, state)| {
-            let score = std::cmp::Reverse(score(b's', sink.as_bytes(), *node));
+            let score = Reverse(score(b's', sink.as_bytes(), *node));
             (state.drained.is_some(), last != Some(*node), score, *node)
         });
         best.map(|(node, _)| node)
@@ -252,62 +237,53 @@ impl State {
         let Some(next_holder) = self.next_holder(id, Reason::Yielded) else {
             return false;
         };
-        if state.drained.is_some() || state.exhausted || !self.can_hold(holder, id) {
+        if state.sheds_homes() || !self.can_hold(holder, id) {
             if planted("drained-keeps-its-homes") {
                 return false;
             }
             return true;
         }
-        let Some(to) = self.roster.nodes().get(&next_holder) else {
-            return false;
-        };
+        let to = self.node(next_holder).expect("a candidate is a node");
         let shares = Shares::excluding(self, id);
         // Each such move makes the shares more even, so that none is ever undone by the next.
         if shares.rank(next_holder, to) >= shares.rank(holder, state) {
             return false;
         }
+        // A move interrupts audio, and a node that has just returned may fail again.
         let settled = now.since(to.since) >= SETTLED && now.since(self.last_move()) >= PACE;
         settled || !self.has_calls(id)
     }
 
     /// The node that should take a home.
     pub(super) fn next_holder(&self, id: HomeId, reason: Reason) -> Option<NodeId> {
-        let home = self
-            .roster
-            .homes()
-            .get(&id)
-            .filter(|home| home.floating().is_some())?;
-        let eligible = self.roster.nodes().iter().filter(|(node, state)| {
-            let other = home.holder != Some(**node);
-            state.alive && other && self.can_hold(**node, id)
-        });
-        let eligible = eligible.filter(|(_, state)| {
-            reason == Reason::Orphan || (state.drained.is_none() && !state.exhausted)
-        });
+        let home = self.home(id).filter(|home| home.floating().is_some())?;
         let shares = Shares::excluding(self, id);
         let is_frozen = reason == Reason::Orphan && self.version().freezes_calls();
         let lost_by = if is_frozen { home.holder } else { None };
-        let best = eligible.min_by_key(|(node, state)| {
-            let score = score(b'h', home.name.as_bytes(), **node);
-            (
-                state.exhausted && self.version().avoids_impaired_nodes(),
-                state.drained.is_some(),
-                state.exhausted,
-                shares.rank(**node, state),
-                !lost_by.is_some_and(|holder| self.shards.is_replica_for(**node, holder)),
-                std::cmp::Reverse(score),
-                **node,
-            )
-        });
-        best.map(|(node, _)| *node)
+        let candidates = self
+            .nodes()
+            .filter(|(node, _)| home.holder != Some(*node) && self.can_hold(*node, id))
+            .filter(|(_, state)| state.alive && (reason == Reason::Orphan || !state.sheds_homes()))
+            .map(|(node, state)| Candidate {
+                is_impaired: self.avoids(state),
+                is_drained: state.drained.is_some(),
+                is_exhausted: state.exhausted,
+                rank: shares.rank(node, state),
+                lacks_shard: !lost_by.is_some_and(|lost| self.shards.is_replica_for(node, lost)),
+                score: Reverse(score(b'h', home.name.as_bytes(), node)),
+                node,
+            });
+        candidates.min().map(|best| best.node)
+    }
+
+    /// Whether a node is worse than a drained one, which can at least carry calls.
+    fn avoids(&self, node: &Node) -> bool {
+        node.exhausted && self.version().avoids_impaired_nodes()
     }
 
     /// Whether a node could hold a home, were it alive.
     pub(super) fn can_hold(&self, node: NodeId, home: HomeId) -> bool {
-        let (Some(state), Some(home)) = (
-            self.roster.nodes().get(&node),
-            self.roster.homes().get(&home),
-        ) else {
+        let (Some(state), Some(home)) = (self.node(node), self.home(home)) else {
             return false;
         };
         match &home.kind {
@@ -320,48 +296,46 @@ impl State {
     }
 
     /// Every node that can adopt calls: into its fixed home, or else into its first floating one.
-    pub(super) fn adopters(&self) -> Vec<Adopter> {
-        let alive = self.roster.nodes().iter().filter(|(_, state)| state.alive);
-        let adopters = alive.filter_map(|(node, state)| {
-            let held = || {
-                self.roster
-                    .homes()
-                    .iter()
-                    .filter(|(_, home)| home.holder == Some(*node))
-            };
-            let (home, held) = held()
-                .find(|(_, home)| home.is_fixed_of(*node))
-                .or_else(|| held().next())?;
-            let drained = state.drained.is_some();
-            let region = state.region.clone();
+    pub(super) fn adopters(&self) -> impl Iterator<Item = Adopter> {
+        let alive = self.nodes().filter(|(_, state)| state.alive);
+        alive.filter_map(move |(node, state)| {
+            let fixed = self.held_fixed_home(node);
+            let (home, held) = fixed.or_else(|| self.held_by(node).next())?;
             Some(Adopter {
-                node: *node,
-                home: *home,
+                node,
+                home,
                 epoch: held.epoch,
-                drained,
-                is_impaired: state.exhausted && self.version().avoids_impaired_nodes(),
-                region,
+                is_drained: state.drained.is_some(),
+                is_impaired: self.avoids(state),
+                region: state.region.clone(),
                 weight: state.seat.weight.get().into(),
             })
-        });
-        adopters.collect()
+        })
     }
 
     /// A home's region; for a fixed home, that of its node.
-    pub(super) fn region_of<'a>(&'a self, home: &'a Home) -> Option<&'a Name> {
-        match &home.kind {
-            HomeKind::Fixed { of } => self.roster.nodes().get(of)?.region.as_ref(),
+    pub(super) fn region_of(&self, home: HomeId) -> Option<&Name> {
+        match &self.home(home)?.kind {
+            HomeKind::Fixed { of } => self.node(*of)?.region.as_ref(),
             HomeKind::Floating(spec) => spec.region.as_ref(),
         }
     }
 
+    fn floating_homes(&self) -> impl Iterator<Item = (HomeId, &Home)> {
+        self.homes().filter(|(_, home)| home.floating().is_some())
+    }
+
+    fn held_fixed_home(&self, node: NodeId) -> Option<(HomeId, &Home)> {
+        self.held_by(node).find(|(_, home)| home.is_fixed_of(node))
+    }
+
+    fn holding_node(&self, home: &Home) -> Option<(NodeId, &Node)> {
+        Some((home.holder?, self.node(home.holder?)?))
+    }
+
     fn last_move(&self) -> ClusterTime {
-        let floating = self
-            .roster
-            .homes()
-            .values()
-            .filter(|home| home.floating().is_some());
-        floating.map(|home| home.moved_at).max().unwrap_or_default()
+        let moves = self.floating_homes().map(|(_, home)| home.moved_at);
+        moves.fold(ClusterTime(0), ClusterTime::max)
     }
 }
 
