@@ -116,6 +116,7 @@ impl Holder {
     /// Creates a request to the leader. Send it at once: the lease counts from `now`.
     pub fn ask(&mut self, now: Instant) -> Ask {
         self.asked += 1;
+        // A grant for these requests would have ended already.
         while self
             .waiting
             .front()
@@ -160,6 +161,7 @@ impl Holder {
         if planted("lease-ignored") {
             return true;
         }
+        // After a stall this may be asked before the tick that voids the lease.
         self.until.is_some_and(|until| now < until) && self.lateness(now) <= self.times.late
     }
 
@@ -194,6 +196,8 @@ impl Holder {
 pub struct Grantor {
     times: Times,
     leadership: Option<Leadership>,
+    /// The last incarnation of each node that is known to have ended. A follower needs it once it is elected.
+    dead: BTreeMap<NodeId, Incarnation>,
 }
 
 #[derive(Debug)]
@@ -207,16 +211,6 @@ struct Leadership {
     granted_at: BTreeMap<NodeId, Instant>,
     /// Nodes whose eviction is proposed. They get no lease until it is decided.
     evicting: BTreeMap<NodeId, Incarnation>,
-    /// Incarnations that are known to have ended.
-    dead: BTreeMap<NodeId, Incarnation>,
-}
-
-impl Leadership {
-    fn is_dead(&self, node: NodeId, incarnation: Incarnation) -> bool {
-        self.dead
-            .get(&node)
-            .is_some_and(|ended| *ended >= incarnation)
-    }
 }
 
 impl Grantor {
@@ -225,6 +219,7 @@ impl Grantor {
         Grantor {
             times,
             leadership: None,
+            dead: BTreeMap::new(),
         }
     }
 
@@ -237,7 +232,6 @@ impl Grantor {
             quorum_at: None,
             granted_at: BTreeMap::new(),
             evicting: BTreeMap::new(),
-            dead: BTreeMap::new(),
         });
     }
 
@@ -262,6 +256,7 @@ impl Grantor {
 
     /// Responds to a lease request. `alive` is `State::is_alive` for that incarnation of the node.
     pub fn answer(&mut self, node: NodeId, ask: Ask, alive: bool, now: Instant) -> Answer {
+        let dead = self.has_ended(node, ask.incarnation);
         let Some(leadership) = self
             .leadership
             .as_mut()
@@ -273,7 +268,6 @@ impl Grantor {
             .evicting
             .get(&node)
             .is_some_and(|ended| *ended >= ask.incarnation);
-        let dead = leadership.is_dead(node, ask.incarnation);
         let mut is_evicted = !alive || evicting || dead;
         if planted("lease-for-the-evicted") {
             is_evicted = evicting || dead;
@@ -301,26 +295,24 @@ impl Grantor {
 
     /// Voids the lease of an incarnation that has ended, as reported by its guard, which outlives it.
     pub fn died(&mut self, node: NodeId, incarnation: Incarnation) {
-        if let Some(leadership) = &mut self.leadership {
-            let known = leadership.dead.entry(node).or_insert(incarnation);
-            *known = (*known).max(incarnation);
-        }
+        let known = self.dead.entry(node).or_insert(incarnation);
+        *known = (*known).max(incarnation);
+    }
+
+    /// Whether a guard has reported the end of this incarnation, or of a later one.
+    pub(crate) fn has_ended(&self, node: NodeId, incarnation: Incarnation) -> bool {
+        self.dead.get(&node) >= Some(&incarnation)
     }
 
     /// Whether every lease of this incarnation has ended, including those of earlier leaders.
     pub fn may_evict(&self, node: NodeId, incarnation: Incarnation, now: Instant) -> bool {
-        let Some(leadership) = self
-            .leadership
-            .as_ref()
-            .filter(|leadership| leadership.caught_up)
-        else {
+        let Some(left) = self.lease_runs(node, now) else {
             return false;
         };
-        let dead = leadership.is_dead(node, incarnation);
         if planted("eviction-without-waiting") {
             return true;
         }
-        dead || now >= self.lease_ends(leadership, node)
+        left.is_zero() || self.has_ended(node, incarnation)
     }
 
     /// The time for which a lease of `node`, from any leader, may still run; the node is not evicted before then.
@@ -330,12 +322,9 @@ impl Grantor {
             .leadership
             .as_ref()
             .filter(|leadership| leadership.caught_up)?;
-        Some(self.lease_ends(leadership, node).since(now))
-    }
-
-    fn lease_ends(&self, leadership: &Leadership, node: NodeId) -> Instant {
+        // What earlier leaders granted is unknown, but it counts from before this one's election.
         let granted_at = leadership.granted_at.get(&node).copied();
-        granted_at.unwrap_or(leadership.since) + self.times.wait
+        Some((granted_at.unwrap_or(leadership.since) + self.times.wait).since(now))
     }
 
     /// Decides to evict a node: returns the command to propose, once, if its leases have ended. The node is granted nothing

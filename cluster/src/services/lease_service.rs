@@ -1,8 +1,6 @@
 //! Leases and evictions over the links: each node requests its lease from the leader, which grants leases and evicts
 //! unresponsive nodes.
 
-use crate::liveness::round_trip::RoundTrips;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use crate::command::{Command, Outcome};
 use crate::liveness::detector::{Detector, Liveness};
 use crate::liveness::last_frames::LastFrames;
 use crate::liveness::lease::{Answer, Ask, Grantor, Holder, TickResult, Times};
+use crate::liveness::round_trip::RoundTrips;
 use crate::raft::{Leader, Raft};
 use crate::replica::Replica;
 use crate::replica::proposer::Proposer;
@@ -36,14 +35,13 @@ struct Inner {
     grantor: Grantor,
     detector: Detector,
     last_frames: LastFrames,
-    leading: (Leader, u64),
+    leader: Leader,
+    term: u64,
     ask_at: Instant,
     round_trips: RoundTrips,
     /// Whether this node's `Return` command is in flight.
     returning: bool,
     stalls: u64,
-    /// Incarnations that their guards have reported as ended.
-    dead: BTreeMap<NodeId, Incarnation>,
 }
 
 /// A node's view of its own lease and of the other nodes.
@@ -79,12 +77,12 @@ impl LeaseService {
             grantor: Grantor::new(times),
             detector: Detector::new(detect, now),
             last_frames: LastFrames::default(),
-            leading: (Leader::Unknown, 0),
+            leader: Leader::Unknown,
+            term: 0,
             ask_at: now,
             round_trips: RoundTrips::new(detect),
             returning: false,
             stalls: 0,
-            dead: BTreeMap::new(),
         });
         Arc::new(LeaseService {
             node,
@@ -144,11 +142,10 @@ impl LeaseService {
     /// If this node leads: the time for which `node` may still hold a lease.
     pub(crate) fn lease_of(&self, node: NodeId) -> Option<Duration> {
         let now = self.seams.clock.now();
-        let leading = self.raft.group.leader();
+        let (leader, term) = self.raft.group.leader();
         let inner = self.lock();
         // A leader that was deposed since the last tick grants nothing more.
-        let leads = leading.0 == Leader::Me && leading == inner.leading;
-        if !leads {
+        if leader != Leader::Me || (leader, term) != (inner.leader, inner.term) {
             return None;
         }
         inner.grantor.lease_runs(node, now)
@@ -193,14 +190,13 @@ impl LeaseService {
     pub(crate) fn died(self: &Arc<Self>, node: NodeId, incarnation: Incarnation) {
         let now = self.seams.clock.now();
         let mut inner = self.lock();
-        let known = inner.dead.entry(node).or_insert(incarnation);
-        *known = (*known).max(incarnation);
         inner.last_frames.died(now, node, incarnation);
         self.follow(&mut inner, now);
         inner.grantor.died(node, incarnation);
         let others = self.others_alive();
-        match inner.leading.0 {
+        match inner.leader {
             Leader::Me => self.evict(&mut inner, &others, now),
+            // A late notice about an earlier process of the leader is no reason for an election.
             Leader::Other(leader) if leader == node && others.contains(&(node, incarnation)) => {
                 self.replace_leader(node, &others);
             }
@@ -259,7 +255,7 @@ impl LeaseService {
         holder.answered(answer);
         let (Answer::Granted { ask, .. } | Answer::Unable { ask } | Answer::Evicted { ask }) =
             answer;
-        if inner.leading.0 != Leader::Me {
+        if inner.leader != Leader::Me {
             inner
                 .round_trips
                 .answered(ask.number, self.seams.clock.now());
@@ -267,6 +263,7 @@ impl LeaseService {
         let Answer::Evicted { ask } = answer else {
             return;
         };
+        // The leader refuses as soon as it proposes the eviction. A `Return` that overtook that would have no effect.
         let is_evicted = !self
             .replica
             .read(|state| state.is_alive(self.node, ask.incarnation));
@@ -304,14 +301,14 @@ impl LeaseService {
         inner.ask_at = now.next_tick(self.times.ask);
         let others = self.others_alive();
         inner.detector.watch(others.iter().map(|(id, _)| *id), now);
-        if inner.leading.0 == Leader::Me {
+        if inner.leader == Leader::Me {
             self.evict(&mut inner, &others, now);
         }
-        let leader = inner.leading.0;
+        let leader = inner.leader;
         let ask = inner.holder.as_mut().map(|holder| holder.ask(now));
         match (leader, ask) {
             (Leader::Me, _) if !others.is_empty() => {
-                let acknowledged = self.raft.acknowledged(inner.leading.1, now);
+                let acknowledged = self.raft.acknowledged(inner.term, now);
                 // The last acknowledged append was sent up to one heartbeat interval before the next.
                 if let Some(at) = acknowledged {
                     inner
@@ -322,6 +319,7 @@ impl LeaseService {
             (Leader::Other(_), Some(ask)) => inner.round_trips.asked(ask.number, now),
             _ => {}
         }
+        // A leader answers its own request, which takes the lock.
         drop(inner);
         match (leader, ask) {
             (Leader::Me, Some(ask)) => self.answered(self.asked(self.node, ask)),
@@ -334,20 +332,17 @@ impl LeaseService {
     /// Tracks the leader and the latest acknowledgement by a quorum.
     fn follow(&self, inner: &mut Inner, now: Instant) {
         let (leader, term) = self.raft.group.leader();
-        if (leader, term) != inner.leading {
-            let before = std::mem::replace(&mut inner.leading, (leader, term));
+        if (leader, term) != (inner.leader, inner.term) {
+            let before = std::mem::replace(&mut inner.leader, leader);
+            inner.term = term;
             if leader == Leader::Me {
                 inner.grantor.elected(term, now);
-                let Inner { grantor, dead, .. } = inner;
-                for (node, incarnation) in dead.iter() {
-                    grantor.died(*node, *incarnation);
-                }
                 // Followers receive frames only from the leader, not from each other.
                 let others = self
                     .replica
                     .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
                 for id in others {
-                    if before.0 != Leader::Other(id) {
+                    if before != Leader::Other(id) {
                         inner.detector.frame_received(id, now);
                     }
                 }
@@ -367,7 +362,8 @@ impl LeaseService {
 
     /// Evicts dead nodes whose leases have ended. A leader that may have been replaced does nothing.
     fn evict(self: &Arc<Self>, inner: &mut Inner, others: &[(NodeId, Incarnation)], now: Instant) {
-        let term = inner.leading.1;
+        debug_assert!(inner.leader == Leader::Me, "only a leader evicts");
+        let term = inner.term;
         let has_quorum = self
             .raft
             .acknowledged(term, now)
@@ -377,10 +373,7 @@ impl LeaseService {
         }
         let dead_nodes: Vec<NodeId> = inner.detector.dead_nodes(now).collect();
         for (node, incarnation) in others.iter().copied() {
-            let is_dead = inner
-                .dead
-                .get(&node)
-                .is_some_and(|ended| *ended >= incarnation);
+            let is_dead = inner.grantor.has_ended(node, incarnation);
             if !is_dead && !dead_nodes.contains(&node) {
                 continue;
             }
