@@ -43,6 +43,7 @@ impl Fence {
     /// The server wants these addresses until then. A time that has passed means that it has no lease.
     pub fn hold(&mut self, now: Instant, wanted: BTreeSet<IpAddr>, until: Instant) -> Vec<Act> {
         self.wanted = wanted;
+        // An order without a lease must not move the end forward, since the limit of keeping counts from there.
         self.until = if now < until {
             until
         } else {
@@ -156,6 +157,10 @@ impl Fence {
             .copied()
             .filter(|address| is_resumed || !self.configured.contains(address))
             .collect();
+        debug_assert!(
+            !self.has_lapsed || fresh.is_empty(),
+            "only a lease adds an address"
+        );
         self.configured = due;
         self.watched
             .retain(|address| self.configured.contains(address));
@@ -194,13 +199,10 @@ impl Fence {
         self.announcements
             .retain(|(_, address)| may_announce && self.configured.contains(address));
         let mut acts = Vec::new();
-        while let Some((at, address)) = self
-            .announcements
-            .first()
-            .copied()
-            .filter(|(at, _)| *at <= now)
+        while let Some(&(at, address)) = self.announcements.first()
+            && at <= now
         {
-            self.announcements.remove(&(at, address));
+            self.announcements.pop_first();
             acts.push(Act::Announce(address));
         }
         if may_announce && repeats {

@@ -1,7 +1,7 @@
 //! The takeover of a home whose answered calls are frozen in shards. Its holder reads their records from the shards and
 //! carries the calls at once. It then moves them to the main group, a batch at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) struct Takeover {
     phase: Phase,
     records: BTreeMap<CallId, Arc<CallRecord>>,
     /// The calls whose move to the main group is not proposed yet.
-    unfetched: BTreeSet<CallId>,
+    unfetched: BTreeMap<CallId, Arc<CallRecord>>,
 }
 
 enum Phase {
@@ -60,7 +60,7 @@ impl Takeover {
             epoch,
             phase,
             records: BTreeMap::new(),
-            unfetched: BTreeSet::new(),
+            unfetched: BTreeMap::new(),
         }
     }
 
@@ -94,19 +94,15 @@ impl Takeover {
         if planted("frozen-call-unfetched") {
             self.unfetched.remove(&call);
         }
-        if self.unfetched.remove(&call) {
-            main.submit(ShardCommand::FetchFrozen(
-                self.records.get(&call).into_iter().cloned().collect(),
-            ));
+        if let Some(record) = self.unfetched.remove(&call) {
+            main.submit(ShardCommand::FetchFrozen(vec![record]));
         }
     }
 
     /// The same for a batch of calls. Returns their number.
     pub(super) fn fetch_batch(&mut self, main: &MainGroup) -> usize {
         let calls = std::iter::from_fn(|| self.unfetched.pop_first()).take(RECORDS_MAX);
-        let records: Vec<_> = calls
-            .filter_map(|call| self.records.get(&call).cloned())
-            .collect();
+        let records: Vec<_> = calls.map(|(_, record)| record).collect();
         let count = records.len();
         if count > 0 {
             main.submit(ShardCommand::FetchFrozen(records));
@@ -145,7 +141,7 @@ impl Takeover {
             }
             Phase::Reading { last_progress, .. } => {
                 if self.read(main, members) {
-                    self.unfetched = self.records.keys().copied().collect();
+                    self.unfetched = self.records.clone();
                     // The calls are rebuilt first.
                     self.phase = Phase::Moving(now + detect);
                 } else if now.since(last_progress) >= detect * READ_TIMEOUT_FACTOR {
@@ -173,6 +169,7 @@ impl Takeover {
 
     /// The shards hand over whatever is left, and the main group's claim ends.
     fn finish(&mut self, main: &MainGroup, phase: Phase) {
+        debug_assert!(self.unfetched.is_empty(), "carried calls move first");
         self.phase = phase;
         main.submit(ShardCommand::HandOver(self.home));
     }
@@ -185,13 +182,11 @@ impl Takeover {
         let now = main.now();
         let mut is_complete = true;
         let claims: Vec<_> = main.replica.read(|state| {
-            let claims = state
-                .shards()
-                .iter()
-                .filter_map(|(id, shard)| Some((id, shard.claim(self.home)?, shard.post.read)));
-            claims
-                .map(|(id, epoch, read)| (FrozenRange::all(id, self.home, epoch), read))
-                .collect()
+            let claims = state.shards().iter().filter_map(|(id, shard)| {
+                let all = FrozenRange::all(id, self.home, shard.claim(self.home)?);
+                Some((all, shard.post.read))
+            });
+            claims.collect()
         });
         for (all, events_read) in claims {
             let own = members.get(&all.shard);
@@ -220,6 +215,7 @@ impl Takeover {
                     *source = Source::Done(events);
                 }
             }
+            // A record is used only with its summary, which the main group learns from these events.
             is_complete &= matches!(source, Source::Done(events) if *events <= events_read);
         }
         is_complete
