@@ -11,12 +11,12 @@ use dialog::CSEQ_BLOCK;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
 use record::{Closing, Confirm, End, Owed, Phase, Side};
-use sip::{Framing, OwnedMessage};
 
 use crate::base::call_context::{CallContext, CallState, UnacknowledgedOk};
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
 use crate::call::Call;
+use crate::call::restore::{lacks_answer_to_callee, stored_invite};
 use crate::dialogs::abandoned::Abandoned;
 use crate::dialogs::failure_response::FailureResponse;
 use crate::dialogs::{BYE, Dialogs, pending_invite};
@@ -43,20 +43,17 @@ impl Call {
             CallProfile::restore(context, record),
             CallState::Over,
         );
-        let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
-        let offer = invite.as_ref().map(described).unwrap_or_default();
+        let invite = stored_invite(record);
+        let offer = invite.as_ref().map_or_else(Bytes::new, described);
         let media = Media::restore(&cx, record, offer).without_relay();
         let mut invitation =
             invite.map(|invite| Box::new(Invitation::restore(&cx, invite, record.admit.ingress)));
         let mut call = Call::empty(cx, media);
         call.has_row = true;
         call.abandoned = Abandoned::restore(record, call.cx.resources());
-        call.linger(
-            call.cx
-                .times()
-                .give_up()
-                .saturating_sub(time.since(closing.at)),
-        );
+        // Peers retransmit for 64·T1 after the end, and must get the same responses.
+        let give_up = call.cx.times().give_up();
+        call.linger(give_up.saturating_sub(time.since(closing.at)));
         if let Some(refusal) = &owed.refusal {
             call.invitation = invitation.take();
             call.repeat_failure(closing.status, refusal.clone());
@@ -174,11 +171,12 @@ impl Call {
         }
         dialogs.follow_bindings(cx, media, Sides::from_fn(|_| true));
         dialogs.follow_local_addresses(cx);
-        let lacks_answer = confirm.delayed_offer && confirm.egress.local_sdp.is_empty();
+        let lacks_answer = lacks_answer_to_callee(confirm);
         if lacks_answer && is_acked {
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         if lacks_answer && !is_acked {
+            // RFC 3261 §13.2.2.4: an offer in a 2xx gets an answer before the BYE. This one rejects every stream.
             dialogs.acknowledge_answer(cx, media, &Bytes::new());
         } else if owed.bye_to_callee {
             dialogs.repeat_recent_acks(cx, media, Side::Egress);

@@ -1,9 +1,9 @@
 //! Continues a call from its committed record.
 
-use crate::services::Services;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use dialog::DialogState;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
@@ -11,8 +11,7 @@ use record::reason::{NO_ACK, NO_PORTS, NODE_LOST};
 use record::{Attempt, AttemptEnd, CallRecord, CdrEvent, Confirm, HangupBy, Phase, Progress, Side};
 use sip::{Framing, OwnedMessage};
 
-use crate::base::call_context::CallTimer;
-use crate::base::call_context::{CallContext, CallState, UnacknowledgedOk, Waiting};
+use crate::base::call_context::{CallContext, CallState, CallTimer, UnacknowledgedOk, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::{RelayChange, TakePorts};
 use crate::base::profile::CallProfile;
@@ -25,11 +24,21 @@ use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
 use crate::media::restored_ports::{RestoredPorts, advertised_ports};
+use crate::services::Services;
 use crate::setup::dialer::Dialer;
 use crate::setup::invitation::Invitation;
 use crate::wire::context::Context;
 use crate::wire::description::described;
 use crate::wire::reject::LocalResponse;
+
+/// The committed answer of a call that is restored.
+#[derive(Clone, Copy)]
+struct Answer<'a> {
+    confirm: &'a Confirm,
+    /// Whether the caller's ACK is committed too.
+    is_acked: bool,
+    age: Duration,
+}
 
 impl Call {
     /// Restores a call from its committed record. A callee not known to be ringing gets the same INVITE again; an
@@ -50,20 +59,14 @@ impl Call {
             CallState::Trying,
         );
         cx.restore_events(&record.events);
-        let invite = OwnedMessage::parse(record.admit.invite.clone(), Framing::Datagram).ok();
-        let invitation = invite.as_ref().map(|invite| {
-            Box::new(Invitation::restore(
-                &cx,
-                invite.clone(),
-                record.admit.ingress,
-            ))
-        });
-        let media = Media::restore(
-            &cx,
-            record,
-            invite.as_ref().map(described).unwrap_or_default(),
-        );
+        let invite = stored_invite(record);
+        let invitation = invite
+            .clone()
+            .map(|invite| Box::new(Invitation::restore(&cx, invite, record.admit.ingress)));
+        let offer = invite.as_ref().map_or_else(Bytes::new, described);
+        let media = Media::restore(&cx, record, offer);
         let mut call = Call::empty(cx, media);
+        // After a transfer the ingress leg may have another peer than the one that sent the INVITE.
         if let (Some(invite), None) = (&invite, &record.transfers) {
             call.media.note_record_aware(Side::Ingress, &invite.view());
         }
@@ -105,12 +108,12 @@ impl Call {
                     call.invitation = invitation;
                 }
                 lost_acks::resume(&mut call.dialogs, &mut call.cx, record, time);
-                call.restore_answered(
-                    record,
+                let answer = Answer {
                     confirm,
-                    (*acked, time.since(record.moments.answered)),
-                    ports,
-                );
+                    is_acked: *acked,
+                    age: time.since(record.moments.answered),
+                };
+                call.restore_answered(record, answer, ports);
                 call.services = record
                     .services
                     .as_ref()
@@ -181,13 +184,7 @@ impl Call {
         self.dial(|dialer, cx, media| dialer.resume(cx, media, record, early_dialog));
     }
 
-    fn restore_answered(
-        &mut self,
-        record: &CallRecord,
-        confirm: &Confirm,
-        (acked, lasted): (bool, Duration),
-        ports: RestoredPorts,
-    ) {
+    fn restore_answered(&mut self, record: &CallRecord, answer: Answer<'_>, ports: RestoredPorts) {
         let Call {
             cx,
             media,
@@ -195,8 +192,9 @@ impl Call {
             invitation,
             ..
         } = self;
+        let confirm = answer.confirm;
         cx.enter(CallState::Answered);
-        cx.limit_duration(record.admit.plan.max_duration, lasted);
+        cx.limit_duration(record.admit.plan.max_duration, answer.age);
         if ports == RestoredPorts::Unavailable {
             // A repeated 200 would advertise the recorded ports.
             *invitation = None;
@@ -209,7 +207,7 @@ impl Call {
             && (ports == RestoredPorts::Changed
                 || advertised_ports(cx.context(), record).is_none());
         let to_rehome = dialogs.legs_to_rehome(cx, media, has_new_ports);
-        let has_expired = !acked && lasted >= cx.times().give_up();
+        let has_expired = !answer.is_acked && answer.age >= cx.times().give_up();
         if has_expired {
             *invitation = None;
         }
@@ -230,11 +228,11 @@ impl Call {
             );
             again = Some(Box::new(UnacknowledgedOk {
                 bytes,
-                lasted,
+                lasted: answer.age,
                 at: cx.now(),
             }));
         }
-        if acked && confirm.delayed_offer && confirm.egress.local_sdp.is_empty() {
+        if answer.is_acked && lacks_answer_to_callee(confirm) {
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         dialogs.relay_answered(cx, media);
@@ -244,6 +242,7 @@ impl Call {
             let local = cx.home_address(caller.flow());
             media.propose_ports(cx, local, Waiting::Lazy);
         }
+        // No peer may see an SDP that the next holder would not find in the record.
         let mut commits_first = media.is_anchored() && to_rehome != Sides::default();
         if planted("moved-sdp-uncommitted") {
             commits_first = false;
@@ -265,39 +264,24 @@ impl Call {
             // RFC 3261 §13.3.1.4: a caller that never acknowledged is sent BYE.
             return self.hang_up(Hangup::ours(NO_ACK));
         }
-        self.resume_legs(record, confirm, (acked, lasted), to_rehome);
+        self.resume_legs(record, answer, to_rehome);
     }
 
     /// Checks the peers of a restored call, completes its pending re-INVITE, and moves the `to_rehome` to this home.
-    fn resume_legs(
-        &mut self,
-        record: &CallRecord,
-        confirm: &Confirm,
-        (acked, lasted): (bool, Duration),
-        to_rehome: Sides<bool>,
-    ) {
+    fn resume_legs(&mut self, record: &CallRecord, answer: Answer<'_>, to_rehome: Sides<bool>) {
         let Call {
             cx, media, dialogs, ..
         } = self;
-        let unattended = cx
-            .context()
-            .status
-            .former_holder_seen_at()
-            .map(|at| cx.now().since(at));
-        let known = lasted.saturating_sub(unattended.unwrap_or_default());
-        let last_alive = confirm
-            .answered_at
-            .0
-            .saturating_add(i64::try_from(known.as_millis()).unwrap_or(0));
-        dialogs.check_liveness(cx, WallTime(last_alive), to_rehome);
-        dialogs.follow_bindings(
-            cx,
-            media,
-            Sides {
-                ingress: true,
-                egress: true,
-            },
-        );
+        let confirm = answer.confirm;
+        // A peer may have hung up unnoticed at any time since the former holder was last seen.
+        let attended = match cx.context().status.former_holder_seen_at() {
+            Some(at) => answer.age.saturating_sub(cx.now().since(at)),
+            None => answer.age,
+        };
+        let attended_ms = i64::try_from(attended.as_millis()).unwrap_or(i64::MAX);
+        let last_alive = WallTime(confirm.answered_at.0.saturating_add(attended_ms));
+        dialogs.check_liveness(cx, last_alive, to_rehome);
+        dialogs.follow_bindings(cx, media, Sides::from_fn(|_| true));
         dialogs.repeat_recent_acks(cx, media, Side::Egress);
         if let Some(pending) = &record.reinvite {
             pending_invite::resume(
@@ -314,7 +298,7 @@ impl Call {
         if !confirm.delayed_offer {
             dialogs.request_sdp(cx, media);
         }
-        if let Some(hangup) = dialogs.begin_rehoming(cx, media, to_rehome, !acked) {
+        if let Some(hangup) = dialogs.begin_rehoming(cx, media, to_rehome, !answer.is_acked) {
             self.hang_up(hangup);
         }
     }
@@ -391,21 +375,14 @@ impl Call {
             return self.end_as_cancelled();
         }
         if ports == RestoredPorts::Unavailable {
-            return self.end_unanswered(
-                FailureResponse::Local(LocalResponse::new(503, NO_PORTS)),
-                HangupBy::System,
-            );
+            return self.end_as_unavailable(NO_PORTS);
         }
-        if record
-            .target()
-            .is_some_and(|target| target.lookup().is_some())
-        {
+        let target = record.target();
+        if target.is_some_and(|target| target.lookup().is_some()) {
             cx.note(CdrEvent::LookupFailed);
         }
         // The member that a group has chosen has not been called yet.
-        let is_at_group = record
-            .target()
-            .is_some_and(|target| target.group().is_some());
+        let is_at_group = target.is_some_and(|target| target.group().is_some());
         let next = record.attempts.last().and_then(|attempt| {
             if is_at_group {
                 Some(attempt.target)
@@ -414,24 +391,20 @@ impl Call {
             }
         });
         let Some(next) = next else {
-            return self.end_unanswered(
-                FailureResponse::Local(LocalResponse::new(503, NODE_LOST)),
-                HangupBy::System,
-            );
+            return self.end_as_unavailable(NODE_LOST);
         };
         // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
         media.propose_ports(cx, invitation.flow().local, Waiting::Lazy);
-        dialer.propose(
-            cx,
-            Attempt::plain(
-                cx.attempts(),
-                next,
-                AttemptEnd {
-                    status: 503,
-                    at: cx.wall(),
-                },
-            ),
-        );
+        let ended = AttemptEnd {
+            status: 503,
+            at: cx.wall(),
+        };
+        dialer.propose(cx, Attempt::plain(cx.attempts(), next, ended));
+    }
+
+    fn end_as_unavailable(&mut self, reason: &'static str) {
+        let failure = FailureResponse::Local(LocalResponse::new(503, reason));
+        self.end_unanswered(failure, HangupBy::System);
     }
 
     /// The caller's 200 is repeated for what is left of 64·T1. In a call that ends meanwhile too: its caller gets no BYE
@@ -445,6 +418,19 @@ impl Call {
             self.never_acknowledged();
         }
     }
+}
+
+/// The caller's INVITE. A record drops it once the answer is acknowledged and no flow can dial.
+pub(super) fn stored_invite(record: &CallRecord) -> Option<OwnedMessage> {
+    let bytes = &record.admit.invite;
+    let invite = OwnedMessage::parse(bytes.clone(), Framing::Datagram).ok();
+    debug_assert!(invite.is_some() || bytes.is_empty(), "admission parsed it");
+    invite
+}
+
+/// Whether the callee made the offer, and the record lacks our answer, which follows from the caller's ACK.
+pub(super) fn lacks_answer_to_callee(confirm: &Confirm) -> bool {
+    confirm.delayed_offer && confirm.egress.local_sdp.is_empty()
 }
 
 /// Whether the last attempt of a record is still the one that has led to its flow, or one to a member that it has released.

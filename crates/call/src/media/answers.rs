@@ -16,8 +16,10 @@ impl Media {
     /// Rebuilds the answer that went, or should have gone, into the callee's ACK: a retransmitted 2xx needs it again.
     pub fn restore_answer(&mut self, profile: &CallProfile, sdp: &Bytes) {
         let offer = self.theirs(Side::Egress);
-        let answer = self.describe(profile, Side::Egress, sdp, SdpRole::Answer(&offer));
-        self.sent(Side::Egress, answer.unwrap_or_default());
+        // If the caller's SDP is no usable answer, the first ACK had no body either, and its copies must be the same.
+        if let Ok(answer) = self.describe(profile, Side::Egress, sdp, SdpRole::Answer(&offer)) {
+            self.sent(Side::Egress, answer);
+        }
     }
 
     /// The answer to an offer that the far side accepted without usable SDP: built from its SDP `before` if that fits,
