@@ -125,6 +125,7 @@ impl HomePorts {
         }
         let mut pool = lock(&self.pool);
         let claimed: Vec<_> = ports.pairs().filter(|pair| pool.claim(*pair)).collect();
+        // All or none: a call that lacks one pair draws new ports for every stream.
         if claimed.len() < ports.ingress.len() + ports.egress.len() {
             for pair in claimed {
                 pool.release(now, pair);
@@ -186,6 +187,7 @@ impl HomePorts {
         if self.waiting.allows(&customer, 0, free) {
             return true;
         }
+        // The share protects other customers, so the only one may exceed it.
         resources
             .trunks
             .keys()

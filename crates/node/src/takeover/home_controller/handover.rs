@@ -16,7 +16,7 @@ use crate::site::replica::Leaving;
 /// Before a home is released, the time to wait for abandoned INVITEs whose callee may still ring.
 const OPEN_ENDS_MAX: Duration = Duration::from_secs(1);
 const OPEN_ENDS_POLL: Duration = Duration::from_millis(20);
-/// The number of rounds of waiting for its calls' proposals.
+/// The number of rounds of waiting for its calls' proposals. The outcome of one can cause another.
 const LAST_ROUNDS: usize = 2;
 /// The time for which an unacknowledged rejection delays releasing an address: it has been sent three times by then
 /// (RFC 3261 §17.2.1).
@@ -52,6 +52,7 @@ impl HomeController {
         if must_wait {
             return false;
         }
+        // The next holder then finds all calls in the main group, and need not wait for a shard.
         self.site.cluster.cluster().shards().gather(id).await;
         if planted("yielding-home-left-early") {
             *lock(&self.moves.yielding) = Some(id);
@@ -59,6 +60,7 @@ impl HomeController {
         self.quiesce(id).await;
         // Not sooner: `reconcile_homes` leaves such a home whenever any other moves.
         *lock(&self.moves.yielding) = Some(id);
+        // A hook takes long to move the address, and peers send here meanwhile.
         if let Some(home) = self.homes.get(id)
             && home.has_hook
         {
@@ -83,6 +85,7 @@ impl HomeController {
                 continue;
             }
             self.site.report_impairment();
+            // The homes to yield follow from the state, so the report must be applied first.
             self.site.cluster.barrier().await;
             while self.hand_over_home().await {}
             self.site.sleep(OTHERS_REPORT_WITHIN).await;

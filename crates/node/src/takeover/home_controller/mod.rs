@@ -20,7 +20,7 @@ use machine::Instant;
 use machine::museum::planted;
 use tokio::sync::Notify;
 
-use self::rebuild::rebuild_order;
+use self::rebuild::RebuildOrder;
 use crate::admission::overload::Overload;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::paid_calls;
@@ -82,8 +82,8 @@ pub(crate) struct Moves {
     movable_since: Mutex<Option<Instant>>,
     /// The call that was last found to keep its own address here.
     staying_call: Mutex<Option<CallId>>,
-    /// Whether a home waits for calls that a shard has.
-    awaits_shard: AtomicBool,
+    /// Whether a home is assigned to this node, and must wait before it is acquired.
+    is_deferred: AtomicBool,
     /// Whether the node has announced that it stops.
     departed: AtomicBool,
     /// Until when a move waits for calls that ring on streams.
@@ -112,7 +112,8 @@ impl HomeController {
     pub(crate) async fn run(self: Arc<HomeController>, own: HomeConfig) {
         loop {
             let changed = pin!(self.moves.changed.notified());
-            if self.moves.awaits_shard.swap(false, Ordering::Relaxed) {
+            // Such a wait can end by a timeout, which notifies nobody.
+            if self.moves.is_deferred.swap(false, Ordering::Relaxed) {
                 select(changed, self.site.sleep(BIND_RETRY)).await;
             } else {
                 changed.await;
@@ -170,8 +171,9 @@ impl HomeController {
             |held: &Held| self.homes.get(held.home).is_none() && self.still_holds(held);
         for (held, floating) in held.iter().filter(|(held, _)| is_missing(held)) {
             let lingers = lock(&self.moves.lingering).contains(&held.home);
+            // Not yet: this node's former streams still have the ports, or a shard still has the calls.
             if lingers || self.site.cluster.cluster().shards().awaits(held.home) {
-                self.moves.awaits_shard.store(true, Ordering::Relaxed);
+                self.moves.is_deferred.store(true, Ordering::Relaxed);
                 continue;
             }
             let config = floating
@@ -236,7 +238,7 @@ impl HomeController {
         let home = Arc::new(Home::new(config, context, ports));
         self.transport.bind(&sockets);
         self.homes.insert(home.clone());
-        let (relayed, direct) = rebuild_order(self.site.cluster.records(home.id));
+        let RebuildOrder { relayed, direct } = RebuildOrder::of(self.site.cluster.records(home.id));
         let mut count = self.rebuild_all(relayed).await;
         if self.site.world.addresses.is_some() {
             // Rebuilt calls must bind their media ports before the address attracts their packets.
@@ -250,6 +252,7 @@ impl HomeController {
             paid_calls::limit_rules(&self.site, &self.calls);
             self.site.world.relay.adopt_rules();
         }
+        // The home may have moved on during each wait, and its address must not be announced then.
         let is_lost = || self.homes.get(home.id).is_none() || !self.still_holds(held);
         if !config.has_hook
             && !is_lost()
@@ -416,6 +419,7 @@ impl HomeController {
         let Some(addresses) = &self.site.world.addresses else {
             return Ok(());
         };
+        // The guard adds no address without a lease, and may not know the newest.
         addresses.renew(self.site.cluster.cluster().sends_until());
         let add = |at| {
             addresses
@@ -442,6 +446,7 @@ impl HomeController {
         self.site.world.relay.close_idle_sockets();
         let left = self.calls.leave(home.clone());
         self.transport.leave(&home);
+        // Peers see their connections end only while the address is here and its link works.
         if release == Release::Planned && !self.site.health.is_disconnected() {
             self.transport.connections_closed(&home).await;
         }

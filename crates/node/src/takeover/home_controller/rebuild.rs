@@ -63,7 +63,7 @@ impl HomeController {
             .into_iter()
             .filter_map(|call| self.site.cluster.record(call))
             .collect();
-        let (relayed, direct) = rebuild_order(records);
+        let RebuildOrder { relayed, direct } = RebuildOrder::of(records);
         let count = self.rebuild_all(relayed).await + self.rebuild_all(direct).await;
         if count > 0 {
             tracing::info!(calls = count, "calls of a lost home adopted");
@@ -138,6 +138,7 @@ impl HomeController {
         self.reserve_ports(&records);
         let mut count = 0;
         for record in records {
+            // The home may be lost between two bursts.
             let Some(home) = self.homes.get(record.home) else {
                 continue;
             };
@@ -154,15 +155,22 @@ impl HomeController {
     }
 }
 
-/// Splits records into those with media ports, answered calls first, and those without, ringing calls first.
-pub(super) fn rebuild_order(
-    records: Vec<Arc<CallRecord>>,
-) -> (Vec<Arc<CallRecord>>, Vec<Arc<CallRecord>>) {
-    let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
-    let (mut relayed, mut direct): (Vec<_>, Vec<_>) = records
-        .into_iter()
-        .partition(|record| record.admit.ports.is_some());
-    relayed.sort_by_key(|record| !is_answered(record));
-    direct.sort_by_key(is_answered);
-    (relayed, direct)
+/// Records in the order in which their calls suffer from a delay.
+pub(super) struct RebuildOrder {
+    /// With media ports. Answered calls come first, because they are silent meanwhile.
+    pub(super) relayed: Vec<Arc<CallRecord>>,
+    /// Without. Ringing calls come first, because the audio of the others does not pass this node.
+    pub(super) direct: Vec<Arc<CallRecord>>,
+}
+
+impl RebuildOrder {
+    pub(super) fn of(records: Vec<Arc<CallRecord>>) -> RebuildOrder {
+        let is_answered = |record: &Arc<CallRecord>| matches!(record.phase, Phase::Answered { .. });
+        let (mut relayed, mut direct): (Vec<_>, Vec<_>) = records
+            .into_iter()
+            .partition(|record| record.admit.ports.is_some());
+        relayed.sort_by_key(|record| !is_answered(record));
+        direct.sort_by_key(is_answered);
+        RebuildOrder { relayed, direct }
+    }
 }
