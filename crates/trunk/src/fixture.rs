@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::model::resource::{Emergency, Gateway, Number, Resource, Tenant, Trunk};
 use crate::model::resources::Resources;
-use crate::model::target::{SipTarget, TargetSpec};
 use crate::settings::parse_network;
 use crate::value::name::Name;
+use crate::value::target::{SipTarget, TargetSpec};
 
 pub(crate) fn name(text: &str) -> Name {
     Name::new(text).expect("a test's name")

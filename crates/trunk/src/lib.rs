@@ -28,10 +28,10 @@ mod fixture;
 mod health;
 mod model;
 mod numbering;
-mod offline;
 mod policy;
 pub mod registration_client;
 mod routing;
+mod schedule;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -40,24 +40,24 @@ mod value;
 pub use billing::rating::money::{Percent, UnitPrice};
 pub use billing::rating::pricing::{Pinned, Pricing};
 pub use billing::rating::{Charged, Covered, Matching, Price, Quote, Rated, Rating};
-pub use billing::tariff::dependencies::{TariffError, changed_tariffs};
 pub use billing::tariff::history::RateHistory;
 pub use billing::tariff::imports::{DeckOptions, Imports};
-pub use billing::tariff::parse_time;
 pub use billing::tariff::price_list::PriceList;
 pub use billing::tariff::rates::Rates;
 pub use billing::tariff::terms::{EEA, is_origin_name, is_valid_origin_name};
-pub use billing::tariff::{RareRateSettings, RareTariffSettings};
+pub use billing::tariff::{RareRateSettings, RareTariffSettings, parse_time};
 pub use change::capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
-pub use change::difference::changed_keys;
 pub use change::draft::{Draft, Row};
 pub use change::handover::hand_over;
 pub use dns::cache::{AddressFamily, Answer, Cached, Names};
 pub use dns::locate;
 pub use dns::locate::{Hop, Question, Records, Wanted};
-pub use health::probed::Probed;
 pub use health::prober;
 pub use health::quality::{Demotion, Evidence, Quality, Samples, Shortfall};
+pub use model::address_claims::Claims;
+pub use model::blocklists::{
+    Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
+};
 pub use model::flow::{Choice, Connect, Gather, Mistake, Outline, Queue, Step, is_prompt_name};
 pub use model::former_tenants::{FormerTenantRow, FormerTenants};
 pub use model::group::{Group, Member, Strategy};
@@ -65,7 +65,9 @@ pub use model::index::{Hosts, TlsIdentities, TrunkTargets};
 pub use model::number_filter::NumberFilter;
 pub use model::owners::{ForeignUse, Owners};
 pub use model::party_resource::PartyResource;
+pub use model::probed::Probed;
 pub use model::references::Reference;
+pub use model::reject::{DestinationRule, NumberField, RateWindow, Reject};
 pub use model::resource::{
     Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number,
     RareNumberSettings, Rate, Region, Resource, Stir, Sum, Tariff, Tenant, Trunk,
@@ -74,61 +76,57 @@ pub use model::resources::{
     Applied, ApplyError, Change, DeleteError, ResourceRef, Resources, Table,
 };
 pub use model::route::{Route, RouteOrder};
-pub use model::schedule::{Holiday, Hours, Opening, Schedule, ScheduleError, Scheduled, Zone};
 pub use model::self_service::{Managed, SelfService, SelfServiceError};
-pub use model::service::{RecorderUri, ServiceAddress, ServiceUrl};
 pub use model::sink::{BodyFormat, Destination, Sasl, Sink, SinkTls, Start};
-pub use model::target::{Host, SipTarget, TargetError, TargetSpec, is_dns_name, is_user};
+pub use model::suspension::Suspensions;
+pub use model::tariff_dependencies::{TariffError, changed_tariffs};
 pub use numbering::country::{has_possible_length, is_country, may_begin_a_number};
-pub use numbering::dial_plan::{
-    Called, DialPlan, NationalPlan, NumberKind, calling_code_of, is_valid_number,
-    without_trunk_zero,
-};
+pub use numbering::national::{NationalPlan, without_trunk_zero};
 pub use numbering::number::{
     clipped, compact, escape as escaped, international, is_extension, is_toll_free,
 };
-pub use numbering::portability::{
-    Listing, LookedUp, Lookups, NumberQuery, RoutingNumber, without_portability,
-};
-pub use offline::Offline;
+pub use numbering::valid::{calling_code_of, is_valid_number};
 pub use policy::access::{Identified, RequestOrigin};
-pub use policy::address_claims::Claims;
 pub use policy::address_ownership::{Barred, Ownership};
-pub use policy::blocklists::{
-    Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
-};
-pub use policy::headers::{
-    HeaderContext, PLACEHOLDERS, Treatment, is_hidden, is_same_header, treatment,
-};
+pub use policy::dial_plan::{Called, DialPlan, NumberKind};
+pub use policy::features::Features;
 pub use policy::identity::{Caller, Given, Presented, Received};
 pub use policy::known_addresses::KnownAddresses;
 pub use policy::public_addresses::{is_public, may_reach};
 pub use policy::quirk::Quirk;
 pub use policy::region::LocalAddresses;
-pub use policy::reject::{DestinationRule, NumberField, RateWindow, Reject};
 pub use policy::share::Share;
-pub use policy::suspension::Suspensions;
 pub use routing::Routing;
 pub use routing::carriers::{COMPARED_MS, Carried};
 pub use routing::delivery::InFlow;
 pub use routing::dynamic_targets::Chosen;
 pub use routing::failover::{Next, Outcome};
-pub use routing::features::Features;
 pub use routing::forward::Forward;
 pub use routing::health::TargetHealth;
+pub use routing::offline::Offline;
 pub use routing::outbound::{NumberIn, is_number, is_parameter, split_uri};
 pub use routing::overlap::PrefixOverlap;
 pub use routing::plan::{Plan, Registration, Target};
+pub use routing::portability::{
+    Listing, LookedUp, Lookups, NumberQuery, RoutingNumber, without_portability,
+};
 pub use routing::pstn_gate::Gate;
 pub use routing::redirect::{Forwarded, Forwards, Offered, Redirected, Unfollowed};
 pub use routing::registrations::{Registered, Registrations};
+pub use schedule::{Holiday, Hours, Opening, Schedule, ScheduleError, Scheduled, Zone};
+pub use settings::header_table::{
+    HeaderContext, PLACEHOLDERS, Treatment, is_hidden, is_same_header, treatment,
+};
 pub use settings::{LimitKind, Settings};
 pub use smol_str::SmolStr;
+pub use value::difference::changed_keys;
 pub use value::field_path::{FieldPath, PathPart};
 pub use value::name::{Name, NameError};
 pub use value::party::{Direction, Party, Scope, Side, Slot, Transport};
 pub use value::rare::Rare;
 pub use value::secret::Secret;
+pub use value::service::{RecorderUri, ServiceAddress, ServiceUrl};
 pub use value::span;
+pub use value::target::{Host, SipTarget, TargetError, TargetSpec, is_dns_name, is_user};
 pub use value::tenant_id::TenantId;
 pub use value::words::Word;

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::billing::tariff::history::RateHistory;
+use crate::model::blocklists::ListChange;
 use crate::model::resource::{Kind, Rate, Resource};
 use crate::model::resources::{ApplyError, DeleteError, Resources};
-use crate::policy::blocklists::ListChange;
 use crate::value::name::Name;
 
 /// A part of a change, of bounded size.

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use crate::model::owners::Owners;
 use crate::model::resource::{Kind, Number, Resource, Trunk};
 use crate::model::resources::{ResourceRef, Resources};
-use crate::model::target::{SipTarget, TargetSpec};
 use crate::settings::Delivery;
 use crate::value::name::Name;
 use crate::value::secret::Secret;
+use crate::value::target::{SipTarget, TargetSpec};
 
 /// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
 /// Returns what was removed and what stays, as warnings; `None` if nothing changes its tenant.

@@ -10,9 +10,9 @@ use crate::model::resource::{
 };
 use crate::model::resources::{ResourceRef, Resources};
 use crate::model::route::Route;
-use crate::model::schedule::Schedule;
-use crate::model::target::{SipTarget, TargetSpec};
+use crate::schedule::Schedule;
 use crate::settings::Settings;
+use crate::value::target::{SipTarget, TargetSpec};
 
 impl Kind {
     /// The settings that have an `older` value, a tariff's rates, which imports write too, and a number's

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::model::resources::Resources;
-use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::numbering::number::unescape;
-use crate::routing::Draws;
 use crate::routing::plan::Target;
+use crate::value::draws::Draws;
 use crate::value::party::{Party, Transport};
+use crate::value::target::{Host, SipTarget, TargetSpec};
 
 /// The type of a DNS query.
 #[derive(

@@ -1,5 +1,4 @@
 //! The health of targets: OPTIONS probes, and the ASR and PDD of gateways.
 
-pub(crate) mod probed;
 pub mod prober;
 pub(crate) mod quality;

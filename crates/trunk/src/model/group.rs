@@ -5,9 +5,9 @@ use std::time::Duration;
 use machine::museum::planted;
 
 use crate::declare::{TextKind, settings};
-use crate::model::target::TargetSpec;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
+use crate::value::target::TargetSpec;
 use crate::value::words::words;
 
 settings! {

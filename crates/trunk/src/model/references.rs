@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::billing::tariff::dependencies::check_tariffs;
 use crate::model::group::Member;
 use crate::model::resource::{Account, FalloutVia, Flow, Gateway, Kind, Resource, Trunk};
 use crate::model::resources::{ApplyError, ResourceRef, Resources};
-use crate::model::target::TargetSpec;
+use crate::model::tariff_dependencies::check_tariffs;
 use crate::value::field_path::FieldPath;
 use crate::value::name::Name;
 use crate::value::party::Scope;
 use crate::value::secret::Secret;
+use crate::value::target::TargetSpec;
 
 /// One name inside a resource, of another resource.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,13 +18,13 @@ use crate::health::quality::Quality;
 use crate::model::group::{Group, Member};
 use crate::model::resources::ResourceRef;
 use crate::model::route::Route;
-use crate::model::schedule::Schedule;
 use crate::model::sink::Sink;
-use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::numbering::number::{has_no_name, same, unescape};
+use crate::schedule::Schedule;
 use crate::settings::{DisplayName, Settings};
 use crate::value::name::Name;
 use crate::value::secret::Secret;
+use crate::value::target::{Host, SipTarget, TargetSpec};
 use crate::value::words::words;
 
 words! {

@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use machine::museum::planted;
 
 use crate::numbering::country::calling_code;
-use crate::numbering::dial_plan::{
-    NationalPlan, calling_code_of, is_valid_number, without_trunk_zero,
-};
+use crate::numbering::national::{NationalPlan, without_trunk_zero};
 use crate::numbering::number::unescape;
+use crate::numbering::valid::{calling_code_of, is_valid_number};
 use crate::settings::Identity;
 
 /// A parsed called or calling party.

@@ -1,7 +1,9 @@
 //! Telephone numbers: their written forms, their countries, national dial plans, and portability.
 
+pub(crate) mod canonical;
 pub(crate) mod country;
-pub(crate) mod dial_plan;
 pub(crate) mod dialled;
+pub(crate) mod digit_pattern;
+pub(crate) mod national;
 pub(crate) mod number;
-pub(crate) mod portability;
+pub(crate) mod valid;

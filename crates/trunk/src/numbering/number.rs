@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::model::target::is_user_byte;
 use crate::numbering::country::{countries, may_begin_a_number};
 use crate::settings::NumberFormat;
+use crate::value::target::is_user_byte;
 
 /// Fewest digits of an international number.
 const DIGITS_MIN: usize = 7;

@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::model::index::{Admitted, Candidate, Found, TlsIdentities};
+use crate::model::reject::Reject;
 use crate::model::resource::{Gateway, Trunk};
 use crate::model::resources::Resources;
 use crate::numbering::number;
-use crate::policy::reject::Reject;
 use crate::settings::{Access, AuthMethod, OnBadPrefix, Tls};
 use crate::value::party::{Party, Transport};
 

@@ -11,11 +11,11 @@ use thiserror::Error;
 
 use crate::model::resource::Gateway;
 use crate::model::resources::Resources;
-use crate::model::target::Host;
-use crate::numbering::dial_plan::DialPlan;
+use crate::policy::dial_plan::DialPlan;
 use crate::policy::known_addresses::KnownAddresses;
 use crate::value::name::Name;
 use crate::value::party::Party;
+use crate::value::target::Host;
 
 /// The owners of addresses, as seen for one trunk or gateway of a tenant.
 #[derive(Clone, Copy, Debug)]

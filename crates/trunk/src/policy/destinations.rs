@@ -1,9 +1,10 @@
 //! Destination rules for a trunk's outbound calls.
 
+use crate::model::reject::{DestinationRule, Reject};
 use crate::numbering::country::countries;
-use crate::numbering::dial_plan::{Called, NumberKind, without_trunk_zero};
+use crate::numbering::national::without_trunk_zero;
 use crate::numbering::number::{international_readings, same};
-use crate::policy::reject::{DestinationRule, Reject};
+use crate::policy::dial_plan::{Called, NumberKind};
 use crate::settings::Destinations;
 
 impl Destinations {

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
+use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
-use crate::numbering::dial_plan::DialPlan;
 use crate::numbering::number::{in_format, international, same};
-use crate::policy::reject::{NumberField, Reject};
-use crate::routing::features::Features;
+use crate::policy::dial_plan::DialPlan;
+use crate::policy::features::Features;
 use crate::routing::redirect::Forwarded;
 use crate::settings::{DisplayName, HandBack, Identity, IdentityHeader, NumberFormat, OnForeign};
 use crate::value::name::Name;

@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::model::target::{Host, SipTarget};
-use crate::policy::address_claims::Claims;
+use crate::model::address_claims::Claims;
 use crate::value::name::Name;
+use crate::value::target::{Host, SipTarget};
 
 /// The facts from which [`Ownership`](crate::Ownership) decides whose an address is.
 pub trait KnownAddresses: Debug + Send + Sync {

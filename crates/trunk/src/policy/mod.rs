@@ -1,16 +1,13 @@
 //! Call policy: who is calling, which identity and header fields pass, and what is rejected.
 
 pub(crate) mod access;
-pub(crate) mod address_claims;
 pub(crate) mod address_ownership;
-pub(crate) mod blocklists;
 pub(crate) mod destinations;
-pub(crate) mod headers;
+pub(crate) mod dial_plan;
+pub(crate) mod features;
 pub(crate) mod identity;
 pub(crate) mod known_addresses;
 pub(crate) mod public_addresses;
 pub(crate) mod quirk;
 pub(crate) mod region;
-pub(crate) mod reject;
 pub(crate) mod share;
-pub(crate) mod suspension;

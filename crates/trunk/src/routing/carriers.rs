@@ -13,10 +13,10 @@ use crate::model::resource::{Gateway, Money, Tariff};
 use crate::model::resources::Resources;
 use crate::model::route::{Route, RouteOrder};
 use crate::numbering::country::calling_code;
-use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::national::NationalPlan;
 use crate::numbering::number::{digits_after, is_dialled_form, is_service_number};
-use crate::routing::Draws;
 use crate::routing::overlap::{PrefixOverlap, international_digits};
+use crate::value::draws::Draws;
 use crate::value::name::Name;
 
 /// A gateway that is tried for a number, and why.

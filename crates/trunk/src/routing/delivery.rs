@@ -3,13 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::model::flow::Connect;
+use crate::model::reject::Reject;
 use crate::model::resource::{FalloutVia, Flow, Number, Trunk};
 use crate::model::resources::Resources;
-use crate::model::service::ServiceUrl;
-use crate::model::target::{Host, SipTarget, TargetSpec};
-use crate::numbering::dial_plan::{Called, DialPlan};
 use crate::numbering::number::escape;
-use crate::policy::reject::Reject;
+use crate::policy::dial_plan::{Called, DialPlan};
 use crate::routing::forward::Forward;
 use crate::routing::order::Order;
 use crate::routing::plan::{FLOW, GROUP, Registration, Target};
@@ -18,6 +16,8 @@ use crate::routing::registrations::Registered;
 use crate::routing::{Routing, at};
 use crate::value::name::Name;
 use crate::value::party::{Party, Scope, Side, Slot, Transport};
+use crate::value::service::ServiceUrl;
+use crate::value::target::{Host, SipTarget, TargetSpec};
 
 /// The longest chain of numbers that lead to other numbers.
 const HOPS_MAX: usize = 8;

@@ -1,14 +1,14 @@
 //! Targets that no resource names: those in the answer of a look-up, and in a request of the API.
 
 use crate::billing::rating::Rating;
+use crate::model::reject::Reject;
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
-use crate::model::target::{Host, TargetSpec};
-use crate::policy::reject::Reject;
 use crate::routing::Routing;
 use crate::routing::delivery::InFlow;
 use crate::routing::plan::{Plan, Target};
 use crate::value::party::{Direction, Party};
+use crate::value::target::{Host, TargetSpec};
 
 /// A target, and whether a tenant has chosen it.
 #[derive(Clone, Copy, Debug)]

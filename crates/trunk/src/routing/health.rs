@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use crate::Hop;
 use crate::health::quality::Demotion;
-use crate::model::target::SipTarget;
 use crate::value::name::Name;
+use crate::value::target::SipTarget;
 
 /// What probes and earlier calls have shown about targets.
 pub trait TargetHealth: Debug + Send + Sync {

@@ -5,16 +5,17 @@
 
 pub(crate) mod carriers;
 pub(crate) mod delivery;
-pub(crate) mod draws;
 pub(crate) mod dynamic_targets;
 pub(crate) mod failover;
-pub(crate) mod features;
 pub(crate) mod forward;
 pub(crate) mod health;
+pub(crate) mod offline;
 pub(crate) mod order;
 pub(crate) mod outbound;
 pub(crate) mod overlap;
 pub(crate) mod plan;
+pub(crate) mod portability;
+pub(crate) mod price_rules;
 pub(crate) mod pstn_gate;
 pub(crate) mod redirect;
 pub(crate) mod registrations;
@@ -26,27 +27,27 @@ use smallvec::SmallVec;
 
 use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
+use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::{Gateway, Number, Trunk};
 use crate::model::resources::Resources;
-use crate::model::target::{Host, SipTarget};
 use crate::numbering::country::has_possible_length;
-use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::{clipped, escape, in_format};
-use crate::offline::Offline;
-use crate::policy::reject::{NumberField, Reject};
+use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
+use crate::policy::features::Features;
 use crate::routing::carriers::{Carried, Routed};
 use crate::routing::delivery::Expansion;
-pub(crate) use crate::routing::draws::Draws;
-use crate::routing::features::Features;
 use crate::routing::health::TargetHealth;
+use crate::routing::offline::Offline;
 use crate::routing::order::Order;
 use crate::routing::plan::{Plan, Target};
 use crate::routing::pstn_gate::{Gate, Via};
 use crate::routing::registrations::Registrations;
 use crate::settings::{Delivery, Identity, NumberFormat};
+use crate::value::draws::Draws;
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Scope, Side, Slot};
+use crate::value::target::{Host, SipTarget};
 
 impl Resources {
     /// Plans a call from `party` to `called`: the Request-URI's user without a tech prefix, as it was written with its

@@ -3,10 +3,10 @@
 
 use std::borrow::Cow;
 
-use crate::model::target::SipTarget;
 use crate::numbering::dialled::with_prefix;
 use crate::routing::plan::Target;
 use crate::settings::{NumberParameter, Outbound, RequestUser, TrunkGroupIn};
+use crate::value::target::SipTarget;
 
 /// The header fields that have one form of numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::model::resource::Tariff;
 use crate::model::resources::Resources;
-use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::national::NationalPlan;
 use crate::numbering::number::{is_dialled_form, is_service_number};
 use crate::value::name::Name;
 

@@ -2,17 +2,17 @@
 
 use crate::billing::rating::Rating;
 use crate::model::resources::Resources;
-use crate::model::service::ServiceUrl;
 use crate::routing::forward::Forward;
+use crate::value::service::ServiceUrl;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
-use crate::model::target::Host;
 use crate::routing::redirect::{Forwarded, Redirected};
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Slot, Transport};
+use crate::value::target::Host;
 
 /// A call's routing and limits. Computed once, at admission, and stored in the call's record.
 #[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]

@@ -6,21 +6,21 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use machine::museum::planted;
 
+use crate::model::reject::Reject;
 use crate::model::resource::{Gateway, Trunk};
 use crate::model::resources::Resources;
-use crate::model::target::{Host, SipTarget};
-use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::escape;
-use crate::numbering::portability::{LookedUp, Lookups};
-use crate::policy::reject::Reject;
+use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
 use crate::routing::carriers::{Carried, Prefixes, Reach, Routed};
 use crate::routing::order::Order;
 use crate::routing::plan::Target;
+use crate::routing::portability::{LookedUp, Lookups};
 use crate::routing::redirect::Forwarded;
 use crate::routing::{Routing, push_gateway};
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
+use crate::value::target::{Host, SipTarget};
 
 /// Which gateways carry a leg.
 #[derive(Clone, Copy)]

@@ -6,11 +6,11 @@ use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::billing::rating::Rating;
-use crate::model::target::Host;
 use crate::routing::plan::{Plan, Target};
 use crate::settings::{AfterProgress, EmbeddedHeaders, HostPattern, Redirect, Untrusted};
 use crate::value::name::Name;
 use crate::value::party::{Party, Slot, Transport};
+use crate::value::target::Host;
 
 /// The parts of a 3xx Contact that policy checks.
 #[derive(Debug, Clone, PartialEq, Eq)]

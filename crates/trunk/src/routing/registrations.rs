@@ -4,10 +4,10 @@ use std::fmt::Debug;
 use std::net::SocketAddr;
 
 use crate::Hop;
-use crate::model::target::{Host, SipTarget};
 use crate::routing::plan::Registration;
 use crate::value::name::Name;
 use crate::value::party::{Party, Transport};
+use crate::value::target::{Host, SipTarget};
 
 /// The registrations of trunks' accounts with us, and ours with carriers.
 pub trait Registrations: Debug + Send + Sync {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::target::TargetSpec;
+use crate::value::target::TargetSpec;
 use crate::value::words::words;
 
 settings! {

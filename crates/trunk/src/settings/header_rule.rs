@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::declare::{TextKind, settings};
-use crate::policy::headers::{fill, is_same_header};
+use crate::settings::header_table::{fill, is_same_header};
 use crate::value::words::words;
 
 settings! {

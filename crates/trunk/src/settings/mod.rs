@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 mod access;
 mod delivery;
 mod header_rule;
+pub(crate) mod header_table;
 mod identity;
 mod limits;
 mod media;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::declare::{TextKind, settings};
-use crate::model::target::SipTarget;
+use crate::value::target::SipTarget;
 use crate::value::words::words;
 
 settings! {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::declare::{TextKind, settings};
-use crate::model::target::SipTarget;
+use crate::value::target::SipTarget;
 use crate::value::words::words;
 
 settings! {

@@ -1,7 +1,7 @@
 //! Recording of calls, by SIPREC and to files.
 
 use crate::declare::settings;
-use crate::model::service::RecorderUri;
+use crate::value::service::RecorderUri;
 use crate::value::words::words;
 
 settings! {

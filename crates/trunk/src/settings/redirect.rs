@@ -7,9 +7,9 @@ use ipnet::IpNet;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 
-use crate::model::target::{Host, is_dns_name};
 use crate::settings::AfterProgress;
 use crate::value::name::Name;
+use crate::value::target::{Host, is_dns_name};
 use crate::value::words::words;
 
 settings! {

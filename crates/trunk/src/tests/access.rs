@@ -1,10 +1,10 @@
 //! The eight rules of caller identification, each with a case where it decides and one where it does not.
 
 use crate::fixture::{Set, gateway, name, number, tenant, trunk};
+use crate::model::reject::Reject;
 use crate::model::resource::{Account, Trunk};
 use crate::model::resources::Resources;
 use crate::policy::access::{Identified, RequestOrigin};
-use crate::policy::reject::Reject;
 use crate::settings::{AuthMethod, OnBadPrefix, parse_network};
 use crate::value::party::{Party, Transport};
 use crate::value::secret::Secret;

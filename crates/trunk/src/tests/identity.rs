@@ -1,10 +1,10 @@
 //! Caller ID selection and presentation.
 
 use crate::fixture::{Set, name, number, trunk};
+use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::{Number, Trunk};
 use crate::model::resources::Resources;
 use crate::policy::identity::{Caller, Given, Presented, Received};
-use crate::policy::reject::{NumberField, Reject};
 use crate::settings::{DisplayName, Identity, IdentityHeader, NumberFormat, OnForeign};
 
 const PAI: &str = "+31201111111";

@@ -1,9 +1,9 @@
 //! Every spelling of a number passes the same rules, and every spelling of an emergency number is recognised.
 
 use crate::fixture::{Set, gateway, name, number, spec, trunk};
+use crate::model::reject::{DestinationRule, Reject};
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
-use crate::policy::reject::{DestinationRule, Reject};
 use crate::routing::plan::Plan;
 use crate::value::party::Party;
 

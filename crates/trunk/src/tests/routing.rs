@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::fixture::{Set, gateway, name, number, spec, tenant, trunk};
+use crate::model::reject::{DestinationRule, NumberField, Reject};
 use crate::model::resources::Resources;
-use crate::model::target::{Host, SipTarget};
-use crate::policy::reject::{DestinationRule, NumberField, Reject};
 use crate::routing::failover::{Next, Outcome};
 use crate::routing::health::TargetHealth;
 use crate::routing::plan::Plan;
@@ -14,6 +13,7 @@ use crate::routing::registrations::{Registered, Registrations};
 use crate::settings::{AfterProgress, Delivery, NumberFormat};
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Scope, Side, Slot, Transport};
+use crate::value::target::{Host, SipTarget};
 
 fn from(text: &str) -> Party {
     Party::Trunk {

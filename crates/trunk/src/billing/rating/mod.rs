@@ -3,7 +3,6 @@
 pub(crate) mod jurisdiction;
 pub(crate) mod money;
 pub(crate) mod pricing;
-mod rules;
 
 use machine::WallTime;
 use machine::museum::planted;

@@ -13,8 +13,8 @@ use crate::billing::tariff::rates::Rates;
 use crate::billing::tariff::terms::OriginMatch;
 use crate::billing::tariff::{Rate, Tariff};
 use crate::model::resources::Resources;
-use crate::model::schedule::{Opening, Schedule};
 use crate::numbering::number::{digits_after, is_dialled_form};
+use crate::schedule::{Opening, Schedule};
 use crate::value::name::Name;
 use crate::value::party::Direction;
 

@@ -1,6 +1,5 @@
 //! The declarations of a tariff and its rates.
 
-pub(crate) mod dependencies;
 pub(crate) mod history;
 pub(crate) mod imports;
 pub(crate) mod price_list;

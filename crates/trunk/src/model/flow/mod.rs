@@ -10,9 +10,9 @@ mod tests;
 use std::fmt;
 
 use crate::model::resource::{Flow, FlowValue, Kind, Trunk};
-use crate::model::target::TargetSpec;
 use crate::value::field_path::FieldPath;
 use crate::value::name::Name;
+use crate::value::target::TargetSpec;
 
 use reader::Reader;
 pub use step::{Choice, Connect, Gather, Queue, Step};

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::step::{Choice, Connect, Gather, Queue, Step};
 use super::{Mistake, Outline, is_prompt_name};
 use crate::model::resource::FlowValue;
-use crate::model::target::TargetSpec;
 use crate::value::field_path::FieldPath;
 use crate::value::name::Name;
 use crate::value::span;
+use crate::value::target::TargetSpec;
 
 /// Parses steps and collects their outline. A method that finds a mistake records it and returns a placeholder.
 pub(super) struct Reader<'a> {

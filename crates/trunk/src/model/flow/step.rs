@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::model::target::{SipTarget, TargetSpec};
+use crate::value::target::{SipTarget, TargetSpec};
 
 /// One step of a flow.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use imbl::{OrdMap, OrdSet};
 
+use crate::model::address_claims::count;
 use crate::model::resource::{Kind, Number, Resource};
-use crate::model::target::{Host, TargetSpec};
-use crate::policy::address_claims::count;
 use crate::value::name::Name;
+use crate::value::target::{Host, TargetSpec};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Indirect {

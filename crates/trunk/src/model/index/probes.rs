@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::health::probed::Probed;
+use crate::model::probed::Probed;
 use crate::model::resource::{Kind, Resource, Trunk};
 use crate::model::resources::Table;
-use crate::model::target::{SipTarget, TargetSpec};
 use crate::settings::{Probe, Settings};
 use crate::value::name::Name;
+use crate::value::target::{SipTarget, TargetSpec};
 
 /// The probed targets, and the owners that ask for each.
 #[derive(Debug, Clone, Default)]

@@ -12,10 +12,10 @@ use smallvec::SmallVec;
 
 use crate::model::resource::{Gateway, Trunk};
 use crate::model::resources::{Resources, Table};
-use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::settings::{AuthMethod, DigestAlgorithm, Settings};
 use crate::value::name::Name;
 use crate::value::party::Transport;
+use crate::value::target::{Host, SipTarget, TargetSpec};
 
 /// Addresses of host names, as DNS last gave them.
 pub type Hosts = BTreeMap<String, Vec<IpAddr>>;

@@ -2,11 +2,11 @@
 
 use imbl::OrdMap;
 
+use crate::model::address_claims::{Claims, count};
 use crate::model::resource::{Number, Resource};
-use crate::model::target::{SipTarget, TargetSpec};
 use crate::numbering::number::unescape;
-use crate::policy::address_claims::{Claims, count};
 use crate::value::name::Name;
+use crate::value::target::{SipTarget, TargetSpec};
 
 /// Reference counts of targets, each with its trunk.
 pub type TrunkTargets = OrdMap<(SipTarget, Name), usize>;

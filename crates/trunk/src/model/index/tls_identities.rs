@@ -3,9 +3,9 @@
 use imbl::OrdMap;
 
 use super::Candidate;
-use crate::model::target::{Host, SipTarget, TargetSpec};
 use crate::settings::Tls;
 use crate::value::name::Name;
+use crate::value::target::{Host, SipTarget, TargetSpec};
 
 /// Their TLS settings by host and Contact name. Then the provider's come before a tenant's, and gateways before trunks.
 #[derive(Debug, Clone, Default)]

@@ -11,22 +11,22 @@ use serde::{Deserialize, Serialize};
 
 use self::error::MENTIONS_MAX;
 pub use self::error::{ApplyError, DeleteError};
+use crate::model::blocklists::Blocklists;
 use crate::model::former_tenants::FormerTenants;
 use crate::model::group::{Group, Member};
 use crate::model::index::{Hosts, Index, Parties, Sources, TrunkTargets};
+use crate::model::reject::Reject;
 use crate::model::resource::{
     Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant,
     Trunk,
 };
 use crate::model::route::Route;
-use crate::model::schedule::Schedule;
 use crate::model::sink::Sink;
-use crate::model::target::SipTarget;
-use crate::policy::blocklists::Blocklists;
-use crate::policy::reject::Reject;
-use crate::policy::suspension::Suspensions;
+use crate::model::suspension::Suspensions;
+use crate::schedule::Schedule;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side};
+use crate::value::target::SipTarget;
 use crate::value::tenant_id::TenantId;
 use crate::value::words::words;
 

@@ -7,11 +7,13 @@ use std::borrow::Cow;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::model::reject::Reject;
 use crate::model::resources::Resources;
-use crate::numbering::dial_plan::{Called, without_surplus_digits, without_trunk_zero};
+use crate::numbering::canonical::without_surplus_digits;
+use crate::numbering::national::without_trunk_zero;
 use crate::numbering::number::{international_readings, is_extension};
+use crate::policy::dial_plan::Called;
 use crate::policy::identity::Caller;
-use crate::policy::reject::Reject;
 use crate::routing::plan::Plan;
 use crate::value::name::Name;
 use crate::value::party::Party;

@@ -8,12 +8,12 @@ use std::cell::RefCell;
 
 pub use answer::{Listing, RoutingNumber};
 
+use crate::model::reject::Reject;
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
-use crate::numbering::dial_plan::Called;
 use crate::numbering::dialled::with_prefix;
 use crate::numbering::number::international;
-use crate::policy::reject::Reject;
+use crate::policy::dial_plan::Called;
 use crate::routing::Routing;
 use crate::routing::plan::Target;
 use crate::routing::pstn_gate::Via;

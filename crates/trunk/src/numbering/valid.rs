@@ -1,11 +1,11 @@
 //! The numbers of each calling code. `build.rs` generates the table.
 
-use super::digit_pattern::DigitPattern::{self, Any, Digit, Literal, Repeat, Sequence};
-use super::digit_pattern::WILDCARD;
+use crate::numbering::digit_pattern::DigitPattern::{self, Any, Digit, Literal, Repeat, Sequence};
+use crate::numbering::digit_pattern::WILDCARD;
 
 /// The national significant numbers (E.164 §6.2) of all countries that share a calling code.
 #[derive(Debug)]
-pub(super) struct Numbering {
+pub(crate) struct Numbering {
     pub code: &'static str,
     numbers: DigitPattern,
     /// The first that fits a number applies.

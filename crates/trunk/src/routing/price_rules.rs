@@ -2,9 +2,9 @@
 
 use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Quote, Rated, Rating};
+use crate::model::reject::Reject;
 use crate::model::resource::{Gateway, Trunk};
-use crate::numbering::dial_plan::{Called, NumberKind};
-use crate::policy::reject::Reject;
+use crate::policy::dial_plan::{Called, NumberKind};
 use crate::routing::Routing;
 use crate::routing::carriers::{COMPARED_MS, Carried};
 use crate::routing::pstn_gate::Gate;

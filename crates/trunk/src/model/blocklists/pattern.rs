@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::numbering::dial_plan::NationalPlan;
+use crate::numbering::national::NationalPlan;
 use crate::numbering::number::{clipped, compact};
 
 /// An international number, or a prefix of such numbers.

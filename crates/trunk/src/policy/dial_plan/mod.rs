@@ -1,27 +1,21 @@
 //! A trunk's dial plan: classifies a called number and finds its canonical form, before any rule sees it.
 
 mod called;
-mod canonical;
-mod digit_pattern;
 mod emergency;
-mod national;
-mod numbering;
 mod sent;
 
+use crate::model::reject::Reject;
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
+use crate::numbering::canonical;
 use crate::numbering::dialled::Dialled;
+use crate::numbering::national::{NationalPlan, Reading};
 use crate::numbering::number::is_extension;
-use crate::policy::reject::Reject;
+use crate::numbering::valid::{Numbering, is_valid_number};
 use crate::routing::number_called;
 use crate::settings::NumberFormat;
 
 pub use called::{Called, NumberKind};
-pub(crate) use canonical::without_surplus_digits;
-use national::Reading;
-pub use national::{NationalPlan, without_trunk_zero};
-use numbering::Numbering;
-pub use numbering::{calling_code_of, is_valid_number};
 
 /// Reads the numbers that one trunk dials.
 #[derive(Clone, Copy, Debug)]

@@ -7,9 +7,9 @@ use thiserror::Error;
 
 use crate::billing::rating::pricing::{BASES_MAX, Pricing};
 use crate::billing::tariff::terms::EEA;
-use crate::change::difference::changed_keys;
 use crate::model::resource::Kind;
 use crate::model::resources::{ApplyError, Resources};
+use crate::value::difference::changed_keys;
 use crate::value::name::Name;
 
 /// Why a tariff can't price calls.

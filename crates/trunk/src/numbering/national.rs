@@ -1,11 +1,11 @@
 //! The national numbering plans: how numbers are dialled, and the short numbers. `build.rs` generates the table.
 
-use super::digit_pattern::DigitPattern::{
+use crate::numbering::country::{countries, has_possible_length};
+use crate::numbering::digit_pattern::DigitPattern::{
     self, Any, Capture, Digit, End, Literal, Repeat, Sequence,
 };
-use super::numbering::{Numbering, is_valid_number};
-use crate::numbering::country::{countries, has_possible_length};
 use crate::numbering::number::is_extension;
+use crate::numbering::valid::{Numbering, is_valid_number};
 
 /// How numbers are dialled in one country.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct NationalPlan {
 
 /// An emergency service (RFC 5031 §4.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Service {
+pub(crate) enum Service {
     General,
     Police,
     Fire,
@@ -44,7 +44,7 @@ pub(super) enum Service {
 
 /// The international digits of a dialled number, by the way in which it was dialled.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(crate) enum Reading {
     /// Behind an international prefix.
     International(String),
     National(String),
@@ -94,7 +94,7 @@ impl NationalPlan {
     }
 
     /// The number of an emergency service. One without a number of its own has the general one.
-    pub(super) fn service_number(&self, service: Service) -> &'static str {
+    pub(crate) fn service_number(&self, service: Service) -> &'static str {
         let own = [service, Service::General].map(|service| self.services[service as usize]);
         let universal = ["112", "911"]
             .into_iter()
@@ -112,12 +112,12 @@ impl NationalPlan {
     }
 
     /// Whether a short number is free of charge, such as a helpline.
-    pub(super) fn is_toll_free(&self, digits: &str) -> bool {
+    pub(crate) fn is_toll_free(&self, digits: &str) -> bool {
         is_in(self.toll_free, digits)
     }
 
     /// Whether a short number is a public service other than an emergency number.
-    pub(super) fn is_public_short(&self, digits: &str) -> bool {
+    pub(crate) fn is_public_short(&self, digits: &str) -> bool {
         self.is_toll_free(digits) || is_in(self.other_short, digits)
     }
 
@@ -163,7 +163,7 @@ impl NationalPlan {
     }
 
     /// Reads a whole number as the country's networks do. A valid number comes before one that is only possible.
-    pub(super) fn read(&self, digits: &str) -> Option<Reading> {
+    pub(crate) fn read(&self, digits: &str) -> Option<Reading> {
         if let Some(abroad) = self
             .after_international_prefixes(digits)
             .find(|abroad| is_valid_number(abroad))
@@ -197,7 +197,7 @@ impl NationalPlan {
     }
 
     /// Reads a national number that has only a possible length, since its range may be newer than the table.
-    pub(super) fn read_by_length(&self, digits: &str) -> Option<Reading> {
+    pub(crate) fn read_by_length(&self, digits: &str) -> Option<Reading> {
         // German numbers have almost any length, and 010 selects a carrier.
         let selects_carrier = self.code == "49" && digits.starts_with("010");
         let is_abroad = self.after_international_prefixes(digits).next().is_some();
@@ -211,7 +211,7 @@ impl NationalPlan {
     }
 
     /// What follows each of the country's international prefixes that a number has, the longest prefix first.
-    pub(super) fn after_international_prefixes<'d>(
+    pub(crate) fn after_international_prefixes<'d>(
         &self,
         digits: &'d str,
     ) -> impl Iterator<Item = &'d str> + use<'d> {
@@ -221,7 +221,7 @@ impl NationalPlan {
     }
 
     /// The international digits of a national number that passes a test.
-    pub(super) fn read_national(
+    pub(crate) fn read_national(
         &self,
         digits: &str,
         exists: fn(&Numbering, &str) -> bool,
@@ -261,7 +261,7 @@ impl NationalPlan {
     }
 
     /// Whether a valid number begins as this national one does.
-    pub(super) fn has_first_digits(&self, national: &str) -> bool {
+    pub(crate) fn has_first_digits(&self, national: &str) -> bool {
         Numbering::of(self.code).is_some_and(|numbering| numbering.has_first_digits(national))
     }
 
@@ -270,7 +270,7 @@ impl NationalPlan {
     }
 
     /// A number without its national prefix and carrier selection code; `None` if it has neither.
-    pub(super) fn without_prefix(&self, digits: &str) -> Option<String> {
+    pub(crate) fn without_prefix(&self, digits: &str) -> Option<String> {
         let found = self
             .prefixes
             .find_at_start(digits.as_bytes())
@@ -323,7 +323,7 @@ pub fn without_trunk_zero(digits: &str) -> Option<String> {
 }
 
 /// The digits behind an international prefix. No calling code begins with 0.
-pub(super) fn strip_international_prefix<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
+pub(crate) fn strip_international_prefix<'d>(prefix: &str, digits: &'d str) -> Option<&'d str> {
     digits
         .strip_prefix(prefix)
         .filter(|rest| rest.starts_with(|c| matches!(c, '1'..='9')))
@@ -339,7 +339,7 @@ fn is_in(ranges: &str, digits: &str) -> bool {
 }
 
 /// Fewer digits without a prefix are more likely a local number than an international one.
-pub(super) const UNMARKED_DIGITS_MIN: usize = 10;
+pub(crate) const UNMARKED_DIGITS_MIN: usize = 10;
 /// France and its overseas departments call each other by national numbers, which the metadata does not say.
 const FRENCH_CODES: [&str; 5] = ["33", "262", "590", "594", "596"];
 

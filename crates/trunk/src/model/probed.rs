@@ -3,9 +3,9 @@
 use imbl::OrdMap;
 
 use crate::model::resources::Resources;
-use crate::model::target::SipTarget;
 use crate::settings::Probe;
 use crate::value::name::Name;
+use crate::value::target::SipTarget;
 
 /// The probe configuration of one target.
 #[derive(Debug, Clone, PartialEq, Eq)]

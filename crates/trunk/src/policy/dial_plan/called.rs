@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::national::NationalPlan;
 use crate::model::resource::Number;
 use crate::model::resources::Resources;
+use crate::numbering::national::NationalPlan;
 
 /// A called number, as rules, routes and tariffs see it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,9 +14,9 @@ use thiserror::Error;
 use crate::declare::settings;
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
-use crate::model::target::TargetSpec;
-use crate::numbering::dial_plan::{Called, DialPlan, NumberKind};
+use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
 use crate::value::name::Name;
+use crate::value::target::TargetSpec;
 
 pub use holiday::Holiday;
 pub use hours::Hours;

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use super::canonical::{split_caller_id_code, with_plus, without_service_codes};
-use super::national::Reading;
-use super::numbering::{Numbering, is_valid_number};
-use super::{Called, DialPlan, NationalPlan, NumberKind};
+use super::{Called, DialPlan, NumberKind};
+use crate::numbering::canonical::{split_caller_id_code, with_plus, without_service_codes};
 use crate::numbering::country::has_possible_length;
+use crate::numbering::national::{NationalPlan, Reading};
+use crate::numbering::valid::{Numbering, is_valid_number};
 use crate::settings::Identity;
 
 impl DialPlan<'_> {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 /// A regular expression over digits. As in Perl, repetitions are greedy and the first alternative that fits wins.
 #[derive(Debug)]
-pub(super) enum DigitPattern {
+pub(crate) enum DigitPattern {
     Literal(&'static str),
     /// One digit. Each that is allowed has its bit.
     Digit(u16),
@@ -19,7 +19,7 @@ pub(super) enum DigitPattern {
 
 /// A match at the start of a number.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Found {
+pub(crate) struct Found {
     pub end: usize,
     pub captured: Option<Range<usize>>,
 }
@@ -35,7 +35,7 @@ struct Search<'a> {
 type Rest<'a> = &'a dyn Fn(usize) -> bool;
 
 /// Stands for any digit in a number.
-pub(super) const WILDCARD: u8 = b'x';
+pub(crate) const WILDCARD: u8 = b'x';
 
 impl DigitPattern {
     /// Whether it matches the whole number.

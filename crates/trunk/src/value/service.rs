@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::model::resource::Resource;
-use crate::model::target::{Host, SipTarget, TargetError, TargetSpec, host_and_port};
+use crate::value::target::{Host, SipTarget, TargetError, TargetSpec, host_and_port};
 
 /// The URL of a WebSocket or a web service.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! Call targets: the entries of `targets`, `delivery` and `failover`.
 
-use crate::model::service::ServiceUrl;
+use crate::value::service::ServiceUrl;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::model::resource::Kind;
-use crate::model::schedule::Scheduled;
+use crate::schedule::Scheduled;
 use crate::value::name::{Name, NameError};
 use crate::value::party::Transport;
 use crate::value::words::Word;

@@ -1,14 +1,14 @@
 //! The canonical form of a dialled number: a plus and its international digits (E.164).
 
-use super::national::{
+use crate::numbering::country::has_possible_length;
+use crate::numbering::national::{
     NationalPlan, Reading, UNMARKED_DIGITS_MIN, strip_international_prefix, without_trunk_zero,
 };
-use super::numbering::{Numbering, is_valid_number};
-use crate::numbering::country::has_possible_length;
 use crate::numbering::number::is_extension;
+use crate::numbering::valid::{Numbering, is_valid_number};
 
 /// The canonical form of a number, if it is known and differs from `dialled`. `plan` gives the caller's country.
-pub(super) fn of(
+pub(crate) fn of(
     dialled: &str,
     plan: impl FnOnce() -> Option<&'static NationalPlan>,
 ) -> Option<String> {
@@ -29,19 +29,19 @@ pub(super) fn of(
 }
 
 /// The canonical form of a reading.
-pub(super) fn with_plus(reading: Reading) -> String {
+pub(crate) fn with_plus(reading: Reading) -> String {
     let digits = reading.into_digits();
     format!("+{}", without_trunk_zero(&digits).unwrap_or(digits))
 }
 
 /// A number without the code that hides or shows the caller ID, and without the `#` that ends dialling.
-pub(super) fn without_service_codes(dialled: &str) -> &str {
+pub(crate) fn without_service_codes(dialled: &str) -> &str {
     let number = split_caller_id_code(dialled).1;
     number.strip_suffix('#').unwrap_or(number)
 }
 
 /// The code that hides or shows the caller ID, which may be empty, and the rest of a number.
-pub(super) fn split_caller_id_code(dialled: &str) -> (&str, &str) {
+pub(crate) fn split_caller_id_code(dialled: &str) -> (&str, &str) {
     CALLER_ID_CODES
         .into_iter()
         .find_map(|code| Some((code, dialled.strip_prefix(code)?)))
@@ -49,7 +49,7 @@ pub(super) fn split_caller_id_code(dialled: &str) -> (&str, &str) {
 }
 
 /// Reads digits without a plus.
-pub(super) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading> {
+pub(crate) fn read(number: &str, plan: Option<&NationalPlan>) -> Option<Reading> {
     plan.and_then(|plan| plan.read(number))
         .or_else(|| read_international(number, plan))
         .or_else(|| plan?.read_by_length(number))
@@ -83,7 +83,7 @@ fn read_international(number: &str, plan: Option<&NationalPlan>) -> Option<Readi
 
 /// The international numbers that a carrier might reach by digits that are no valid number: a number of a wrong length, or
 /// one behind a code that selects a carrier or a service. They may refuse a call, but never allow or price it.
-pub(super) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String> {
+pub(crate) fn suspected(number: &str, plan: Option<&NationalPlan>) -> Vec<String> {
     let mut readings = Vec::from_iter(number.strip_prefix("011").map(str::to_owned));
     if number.len() > UNMARKED_DIGITS_MIN && !number.starts_with('0') {
         readings.push(number.to_owned());

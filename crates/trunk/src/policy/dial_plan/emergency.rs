@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use super::canonical::without_service_codes;
-use super::national::Service;
-use super::{DialPlan, NationalPlan, NumberKind, OUTSIDE_LINES};
+use super::{DialPlan, NumberKind, OUTSIDE_LINES};
 use crate::model::resource::{Gateway, Kind, Trunk};
 use crate::model::resources::Resources;
+use crate::numbering::canonical::without_service_codes;
 use crate::numbering::country::calling_code;
 use crate::numbering::dialled::Dialled;
+use crate::numbering::national::{NationalPlan, Service};
 use crate::numbering::number::{escape, is_extension, same, tech_prefix};
 use crate::policy::identity::{Caller, Received};
 use crate::routing::carriers::{Prefixes, Reach, Routed};
