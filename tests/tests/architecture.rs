@@ -130,7 +130,13 @@ const UNSAFE: &[&str] = &[
 ];
 
 /// Crates in which no import cycle may pass through a top-level folder of `src`.
-const ACYCLIC: &[&str] = &["cluster", "crates/api", "crates/call", "crates/node"];
+const ACYCLIC: &[&str] = &[
+    "cluster",
+    "crates/api",
+    "crates/call",
+    "crates/node",
+    "crates/trunk",
+];
 
 /// Re-exports that only give a folder's modules their public path: the file, and the folder.
 const PUBLIC_PATHS: &[(&str, &str)] = &[("crates/node/src/world/mod.rs", "background")];
@@ -674,6 +680,10 @@ fn folder_cycles(src: &str, files: &[Source]) -> Vec<String> {
         .collect();
     for file in files {
         let path = below(file);
+        // The fixture of unit tests is used by each layer, and builds on all of them.
+        if path == "fixture.rs" && !root.contains("mod fixture;") {
+            continue;
+        }
         let code = file.product();
         let depth = path.trim_end_matches("/mod.rs").split('/').count();
         for name in [

@@ -53,7 +53,7 @@ pub use dns::cache::{AddressFamily, Answer, Cached, Names};
 pub use dns::locate;
 pub use dns::locate::{Hop, Question, Records, Wanted};
 pub use health::prober;
-pub use health::quality::{Demotion, Evidence, Quality, Samples, Shortfall};
+pub use health::quality::{Demotion, Evidence, Samples, Shortfall};
 pub use model::address_claims::Claims;
 pub use model::blocklists::{
     Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
@@ -69,14 +69,13 @@ pub use model::probed::Probed;
 pub use model::references::Reference;
 pub use model::reject::{DestinationRule, NumberField, RateWindow, Reject};
 pub use model::resource::{
-    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Kind, Money, Number,
+    Account, Cnam, Emergency, FalloutVia, Flow, FlowValue, Gateway, Money, Number,
     RareNumberSettings, Rate, Region, Resource, Stir, Sum, Tariff, Tenant, Trunk,
 };
-pub use model::resources::{
-    Applied, ApplyError, Change, DeleteError, ResourceRef, Resources, Table,
-};
+pub use model::resources::{Applied, ApplyError, Change, DeleteError, ResourceRef, Resources};
 pub use model::route::{Route, RouteOrder};
 pub use model::self_service::{Managed, SelfService, SelfServiceError};
+pub use model::service_address::ServiceAddress;
 pub use model::sink::{BodyFormat, Destination, Sasl, Sink, SinkTls, Start};
 pub use model::suspension::Suspensions;
 pub use model::tariff_dependencies::{TariffError, changed_tariffs};
@@ -90,6 +89,7 @@ pub use policy::access::{Identified, RequestOrigin};
 pub use policy::address_ownership::{Barred, Ownership};
 pub use policy::dial_plan::{Called, DialPlan, NumberKind};
 pub use policy::features::Features;
+pub use policy::forwarded::Forwarded;
 pub use policy::identity::{Caller, Given, Presented, Received};
 pub use policy::known_addresses::KnownAddresses;
 pub use policy::public_addresses::{is_public, may_reach};
@@ -111,22 +111,26 @@ pub use routing::portability::{
     Listing, LookedUp, Lookups, NumberQuery, RoutingNumber, without_portability,
 };
 pub use routing::pstn_gate::Gate;
-pub use routing::redirect::{Forwarded, Forwards, Offered, Redirected, Unfollowed};
+pub use routing::redirect::{Forwards, Offered, Redirected, Unfollowed};
 pub use routing::registrations::{Registered, Registrations};
-pub use schedule::{Holiday, Hours, Opening, Schedule, ScheduleError, Scheduled, Zone};
+pub use schedule::{Holiday, Hours, Opening, Schedule, ScheduleError, Zone};
 pub use settings::header_table::{
     HeaderContext, PLACEHOLDERS, Treatment, is_hidden, is_same_header, treatment,
 };
+pub use settings::quality::Quality;
 pub use settings::{LimitKind, Settings};
 pub use smol_str::SmolStr;
-pub use value::difference::changed_keys;
 pub use value::field_path::{FieldPath, PathPart};
+pub use value::kind::Kind;
 pub use value::name::{Name, NameError};
 pub use value::party::{Direction, Party, Scope, Side, Slot, Transport};
 pub use value::rare::Rare;
 pub use value::secret::Secret;
-pub use value::service::{RecorderUri, ServiceAddress, ServiceUrl};
+pub use value::service::{RecorderUri, ServiceUrl};
 pub use value::span;
-pub use value::target::{Host, SipTarget, TargetError, TargetSpec, is_dns_name, is_user};
+pub use value::table::{Table, changed_keys};
+pub use value::target::{
+    Host, Scheduled, SipTarget, TargetError, TargetSpec, is_dns_name, is_user,
+};
 pub use value::tenant_id::TenantId;
 pub use value::words::Word;

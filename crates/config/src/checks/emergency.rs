@@ -33,7 +33,7 @@ pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String
         return None;
     }
     let dial_plan = DialPlan::new(resources, trunk);
-    let numbers = dial_plan.unreachable_emergency_numbers();
+    let numbers = resources.gate().unreachable_emergency_numbers(trunk);
     if numbers.is_empty() {
         return None;
     }
@@ -48,8 +48,9 @@ pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String
             country: Some(plan.country.to_owned()),
             ..trunk.clone()
         };
-        if DialPlan::new(resources, &with_country)
-            .unreachable_emergency_numbers()
+        if resources
+            .gate()
+            .unreachable_emergency_numbers(&with_country)
             .is_empty()
         {
             hint = format!("set country = \"{}\", or {hint}", plan.country);

@@ -1,4 +1,4 @@
-//! Tariffs, the rating of calls, and alerts about a tenant's money.
+//! Tariffs and the rating of calls.
 
 pub(crate) mod rating;
 pub(crate) mod tariff;

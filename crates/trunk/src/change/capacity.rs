@@ -1,7 +1,8 @@
 //! Limits on the number of resources in a cluster. Only new input is checked; stored resources always load.
 
-use crate::model::resource::{Kind, Resource};
+use crate::model::resource::Resource;
 use crate::model::resources::{ApplyError, Resources};
+use crate::value::kind::Kind;
 
 /// The most trunks of a cluster.
 pub const TRUNKS_MAX: usize = 250_000;

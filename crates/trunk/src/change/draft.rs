@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::billing::tariff::history::RateHistory;
 use crate::model::blocklists::ListChange;
-use crate::model::resource::{Kind, Rate, Resource};
+use crate::model::resource::{Rate, Resource};
 use crate::model::resources::{ApplyError, DeleteError, Resources};
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 /// A part of a change, of bounded size.

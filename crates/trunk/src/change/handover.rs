@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 
 use crate::model::owners::Owners;
-use crate::model::resource::{Kind, Number, Resource, Trunk};
+use crate::model::resource::{Number, Resource, Trunk};
 use crate::model::resources::{ResourceRef, Resources};
 use crate::settings::Delivery;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::secret::Secret;
 use crate::value::target::{SipTarget, TargetSpec};

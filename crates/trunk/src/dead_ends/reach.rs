@@ -10,8 +10,7 @@ use super::Snapshot;
 use super::budget::Budget;
 use crate::{
     DialPlan, Features, Hop, Host, InFlow, Kind, Name, Party, Registered, Registration,
-    Registrations, Resources, Route, Routing, Schedule, SipTarget, Target, TargetSpec, Transport,
-    Trunk,
+    Registrations, Resources, Route, Routing, SipTarget, Target, TargetSpec, Transport, Trunk,
 };
 
 /// Plans calls in one snapshot.
@@ -72,7 +71,7 @@ impl<'a> Planner<'a> {
         let resources = self.snapshot.resources;
         self.budget.spend(dependencies.entries);
         if let TargetSpec::Scheduled(scheduled) = entry
-            && !Schedule::holds(resources, &scheduled.schedule, scheduled.is_during, at)
+            && !resources.schedule_holds(&scheduled.schedule, scheduled.is_during, at)
         {
             return Reach::NoTarget;
         }

@@ -9,7 +9,7 @@ use super::calendar::{self, Moments};
 use super::reach::{Planner, Reach};
 use super::{Calls, DeadEnd, DeadEnds, Extent, Missing, Snapshot, flow_lists};
 use crate::routing::carriers::{self, Prefixes, Routed};
-use crate::{DialPlan, Flow, Kind, Member, Name, Rated, TargetSpec, Trunk};
+use crate::{Flow, Kind, Member, Name, Rated, TargetSpec, Trunk};
 
 /// One search for dead ends.
 pub(super) struct Search<'a> {
@@ -130,7 +130,11 @@ impl Search<'_> {
 
     fn emergency_calls(&mut self, trunk: &Trunk) {
         self.budget.spend(1);
-        let numbers = DialPlan::new(self.snapshot.resources, trunk).unreachable_emergency_numbers();
+        let numbers = self
+            .snapshot
+            .resources
+            .gate()
+            .unreachable_emergency_numbers(trunk);
         if !numbers.is_empty() {
             let calls = Calls::Emergency {
                 trunk: trunk.name.clone(),

@@ -5,8 +5,8 @@ use machine::museum::planted;
 use serde::{Deserialize, Serialize};
 
 use crate::model::resource::Tenant;
-use crate::model::resources::Table;
 use crate::value::name::Name;
+use crate::value::table::Table;
 use crate::value::tenant_id::{SEPARATOR, TenantId};
 
 /// A row for each name that a deleted tenant has had, and for each trunk that has left a tenant.
@@ -146,8 +146,9 @@ impl FormerTenants {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::resource::{Kind, Resource};
+    use crate::model::resource::Resource;
     use crate::model::resources::Resources;
+    use crate::value::kind::Kind;
 
     fn bakery() -> Name {
         Name::new("bakery").expect("a name")

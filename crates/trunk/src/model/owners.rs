@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::resource::{FalloutVia, Flow, Kind, Resource};
+use crate::model::resource::{FalloutVia, Flow, Resource};
 use crate::model::resources::Resources;
 use crate::value::field_path::FieldPath;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 /// The owners of the stored resources and of a set that replaces some of them.

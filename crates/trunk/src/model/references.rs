@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::model::group::Member;
-use crate::model::resource::{Account, FalloutVia, Flow, Gateway, Kind, Resource, Trunk};
+use crate::model::resource::{Account, FalloutVia, Flow, Gateway, Resource, Trunk};
 use crate::model::resources::{ApplyError, ResourceRef, Resources};
 use crate::model::tariff_dependencies::check_tariffs;
 use crate::value::field_path::FieldPath;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::party::Scope;
 use crate::value::secret::Secret;

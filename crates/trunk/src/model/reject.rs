@@ -216,7 +216,7 @@ pub enum Reject {
     #[error("suspended: {kind} {name} is suspended")]
     Suspended {
         /// Trunk or tenant.
-        kind: crate::model::resource::Kind,
+        kind: crate::value::kind::Kind,
         /// Its name.
         name: Name,
     },

@@ -63,11 +63,11 @@ impl Route {
     pub(crate) fn applies(&self, resources: &Resources, now: WallTime) -> bool {
         self.during
             .iter()
-            .all(|schedule| crate::Schedule::holds(resources, schedule, true, now))
+            .all(|schedule| resources.schedule_holds(schedule, true, now))
             && self
                 .outside
                 .iter()
-                .all(|schedule| crate::Schedule::holds(resources, schedule, false, now))
+                .all(|schedule| resources.schedule_holds(schedule, false, now))
     }
 
     /// The route's prefixes. An empty prefix matches all numbers.

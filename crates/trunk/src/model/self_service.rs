@@ -3,8 +3,8 @@
 use thiserror::Error;
 
 use crate::declare::settings;
-use crate::model::resource::Kind;
 use crate::model::resources::Resources;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::words::words;
 

@@ -1,8 +1,9 @@
 //! Suspended trunks and tenants. They get and make no calls other than emergency calls.
 
 use crate::model::reject::Reject;
-use crate::model::resource::{Kind, Resource, Trunk};
+use crate::model::resource::{Resource, Trunk};
 use crate::model::resources::Resources;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 /// The suspensions of one snapshot of the resources.

@@ -7,10 +7,10 @@ use thiserror::Error;
 
 use crate::billing::rating::pricing::{BASES_MAX, Pricing};
 use crate::billing::tariff::terms::EEA;
-use crate::model::resource::Kind;
 use crate::model::resources::{ApplyError, Resources};
-use crate::value::difference::changed_keys;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
+use crate::value::table::changed_keys;
 
 /// Why a tariff can't price calls.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Telephone numbers: their written forms, their countries, national dial plans, and portability.
+//! Telephone numbers: their written forms, their countries, and national numbering plans.
 
 pub(crate) mod canonical;
 pub(crate) mod country;

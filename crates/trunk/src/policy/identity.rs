@@ -10,7 +10,7 @@ use crate::model::resources::Resources;
 use crate::numbering::number::{in_format, international, same};
 use crate::policy::dial_plan::DialPlan;
 use crate::policy::features::Features;
-use crate::routing::redirect::Forwarded;
+use crate::policy::forwarded::Forwarded;
 use crate::settings::{DisplayName, HandBack, Identity, IdentityHeader, NumberFormat, OnForeign};
 use crate::value::name::Name;
 use crate::value::party::Party;

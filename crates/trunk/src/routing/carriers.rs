@@ -1,21 +1,18 @@
 //! Carrier selection and LCR: the gateways for a number, ordered by a route, else by the gateways' own settings.
-//! The tables of prefixes follow each change of a gateway or route.
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use smallvec::SmallVec;
-use smol_str::SmolStr;
 
 use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
-use crate::model::resource::{Gateway, Money, Tariff};
+use crate::model::index::carriers::{Carriers, PrefixTable, PstnRoutes};
+use crate::model::resource::{Gateway, Money};
 use crate::model::resources::Resources;
 use crate::model::route::{Route, RouteOrder};
 use crate::numbering::country::calling_code;
 use crate::numbering::national::NationalPlan;
 use crate::numbering::number::{digits_after, is_dialled_form, is_service_number};
-use crate::routing::overlap::{PrefixOverlap, international_digits};
 use crate::value::draws::Draws;
 use crate::value::name::Name;
 
@@ -91,30 +88,6 @@ pub(crate) enum Reach {
 /// The length of the call by whose price carriers are compared: three minutes.
 pub const COMPARED_MS: u64 = 180_000;
 
-/// Look-up tables over one snapshot of the resources. Clones share their memory.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Carriers {
-    /// Shared by all tenants.
-    shared: PstnRoutes,
-    /// For tenants with their own gateways or routes.
-    own: OrdMap<Name, PstnRoutes>,
-    /// The number of gateways that have each tariff.
-    tariffs: OrdMap<Name, usize>,
-    /// The tariffs whose prices depend on the caller ID.
-    caller_tariffs: OrdSet<Name>,
-    /// The number of routes and gateways that look up ported numbers.
-    lookups: usize,
-}
-
-/// The gateways and routes to the PSTN, of one tenant or shared.
-#[derive(Debug, Clone, Default)]
-struct PstnRoutes {
-    /// The routes of a prefix: those with a schedule first, then by name.
-    routes: PrefixTable<Route>,
-    /// The gateways of a prefix, by name.
-    gateways: PrefixTable<Gateway>,
-}
-
 /// The form of the prefix, whether the price is unknown, and two sort keys. The lowest rank is tried first. Ties are
 /// broken by weight.
 type Rank = (Form, bool, u64, u64);
@@ -129,126 +102,6 @@ enum Form {
 type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 
 impl Carriers {
-    pub(crate) fn add_route(&mut self, route: &Arc<Route>) {
-        self.lookups += usize::from(route.portability.is_on());
-        let routes = &mut self.routes_mut(route.tenant.as_ref()).routes;
-        for prefix in route.table_prefixes() {
-            routes.insert(prefix, route, |route| {
-                (!route.is_scheduled(), route.name.clone())
-            });
-        }
-    }
-
-    pub(crate) fn remove_route(&mut self, route: &Route) {
-        self.lookups -= usize::from(route.portability.is_on());
-        let routes = &mut self.routes_mut(route.tenant.as_ref()).routes;
-        for prefix in route.table_prefixes() {
-            routes.remove(prefix, |other| other.name == route.name);
-        }
-        self.drop_if_empty(route.tenant.as_ref());
-    }
-
-    pub(crate) fn add_gateway(&mut self, gateway: &Arc<Gateway>) {
-        self.lookups += usize::from(gateway.portability.is_on());
-        if let Some(tariff) = &gateway.tariff {
-            *self.tariffs.entry(tariff.clone()).or_default() += 1;
-        }
-        let gateways = &mut self.routes_mut(gateway.tenant.as_ref()).gateways;
-        for prefix in prefixes_of(gateway) {
-            gateways.insert(prefix, gateway, |gateway| gateway.name.clone());
-        }
-    }
-
-    pub(crate) fn remove_gateway(&mut self, gateway: &Gateway) {
-        self.lookups -= usize::from(gateway.portability.is_on());
-        if let Some(tariff) = &gateway.tariff
-            && let Some(count @ 2..) = self.tariffs.remove(tariff)
-        {
-            self.tariffs.insert(tariff.clone(), count - 1);
-        }
-        let gateways = &mut self.routes_mut(gateway.tenant.as_ref()).gateways;
-        for prefix in prefixes_of(gateway) {
-            gateways.remove(prefix, |other| other.name == gateway.name);
-        }
-        self.drop_if_empty(gateway.tenant.as_ref());
-    }
-
-    /// The tariffs of gateways, each with the number of its gateways.
-    pub(crate) const fn tariffs(&self) -> &OrdMap<Name, usize> {
-        &self.tariffs
-    }
-
-    /// Notes a tariff that is new or has more rates.
-    pub(crate) fn add_tariff(&mut self, tariff: &Tariff) {
-        if tariff.rates.depend_on_caller() {
-            self.caller_tariffs.insert(tariff.name.clone());
-        }
-    }
-
-    pub(crate) fn remove_tariff(&mut self, tariff: &Tariff) {
-        self.caller_tariffs.remove(&tariff.name);
-    }
-
-    /// Whether another route has one of this route's prefixes for the same calls.
-    pub(crate) fn shares_prefix(&self, route: &Route) -> bool {
-        let pstn = match &route.tenant {
-            Some(tenant) => self.own.get(tenant),
-            None => Some(&self.shared),
-        };
-        let mut others = route
-            .table_prefixes()
-            .filter_map(|prefix| pstn?.routes.table.get(prefix))
-            .flatten();
-        others.any(|other| other.name != route.name && other.scope() == route.scope())
-    }
-
-    /// The first overlap among a tenant's own routes and gateways, or among the shared ones.
-    pub(crate) fn overlap(
-        &self,
-        tenant: Option<&Name>,
-        plan: &NationalPlan,
-    ) -> Option<PrefixOverlap> {
-        let PstnRoutes { routes, gateways } = match tenant {
-            Some(tenant) => self.own.get(tenant)?,
-            None => &self.shared,
-        };
-        // A route comes before a gateway's prefix in any case, unless only the gateway has the dialled form.
-        routes
-            .overlap(routes, plan, |one, other| one.gateways == other.gateways)
-            .or_else(|| gateways.overlap(gateways, plan, |one, other| one.name == other.name))
-            .or_else(|| {
-                gateways.overlap(routes, plan, |gateway, route| {
-                    route.gateways.first() == Some(&gateway.name)
-                })
-            })
-    }
-
-    pub(crate) const fn looks_up_numbers(&self) -> bool {
-        self.lookups > 0
-    }
-
-    pub(crate) fn prices_depend_on_caller(&self) -> bool {
-        !self.caller_tariffs.is_empty()
-    }
-
-    /// The tables of a tenant, or the shared ones.
-    fn routes_mut(&mut self, tenant: Option<&Name>) -> &mut PstnRoutes {
-        match tenant {
-            Some(tenant) => self.own.entry(tenant.clone()).or_default(),
-            None => &mut self.shared,
-        }
-    }
-
-    fn drop_if_empty(&mut self, tenant: Option<&Name>) {
-        let is_empty =
-            |own: &PstnRoutes| own.routes.table.is_empty() && own.gateways.table.is_empty();
-        if let Some(tenant) = tenant
-            && self.own.get(tenant).is_some_and(is_empty)
-        {
-            self.own.remove(tenant);
-        }
-    }
-
     /// The gateways for a tenant's call to a number, in the order tried. If the tenant's own routes or gateways match,
     /// no shared one is added; another tenant's are never used.
     pub(crate) fn select<'a>(
@@ -422,32 +275,6 @@ fn carried<'a>(
     })
 }
 
-/// A gateway without prefixes has the empty one, which matches all numbers.
-fn prefixes_of(gateway: &Gateway) -> impl Iterator<Item = &str> {
-    gateway
-        .prefixes
-        .iter()
-        .map(String::as_str)
-        .chain(gateway.prefixes.is_empty().then_some(""))
-}
-
-/// Sorted lists of resources, indexed by number prefix.
-#[derive(Debug, Clone)]
-struct PrefixTable<T> {
-    table: OrdMap<SmolStr, SmallVec<[Arc<T>; 1]>>,
-    /// No prefix is longer.
-    bytes_max: usize,
-}
-
-impl<T> Default for PrefixTable<T> {
-    fn default() -> Self {
-        PrefixTable {
-            table: OrdMap::new(),
-            bytes_max: 0,
-        }
-    }
-}
-
 /// An entry whose prefix matches a number.
 struct Match<'a, T> {
     prefix: &'a str,
@@ -457,37 +284,6 @@ struct Match<'a, T> {
 }
 
 impl<T> PrefixTable<T> {
-    /// Its first prefix in dialled form that covers a longer one of `others`, unless both lead to the same gateways.
-    fn overlap<U>(
-        &self,
-        others: &PrefixTable<U>,
-        plan: &NationalPlan,
-        is_same: impl Fn(&T, &U) -> bool,
-    ) -> Option<PrefixOverlap> {
-        // Digits sort after the plus.
-        for (dialled, own) in self.table.range(SmolStr::new("0")..) {
-            let Some(digits) = international_digits(dialled, plan) else {
-                continue;
-            };
-            let start = format!("+{digits}");
-            let longer = others.table.range(SmolStr::new(format!("{start}0"))..);
-            for (international, theirs) in
-                longer.take_while(|(prefix, _)| prefix.starts_with(&start))
-            {
-                if !theirs
-                    .iter()
-                    .all(|other| own.iter().any(|one| is_same(one, other)))
-                {
-                    return Some(PrefixOverlap {
-                        dialled: dialled.to_string(),
-                        international: international.to_string(),
-                    });
-                }
-            }
-        }
-        None
-    }
-
     /// The entries that match any form of the called number, those for its dialled form first, then the most specific.
     fn matches(&self, routed: Routed<'_>) -> SmallVec<[Match<'_, T>; 4]> {
         let Rated { to, canonical, .. } = routed.call;
@@ -529,24 +325,5 @@ impl<T> PrefixTable<T> {
         }
         found.sort_by_key(|found| (found.form, found.digits_left));
         found
-    }
-
-    /// Adds a resource to the list of a prefix, at the place of its key. One with that key is not added again.
-    fn insert<K: Ord>(&mut self, prefix: &str, resource: &Arc<T>, key: impl Fn(&T) -> K) {
-        self.bytes_max = self.bytes_max.max(prefix.len());
-        let list = self.table.entry(prefix.into()).or_default();
-        if let Err(place) = list.binary_search_by_key(&key(resource), |listed| key(listed)) {
-            list.insert(place, resource.clone());
-        }
-    }
-
-    fn remove(&mut self, prefix: &str, is_removed: impl Fn(&T) -> bool) {
-        let Some(list) = self.table.get_mut(prefix) else {
-            return;
-        };
-        list.retain(|listed| !is_removed(listed));
-        if list.is_empty() {
-            self.table.remove(prefix);
-        }
     }
 }

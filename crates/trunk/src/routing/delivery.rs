@@ -184,8 +184,7 @@ impl<'a> Expansion<'a> {
                 self.add_flow(name, list);
             }
             TargetSpec::Scheduled(scheduled)
-                if crate::Schedule::holds(
-                    self.resources,
+                if self.resources.schedule_holds(
                     &scheduled.schedule,
                     scheduled.is_during,
                     self.routing.now,

@@ -3,12 +3,15 @@
 //! From a called number to a plan: numbers of ours to their delivery, other numbers to gateways by the longest
 //! prefix, then priority, then weight.
 
+pub(crate) mod blocked;
 pub(crate) mod carriers;
 pub(crate) mod delivery;
 pub(crate) mod dynamic_targets;
+pub(crate) mod emergency;
 pub(crate) mod failover;
 pub(crate) mod forward;
 pub(crate) mod health;
+pub(crate) mod next_hop;
 pub(crate) mod offline;
 pub(crate) mod order;
 pub(crate) mod outbound;
@@ -19,6 +22,7 @@ pub(crate) mod price_rules;
 pub(crate) mod pstn_gate;
 pub(crate) mod redirect;
 pub(crate) mod registrations;
+pub(crate) mod schedules;
 
 use std::sync::Arc;
 
@@ -27,13 +31,12 @@ use smallvec::SmallVec;
 
 use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
-use crate::model::reject::{NumberField, Reject};
+use crate::model::reject::Reject;
 use crate::model::resource::{Gateway, Number, Trunk};
 use crate::model::resources::Resources;
 use crate::numbering::country::has_possible_length;
-use crate::numbering::dialled::Dialled;
-use crate::numbering::number::{clipped, escape, in_format};
-use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
+use crate::numbering::number::escape;
+use crate::policy::dial_plan::{Called, DialPlan, NumberKind, number_called};
 use crate::policy::features::Features;
 use crate::routing::carriers::{Carried, Routed};
 use crate::routing::delivery::Expansion;
@@ -43,7 +46,7 @@ use crate::routing::order::Order;
 use crate::routing::plan::{Plan, Target};
 use crate::routing::pstn_gate::{Gate, Via};
 use crate::routing::registrations::Registrations;
-use crate::settings::{Delivery, Identity, NumberFormat};
+use crate::settings::{Delivery, NumberFormat};
 use crate::value::draws::Draws;
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Scope, Side, Slot};
@@ -125,11 +128,6 @@ impl Resources {
             Scope::Member(_) | Scope::Group(_) => return None,
         };
         self.pricing(name.as_ref()?)
-    }
-
-    /// The tariff of this name, ready to price calls.
-    pub fn pricing(&self, name: &str) -> Option<Pricing<'_>> {
-        Some(Pricing::within(self.tariffs.get(name)?, self))
     }
 
     /// Whether the price of any call depends on its caller ID.
@@ -461,32 +459,6 @@ impl<'a> Routing<'a> {
             }
         }
     }
-}
-
-/// The called number in the form that its caller's identity policy demands, or 484.
-pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
-    let dialled = Dialled::read(written);
-    match dialled {
-        Dialled::Invalid => {
-            return Err(Reject::NoNumber {
-                written: clipped(written),
-            });
-        }
-        Dialled::Service(called) => {
-            return Err(Reject::UnknownNumber {
-                called,
-                unmatched: 404,
-            });
-        }
-        Dialled::Number { .. } | Dialled::Name(_) => {}
-    }
-    let format = identity.number_format;
-    in_format(&dialled.value(&identity.dial_prefixes), format)
-        .map(|number| number.into_owned())
-        .ok_or(Reject::NumberForm {
-            field: NumberField::RequestUri,
-            format,
-        })
 }
 
 /// Adds the attempts at a gateway. A service URN, if given, is the whole Request-URI.

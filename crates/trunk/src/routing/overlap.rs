@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use smol_str::SmolStr;
+
+use crate::model::index::carriers::{Carriers, PrefixTable, PstnRoutes};
 use crate::model::resource::Tariff;
 use crate::model::resources::Resources;
 use crate::numbering::national::NationalPlan;
@@ -77,8 +80,60 @@ impl PrefixOverlap {
     }
 }
 
+impl Carriers {
+    /// The first overlap among a tenant's own routes and gateways, or among the shared ones.
+    fn overlap(&self, tenant: Option<&Name>, plan: &NationalPlan) -> Option<PrefixOverlap> {
+        let PstnRoutes { routes, gateways } = match tenant {
+            Some(tenant) => self.own.get(tenant)?,
+            None => &self.shared,
+        };
+        // A route comes before a gateway's prefix in any case, unless only the gateway has the dialled form.
+        routes
+            .overlap(routes, plan, |one, other| one.gateways == other.gateways)
+            .or_else(|| gateways.overlap(gateways, plan, |one, other| one.name == other.name))
+            .or_else(|| {
+                gateways.overlap(routes, plan, |gateway, route| {
+                    route.gateways.first() == Some(&gateway.name)
+                })
+            })
+    }
+}
+
+impl<T> PrefixTable<T> {
+    /// Its first prefix in dialled form that covers a longer one of `others`, unless both lead to the same gateways.
+    fn overlap<U>(
+        &self,
+        others: &PrefixTable<U>,
+        plan: &NationalPlan,
+        is_same: impl Fn(&T, &U) -> bool,
+    ) -> Option<PrefixOverlap> {
+        // Digits sort after the plus.
+        for (dialled, own) in self.table.range(SmolStr::new("0")..) {
+            let Some(digits) = international_digits(dialled, plan) else {
+                continue;
+            };
+            let start = format!("+{digits}");
+            let longer = others.table.range(SmolStr::new(format!("{start}0"))..);
+            for (international, theirs) in
+                longer.take_while(|(prefix, _)| prefix.starts_with(&start))
+            {
+                if !theirs
+                    .iter()
+                    .all(|other| own.iter().any(|one| is_same(one, other)))
+                {
+                    return Some(PrefixOverlap {
+                        dialled: dialled.to_string(),
+                        international: international.to_string(),
+                    });
+                }
+            }
+        }
+        None
+    }
+}
+
 /// The international digits of a prefix, if it is written for the dialled form of long numbers.
-pub(super) fn international_digits(prefix: &str, plan: &NationalPlan) -> Option<String> {
+fn international_digits(prefix: &str, plan: &NationalPlan) -> Option<String> {
     if !is_dialled_form(prefix) || is_service_number(prefix) {
         return None;
     }

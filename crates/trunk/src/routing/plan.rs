@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
-use crate::routing::redirect::{Forwarded, Redirected};
+use crate::policy::forwarded::Forwarded;
+use crate::routing::redirect::Redirected;
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Slot, Transport};
 use crate::value::target::Host;

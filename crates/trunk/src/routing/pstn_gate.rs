@@ -12,11 +12,11 @@ use crate::model::resources::Resources;
 use crate::numbering::dialled::Dialled;
 use crate::numbering::number::escape;
 use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
+use crate::policy::forwarded::Forwarded;
 use crate::routing::carriers::{Carried, Prefixes, Reach, Routed};
 use crate::routing::order::Order;
 use crate::routing::plan::Target;
 use crate::routing::portability::{LookedUp, Lookups};
-use crate::routing::redirect::Forwarded;
 use crate::routing::{Routing, push_gateway};
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
@@ -110,7 +110,7 @@ impl<'a> Gate<'a> {
         routing: Routing<'_>,
     ) -> Order {
         let Via::Gateway(gateway, user) = via else {
-            return DialPlan::new(self.0, trunk).emergency_targets(&called.number, routing);
+            return self.emergency_targets(trunk, &called.number, routing);
         };
         let mut targets = Order::default();
         push_gateway(&mut targets, gateway, user, None, routing);
@@ -136,7 +136,7 @@ impl<'a> Gate<'a> {
         let prefixes = match called.kind {
             NumberKind::Emergency | NumberKind::Short { .. } => Prefixes::Short,
             NumberKind::Extension => Prefixes::All,
-            NumberKind::Public => Prefixes::Long(crate::DialPlan::new(self.0, trunk).country()),
+            NumberKind::Public => Prefixes::Long(DialPlan::new(self.0, trunk).country()),
         };
         self.0.carriers_of(
             trunk.tenant.as_ref(),

@@ -4,19 +4,11 @@ mod holiday;
 mod hours;
 mod zone;
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use machine::WallTime;
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::declare::settings;
-use crate::model::resource::Trunk;
-use crate::model::resources::Resources;
-use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
 use crate::value::name::Name;
-use crate::value::target::TargetSpec;
 
 pub use holiday::Holiday;
 pub use hours::Hours;
@@ -94,17 +86,6 @@ impl Schedule {
     }
 }
 
-/// A delivery target that is tried only while a schedule is open, or only while it is closed.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Scheduled {
-    /// The target, which has no condition itself.
-    pub target: TargetSpec,
-    /// The schedule.
-    pub schedule: Name,
-    /// True for `during`, false for `outside`.
-    pub is_during: bool,
-}
-
 /// Why a text is no time zone, no opening hours or no holiday.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -131,77 +112,6 @@ pub enum ScheduleError {
     /// A range that ends before it begins.
     #[error("its last day is before its first")]
     Backwards,
-}
-
-impl Schedule {
-    /// Whether a schedule is open (`is_during`) or closed. Neither holds for one that does not exist.
-    pub(crate) fn holds(
-        resources: &Resources,
-        schedule: &Name,
-        is_during: bool,
-        now: WallTime,
-    ) -> bool {
-        resources
-            .schedules
-            .get(schedule)
-            .is_some_and(|schedule| (schedule.at(now) == Opening::Open) == is_during)
-    }
-
-    /// The schedules on which a trunk's call to a number depends: those of its delivery, else those of its routes.
-    pub fn of_call<'a>(
-        resources: &'a Resources,
-        trunk: &Trunk,
-        called: Called,
-    ) -> Vec<&'a Arc<Schedule>> {
-        let mut names = BTreeSet::new();
-        let mut seen = BTreeSet::new();
-        let mut pending = vec![(trunk.tenant.as_ref(), called)];
-        while let Some((tenant, called)) = pending.pop()
-            && seen.len() < FORWARDS_MAX
-        {
-            if called.kind == NumberKind::Emergency || !seen.insert(called.number.clone()) {
-                continue;
-            }
-            let hosted = called
-                .hosted(resources)
-                .and_then(|(number, _)| Some((number, resources.trunk_of(number)?)));
-            let Some((number, owner)) = hosted else {
-                let routes = resources
-                    .routes
-                    .values()
-                    .filter(|route| route.tenant.is_none() || route.tenant.as_ref() == tenant);
-                let routes = routes.filter(|route| {
-                    route
-                        .table_prefixes()
-                        .any(|prefix| called.forms().any(|form| form.starts_with(prefix)))
-                });
-                names.extend(routes.flat_map(|route| route.during.iter().chain(&route.outside)));
-                continue;
-            };
-            for spec in number.targets(owner).chain(&owner.delivery.failover) {
-                names.extend(spec.schedule());
-                match spec.plain() {
-                    TargetSpec::Number(next) => {
-                        pending.push((
-                            owner.tenant.as_ref(),
-                            DialPlan::new(resources, owner).target(next),
-                        ));
-                    }
-                    TargetSpec::Trunk { name, .. } => {
-                        if let Some(trunk) = resources.trunks.get(name) {
-                            let targets = trunk.delivery.targets.iter();
-                            names.extend(targets.filter_map(TargetSpec::schedule));
-                        }
-                    }
-                    _ => {}
-                }
-            }
-        }
-        names
-            .into_iter()
-            .filter_map(|name| resources.schedules.get(name))
-            .collect()
-    }
 }
 
 /// The day of the week, from 0 for Monday.
@@ -234,6 +144,3 @@ const WEEKDAYS: [&str; 7] = [
     "saturday",
     "sunday",
 ];
-
-/// The maximum count of numbers through which [`Schedule::of_call`] follows a call.
-const FORWARDS_MAX: usize = 64;

@@ -13,6 +13,7 @@ mod limits;
 mod media;
 mod outbound;
 mod portability;
+pub(crate) mod quality;
 mod recording;
 mod redirect;
 mod tls;

@@ -940,7 +940,9 @@ fn a_setting_decides_between_an_extension_and_an_emergency_number() {
     );
     let dial_plan = DialPlan::new(&resources, &resources.trunks["pbx"]);
     assert_eq!(Vec::from_iter(dial_plan.hidden_extensions()), ["128"]);
-    assert!(dial_plan.unreachable_emergency_numbers().is_empty());
+    let pbx = &resources.trunks["pbx"];
+    let unreachable = resources.gate().unreachable_emergency_numbers(pbx);
+    assert!(unreachable.is_empty());
 }
 
 #[test]

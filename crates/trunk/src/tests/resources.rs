@@ -1,8 +1,9 @@
 //! Putting and deleting resources: all or nothing, and nothing left pointing at nothing.
 
 use crate::fixture::{Set, name, number, spec, tenant, trunk};
-use crate::model::resource::{Account, Kind, Resource};
+use crate::model::resource::{Account, Resource};
 use crate::model::resources::{ApplyError, Change, DeleteError, ResourceRef, Resources};
+use crate::value::kind::Kind;
 use crate::value::secret::Secret;
 
 fn boxed(trunk: crate::model::resource::Trunk) -> Resource {

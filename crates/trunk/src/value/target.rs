@@ -1,16 +1,15 @@
 //! Call targets: the entries of `targets`, `delivery` and `failover`.
 
-use crate::value::service::ServiceUrl;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::model::resource::Kind;
-use crate::schedule::Scheduled;
+use crate::value::kind::Kind;
 use crate::value::name::{Name, NameError};
 use crate::value::party::Transport;
+use crate::value::service::ServiceUrl;
 use crate::value::words::Word;
 
 /// The host part of a target.
@@ -252,6 +251,17 @@ pub enum TargetSpec {
     Group(Name),
     /// `member:NAME`: one PBX or agent.
     Member(Name),
+}
+
+/// A delivery target that is tried only while a schedule is open, or only while it is closed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Scheduled {
+    /// The target, which has no condition itself.
+    pub target: TargetSpec,
+    /// The schedule.
+    pub schedule: Name,
+    /// True for `during`, false for `outside`.
+    pub is_during: bool,
 }
 
 impl TargetSpec {

@@ -12,11 +12,11 @@ use crate::billing::rating::{Charged, Matching, Price, Quote, Rated};
 use crate::billing::tariff::rates::Rates;
 use crate::billing::tariff::terms::OriginMatch;
 use crate::billing::tariff::{Rate, Tariff};
-use crate::model::resources::Resources;
 use crate::numbering::number::{digits_after, is_dialled_form};
 use crate::schedule::{Opening, Schedule};
 use crate::value::name::Name;
 use crate::value::party::Direction;
+use crate::value::table::Table;
 
 /// A tariff, with access to its bases and the schedules of its bands.
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +28,10 @@ pub struct Pricing<'a> {
 /// Where the names in a tariff are looked up.
 #[derive(Debug, Clone, Copy)]
 enum Source<'a> {
-    Resources(&'a Resources),
+    Tables {
+        tariffs: &'a Table<Tariff>,
+        schedules: &'a Table<Schedule>,
+    },
     Pinned(Option<&'a Pinned>),
 }
 
@@ -58,10 +61,14 @@ struct Fit {
 }
 
 impl<'a> Pricing<'a> {
-    pub(crate) const fn within(tariff: &'a Tariff, resources: &'a Resources) -> Pricing<'a> {
+    pub(crate) const fn within(
+        tariff: &'a Tariff,
+        tariffs: &'a Table<Tariff>,
+        schedules: &'a Table<Schedule>,
+    ) -> Pricing<'a> {
         Pricing {
             tariff,
-            source: Source::Resources(resources),
+            source: Source::Tables { tariffs, schedules },
         }
     }
 
@@ -255,9 +262,7 @@ impl<'a> Pricing<'a> {
 
     pub(crate) fn schedule(self, name: &Name) -> Option<&'a Schedule> {
         match self.source {
-            Source::Resources(resources) => {
-                resources.schedules.get(name).map(|schedule| &**schedule)
-            }
+            Source::Tables { schedules, .. } => schedules.get(name).map(|schedule| &**schedule),
             Source::Pinned(pinned) => pinned?
                 .schedules
                 .iter()
@@ -269,7 +274,7 @@ impl<'a> Pricing<'a> {
     fn inherited(self) -> Option<Pricing<'a>> {
         let name = self.tariff.base.as_ref()?;
         let tariff = match self.source {
-            Source::Resources(resources) => &**resources.tariffs.get(name)?,
+            Source::Tables { tariffs, .. } => &**tariffs.get(name)?,
             Source::Pinned(pinned) => pinned?.bases.iter().find(|base| base.name == *name)?,
         };
         Some(Pricing { tariff, ..self })

@@ -9,8 +9,9 @@ mod tests;
 
 use std::fmt;
 
-use crate::model::resource::{Flow, FlowValue, Kind, Trunk};
+use crate::model::resource::{Flow, FlowValue, Trunk};
 use crate::value::field_path::FieldPath;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::target::TargetSpec;
 

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 
 use imbl::OrdSet;
 
-use crate::model::resource::{Kind, Resource};
+use crate::model::resource::Resource;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 #[derive(Debug, Clone, Default)]

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use imbl::{OrdMap, OrdSet};
 
 use crate::model::address_claims::count;
-use crate::model::resource::{Kind, Number, Resource};
+use crate::model::resource::{Number, Resource};
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::target::{Host, TargetSpec};
 

@@ -3,8 +3,9 @@
 use imbl::{OrdMap, OrdSet};
 
 use crate::model::references::Reference;
-use crate::model::resource::{Kind, Number, Resource};
+use crate::model::resource::{Number, Resource};
 use crate::model::resources::ResourceRef;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 type Key = (Kind, Name);

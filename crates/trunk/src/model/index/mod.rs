@@ -1,6 +1,7 @@
 //! Look-up tables that follow from the resources and are never stored. They are updated resource by resource, and clones
 //! share their memory.
 
+pub(crate) mod carriers;
 mod flows;
 mod indirect;
 mod links;
@@ -13,16 +14,18 @@ mod tls_identities;
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::model::resource::{Gateway, Kind, Resource, Trunk};
-use crate::model::resources::{ApplyError, Table};
+use crate::model::index::carriers::Carriers;
+use crate::model::resource::{Gateway, Resource, Trunk};
+use crate::model::resources::ApplyError;
 use crate::model::route::Route;
 use crate::model::suspension::Suspended;
 use crate::numbering::national::NationalPlan;
 use crate::numbering::number::is_extension;
-use crate::routing::carriers::Carriers;
 use crate::settings::{RareSettings, Trace};
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::rare::Rare;
+use crate::value::table::Table;
 
 pub(crate) use indirect::has_indirect_target;
 pub(crate) use ranges::span;

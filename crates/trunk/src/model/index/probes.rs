@@ -5,10 +5,11 @@ use std::time::Duration;
 use imbl::{OrdMap, OrdSet};
 
 use crate::model::probed::Probed;
-use crate::model::resource::{Kind, Resource, Trunk};
-use crate::model::resources::Table;
+use crate::model::resource::{Resource, Trunk};
 use crate::settings::{Probe, Settings};
+use crate::value::kind::Kind;
 use crate::value::name::Name;
+use crate::value::table::Table;
 use crate::value::target::{SipTarget, TargetSpec};
 
 /// The probed targets, and the owners that ask for each.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 
 use crate::model::resource::Number;
-use crate::model::resources::{ApplyError, Table};
+use crate::model::resources::ApplyError;
 use crate::value::name::Name;
+use crate::value::table::Table;
 
 /// The index of blocks. No E.164 number begins with 0, so its value also determines its length.
 #[derive(Debug, Clone, Default)]

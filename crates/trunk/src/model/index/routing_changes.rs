@@ -2,8 +2,9 @@
 
 use imbl::OrdSet;
 
-use crate::model::resource::{Kind, Resource};
+use crate::model::resource::Resource;
 use crate::model::resources::Resources;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 /// The routes, gateways and tariffs that have changed since the last check, or that were stored with a conflict.

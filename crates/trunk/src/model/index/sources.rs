@@ -11,10 +11,11 @@ use ipnet::IpNet;
 use smallvec::SmallVec;
 
 use crate::model::resource::{Gateway, Trunk};
-use crate::model::resources::{Resources, Table};
+use crate::model::resources::Resources;
 use crate::settings::{AuthMethod, DigestAlgorithm, Settings};
 use crate::value::name::Name;
 use crate::value::party::Transport;
+use crate::value::table::Table;
 use crate::value::target::{Host, SipTarget, TargetSpec};
 
 /// Addresses of host names, as DNS last gave them.

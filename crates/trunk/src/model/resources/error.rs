@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::ResourceRef;
-use crate::model::resource::Kind;
 use crate::model::tariff_dependencies::TariffError;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 /// Why resources can't be applied. After an error, nothing has changed.

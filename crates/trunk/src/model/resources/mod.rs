@@ -6,32 +6,31 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use machine::WallTime;
 use serde::{Deserialize, Serialize};
 
 use self::error::MENTIONS_MAX;
 pub use self::error::{ApplyError, DeleteError};
+use crate::billing::rating::pricing::Pricing;
 use crate::model::blocklists::Blocklists;
 use crate::model::former_tenants::FormerTenants;
 use crate::model::group::{Group, Member};
 use crate::model::index::{Hosts, Index, Parties, Sources, TrunkTargets};
 use crate::model::reject::Reject;
 use crate::model::resource::{
-    Cnam, Emergency, Flow, Gateway, Kind, Number, Rate, Region, Resource, Stir, Tariff, Tenant,
-    Trunk,
+    Cnam, Emergency, Flow, Gateway, Number, Rate, Region, Resource, Stir, Tariff, Tenant, Trunk,
 };
 use crate::model::route::Route;
 use crate::model::sink::Sink;
 use crate::model::suspension::Suspensions;
-use crate::schedule::Schedule;
+use crate::schedule::{Opening, Schedule};
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side};
+use crate::value::table::Table;
 use crate::value::target::SipTarget;
 use crate::value::tenant_id::TenantId;
 use crate::value::words::words;
-
-/// The resources of one kind, by name. Clones share their memory.
-pub type Table<T> = OrdMap<Name, Arc<T>>;
 
 /// Everything that operators have put into the cluster. A clone costs the same however much that is.
 #[derive(Debug, Clone, Default)]
@@ -284,6 +283,19 @@ impl Resources {
     /// Which trunks and tenants are suspended.
     pub fn suspensions(&self) -> Suspensions<'_> {
         Suspensions::of(self)
+    }
+
+    /// The tariff of this name, ready to price calls.
+    pub fn pricing(&self, name: &str) -> Option<Pricing<'_>> {
+        let tariff = self.tariffs.get(name)?;
+        Some(Pricing::within(tariff, &self.tariffs, &self.schedules))
+    }
+
+    /// Whether a schedule is open (`is_during`) or closed. Neither holds for one that does not exist.
+    pub(crate) fn schedule_holds(&self, schedule: &Name, is_during: bool, now: WallTime) -> bool {
+        self.schedules
+            .get(schedule)
+            .is_some_and(|schedule| (schedule.at(now) == Opening::Open) == is_during)
     }
 
     /// The numbers of a trunk, in order.

@@ -3,20 +3,17 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use super::{DialPlan, NumberKind, OUTSIDE_LINES};
-use crate::model::resource::{Gateway, Kind, Trunk};
+use super::{DialPlan, OUTSIDE_LINES};
+use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
 use crate::numbering::canonical::without_service_codes;
 use crate::numbering::country::calling_code;
 use crate::numbering::dialled::Dialled;
 use crate::numbering::national::{NationalPlan, Service};
-use crate::numbering::number::{escape, is_extension, same, tech_prefix};
+use crate::numbering::number::{is_extension, same, tech_prefix};
 use crate::policy::identity::{Caller, Received};
-use crate::routing::carriers::{Prefixes, Reach, Routed};
-use crate::routing::order::Order;
-use crate::routing::pstn_gate::Via;
-use crate::routing::{Routing, push_gateway};
 use crate::settings::NumberFormat;
+use crate::value::kind::Kind;
 use crate::value::name::Name;
 
 impl<'a> DialPlan<'a> {
@@ -83,17 +80,6 @@ impl<'a> DialPlan<'a> {
             })
     }
 
-    /// The emergency numbers of the trunk's country that are not recognised, or that no gateway carries. Without a known
-    /// country, 112 stands for them.
-    pub fn unreachable_emergency_numbers(self) -> Vec<&'static str> {
-        let mut numbers = match self.national_plan() {
-            Some(plan) => plan.emergency_numbers().collect(),
-            None => vec!["112"],
-        };
-        numbers.retain(|number| !self.prefers_extension(number) && !self.reaches_gateway(number));
-        numbers
-    }
-
     /// The customer's extensions whose calls leave as emergency calls, although no setting asks for that.
     pub fn hidden_extensions(self) -> BTreeSet<&'a str> {
         let mut numbers: BTreeSet<&str> = listed(self.resources).collect();
@@ -156,20 +142,9 @@ impl<'a> DialPlan<'a> {
         self.has_extension(digits) && !preferred.iter().any(|number| same(number, digits))
     }
 
-    fn prefers_extension(self, digits: &str) -> bool {
+    pub(crate) fn prefers_extension(self, digits: &str) -> bool {
         let preferred = &self.trunk.destinations.prefer_extension;
         preferred.iter().any(|number| same(number, digits)) && self.may_mean_extension(digits)
-    }
-
-    fn reaches_gateway(self, number: &str) -> bool {
-        let Ok(called) = self.dialled(number) else {
-            return false;
-        };
-        let leg =
-            self.resources
-                .gate()
-                .outgoing(self.trunk, &called, Via::Routes, Routing::drawn(0));
-        called.kind == NumberKind::Emergency && leg.is_ok_and(|targets| !targets.is_empty())
     }
 
     /// The number or service URN to send to the carrier; `None` if this is no emergency call.
@@ -319,7 +294,7 @@ impl<'a> DialPlan<'a> {
         }
     }
 
-    fn is_listed(self, number: &str) -> bool {
+    pub(crate) fn is_listed(self, number: &str) -> bool {
         number.starts_with("urn:") || listed(self.resources).any(|listed| listed == number)
     }
 
@@ -348,66 +323,6 @@ impl<'a> DialPlan<'a> {
             asserted
         } else {
             usual
-        }
-    }
-
-    /// The targets of an emergency call.
-    pub(crate) fn emergency_targets(self, number: &str, routing: Routing<'_>) -> Order {
-        let urn = number.starts_with("urn:").then_some(number);
-        let mut targets = Order::default();
-        for gateway in self.emergency_gateways(number, routing) {
-            push_gateway(&mut targets, gateway, &escape(number), urn, routing);
-        }
-        targets
-    }
-
-    /// `[emergency]` alone decides for the numbers that it lists. For other numbers, the routes and gateways that were made
-    /// for the number come first, whatever other prefixes match. A tenant's own gateways precede the shared ones.
-    fn emergency_gateways(self, number: &str, routing: Routing<'_>) -> Vec<&'a Gateway> {
-        let names = self
-            .resources
-            .emergency
-            .iter()
-            .flat_map(|emergency| &emergency.gateways);
-        let named: Vec<&Gateway> = names
-            .filter_map(|name| Some(&**self.resources.gateways.get(name)?))
-            .collect();
-        if self.is_listed(number) && !named.is_empty() {
-            return named;
-        }
-        let select = |tenant: Option<&Name>, prefixes: Prefixes| -> Vec<&'a Gateway> {
-            let routed = Routed {
-                call: routing.rated(number),
-                country: self.national_plan(),
-                reach: Reach::Emergency,
-                prefixes,
-            };
-            let carriers = self.resources.carriers_of(tenant, routed, routing.draw);
-            carriers
-                .into_iter()
-                .map(|carried| &**carried.gateway)
-                .collect()
-        };
-        let tenant = self.trunk.tenant.as_ref();
-        let is_own = |gateway: &&Gateway| gateway.tenant.is_some();
-        let dedicated = select(tenant, Prefixes::Exact)
-            .into_iter()
-            .chain(select(tenant, Prefixes::Dedicated));
-        let (own_specific, specific): (Vec<_>, Vec<_>) = dedicated.partition(is_own);
-        let (own_general, general): (Vec<_>, Vec<_>) = select(tenant, Prefixes::Short)
-            .into_iter()
-            .partition(is_own);
-        let mut gateways: Vec<&Gateway> = Vec::new();
-        for gateway in [own_specific, own_general, specific, named, general].concat() {
-            if gateways.iter().all(|known| known.name != gateway.name) {
-                gateways.push(gateway);
-            }
-        }
-        // A carrier for a calling code that the number happens to begin with is better than none.
-        if gateways.is_empty() {
-            select(tenant, Prefixes::All)
-        } else {
-            gateways
         }
     }
 }

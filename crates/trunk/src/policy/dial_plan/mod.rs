@@ -4,16 +4,15 @@ mod called;
 mod emergency;
 mod sent;
 
-use crate::model::reject::Reject;
+use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
 use crate::numbering::canonical;
 use crate::numbering::dialled::Dialled;
 use crate::numbering::national::{NationalPlan, Reading};
-use crate::numbering::number::is_extension;
+use crate::numbering::number::{clipped, in_format, is_extension};
 use crate::numbering::valid::{Numbering, is_valid_number};
-use crate::routing::number_called;
-use crate::settings::NumberFormat;
+use crate::settings::{Identity, NumberFormat};
 
 pub use called::{Called, NumberKind};
 
@@ -220,6 +219,32 @@ impl<'a> DialPlan<'a> {
                 .number(digits)
                 .is_some_and(|number| self.resources.is_customers(self.trunk, number))
     }
+}
+
+/// The called number in the form that its caller's identity policy demands, or 484.
+pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
+    let dialled = Dialled::read(written);
+    match dialled {
+        Dialled::Invalid => {
+            return Err(Reject::NoNumber {
+                written: clipped(written),
+            });
+        }
+        Dialled::Service(called) => {
+            return Err(Reject::UnknownNumber {
+                called,
+                unmatched: 404,
+            });
+        }
+        Dialled::Number { .. } | Dialled::Name(_) => {}
+    }
+    let format = identity.number_format;
+    in_format(&dialled.value(&identity.dial_prefixes), format)
+        .map(|number| number.into_owned())
+        .ok_or(Reject::NumberForm {
+            field: NumberField::RequestUri,
+            format,
+        })
 }
 
 /// The digits that PBXs dial for an outside line.

@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use crate::declare::Declared;
 use crate::model::group::{Group, Member};
 use crate::model::resource::{
-    Cnam, Emergency, Flow, Gateway, Kind, Number, Region, Resource, Stir, Tariff, Tenant, Trunk,
+    Cnam, Emergency, Flow, Gateway, Number, Region, Resource, Stir, Tariff, Tenant, Trunk,
 };
 use crate::model::resources::{ResourceRef, Resources};
 use crate::model::route::Route;
 use crate::schedule::Schedule;
 use crate::settings::Settings;
+use crate::value::kind::Kind;
 use crate::value::target::{SipTarget, TargetSpec};
 
 impl Kind {
