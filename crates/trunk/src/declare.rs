@@ -385,6 +385,16 @@ pub enum TextKind {
     Url,
     /// The name of a [`Quirk`](crate::Quirk).
     Quirk,
+    /// The URL of a CA's ACME directory.
+    AcmeDirectory,
+    /// A name in a certificate.
+    CertificateName,
+    /// A mail address.
+    Email,
+    /// A DNS name or an address, with a port.
+    HostAndPort,
+    /// The URL of an OpenTelemetry collector.
+    Collector,
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use trunk::{FlowValue, Kind, Resource, Secret, Word as _};
 
 use crate::checks::without_effect;
 use crate::load::empty_resource;
+use crate::node_file::declare::Section as _;
 use crate::node_file::node::NodeFile;
 use crate::schema;
 use crate::schema::field::Field;
@@ -84,7 +85,7 @@ impl Visit for Lister {
         let table = self.meanings.entry(self.path.clone()).or_default();
         table
             .entry(key.to_owned())
-            .or_insert_with(|| meaning.to_owned());
+            .or_insert_with(|| meaning.replace("{table}", &self.path));
     }
 
     fn field<T: Field>(&mut self, key: &'static str, value: &mut T) {
@@ -311,6 +312,7 @@ pub(crate) fn meanings() -> Meanings {
         meanings,
         ..Lister::default()
     };
+    NodeFile::new(1).visit(&mut lister);
     for kind in Kind::ALL {
         lister.within(kind.word(), |v| {
             schema::resource(&mut empty_resource(*kind), v)

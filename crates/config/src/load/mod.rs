@@ -15,6 +15,7 @@ use trunk::{
 };
 
 use crate::load::reader::read;
+use crate::node_file::declare::Section as _;
 use crate::node_file::node::NodeFile;
 use crate::schema;
 use crate::schema::field::Reporter;

@@ -3,79 +3,56 @@
 use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
+use trunk::declare::{Any, Needed, Text, TextKind};
 use trunk::{Host, Name, Transport};
 
+use crate::node_file::declare::{Flattened, section};
 use crate::node_file::node::{Listen, NodeFile};
-use crate::schema::rules;
-use crate::schema::visit::Visit;
 use crate::syntax::problem::Problems;
 use crate::syntax::tree::{Node, Value};
 
-/// `[[interface]]`: sockets in one network, and the addresses that go with them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Interface {
-    /// The name by which trunks and gateways choose it.
-    pub name: Name,
-    /// The floating home that it moves with; absent for the node's own.
-    pub home: Option<Name>,
-    /// The network device for a home's addresses, if not the home's `interface`.
-    pub device: Option<String>,
-    /// Sockets.
-    pub listen: Vec<Listen>,
-    /// The address that RTP sockets bind to; absent: that of each SIP socket.
-    pub media: Option<IpAddr>,
-    /// The addresses that are advertised to peers.
-    pub advertised: Advertised,
+section! {
+    /// A further network, of the node or of a floating home: see [networks](../operate/networks.md).
+    Interface {
+        /// Its name, for `access.interface` of trunks and gateways. The node and each home may have one of the same
+        /// name.
+        name: Name = Name::new("interface").expect("letters make a name"), Needed;
+        /// Sockets, as in `[sip]`, each at one address.
+        listen: Vec<Listen> = Vec::new(), Needed;
+        /// The address of its RTP sockets. None: that of each SIP socket.
+        media: Option<IpAddr> = None, Any;
+        /// The addresses that are advertised to peers.
+        advertised: Advertised = Advertised::default(), Flattened;
+        /// The floating home that its addresses move with, by that home's hook or onto a device. Such a table stands in
+        /// every node's file.
+        home: Option<Name> = None, Any;
+        /// The network device for those addresses. None: the home's `interface`.
+        device: Option<String> = None, Text(TextKind::NotEmpty);
+    }
 }
 
-/// The addresses that are advertised in place of the bound ones.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Advertised {
-    /// The host for Via and Contact.
-    pub host: Option<Host>,
-    /// The host for Via and Contact over TLS; absent: `host`.
-    pub tls_name: Option<Host>,
-    /// The address in SDP; absent: that of `host`.
-    pub media: Option<IpAddr>,
-    /// Peers in these networks get the bound addresses.
-    pub local_networks: Vec<IpNet>,
+section! {
+    /// The addresses that are advertised in place of the bound ones.
+    Advertised {
+        /// The address or name that peers are told in Via and Contact, as behind 1:1 NAT.
+        host as advertise: Option<Host> = None, Any;
+        /// The host in Via and Contact over TLS: a name in the certificate that resolves to this {table}.
+        /// None: as over UDP and TCP.
+        tls_name: Option<Host> = None, Any;
+        /// The address that peers are told in SDP. None: that of `advertise`; a name is resolved when the node starts.
+        media as media_advertise: Option<IpAddr> = None, Any;
+        /// Peers in these networks are told the bound addresses.
+        local_networks: Vec<IpNet> = Vec::new(), Any;
+    }
 }
 
 impl Advertised {
     fn tls_host(&self) -> Option<&Host> {
         self.tls_name.as_ref().or(self.host.as_ref())
     }
-
-    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.field("advertise", &mut self.host);
-        v.field("tls_name", &mut self.tls_name);
-        v.field("media_advertise", &mut self.media);
-        v.field("local_networks", &mut self.local_networks);
-    }
 }
 
 impl Interface {
-    pub(crate) fn new() -> Interface {
-        let name = Name::new("interface").expect("letters make a name");
-        Interface {
-            name,
-            home: None,
-            device: None,
-            listen: Vec::new(),
-            media: None,
-            advertised: Advertised::default(),
-        }
-    }
-
-    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.required("name", &mut self.name);
-        v.required("listen", &mut self.listen);
-        v.field("media", &mut self.media);
-        self.advertised.visit(v);
-        v.field("home", &mut self.home);
-        v.text("device", &mut self.device, rules::non_empty);
-    }
-
     /// The addresses that its sockets are bound to.
     pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
         self.listen

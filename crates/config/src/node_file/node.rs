@@ -1,93 +1,135 @@
 //! The node file: the settings that a process needs before it can reach the cluster.
 
-use crate::node_file::recording::RecordingSection;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use trunk::declare::{Any, Needed, Text, TextKind, Within};
 use trunk::settings::PortRange;
 use trunk::{Host, Name, Transport, Word};
 
+use crate::node_file::declare::{Flattened, Nested, section};
 use crate::node_file::dscp::Dscp;
 use crate::node_file::interface::{Advertised, Interface};
 use crate::node_file::overload::OverloadSection;
-use crate::schema::rules;
-use crate::schema::visit::Visit;
+use crate::node_file::recording::RecordingSection;
+use crate::schema::declared::walker;
+use crate::schema::visit::{Diagnostic, Visit};
 
-/// A node file, with its defaults filled in.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeFile {
-    /// `[node]`.
-    pub node: NodeSection,
-    /// `[sip]`.
-    pub sip: SipSection,
-    /// `[media]`.
-    pub media: MediaSection,
-    /// `[cluster]`; absent: a cluster of one.
-    pub cluster: Option<ClusterSection>,
-    /// `[[home]]`; empty: the node's own address is its only home.
-    pub homes: Vec<Home>,
-    /// `[[interface]]`: further networks, of the node and of its homes.
-    pub interfaces: Vec<Interface>,
-    /// `[overload]`.
-    pub overload: OverloadSection,
-    /// `[records]`.
-    pub records: RecordsSection,
-    /// `[recording]`.
-    pub recording: Option<RecordingSection>,
-    /// `[http]`.
-    pub http: HttpSection,
-    /// `[trace]`.
-    pub trace: TraceSection,
-    /// `[log]`.
-    pub log: LogSection,
+section! {
+    /// A node file, with its defaults filled in.
+    NodeFile {
+        /// `[node]`.
+        node: NodeSection = NodeSection::default(), Nested;
+        /// `[sip]`.
+        sip: SipSection = SipSection::default(), Nested;
+        /// `[media]`.
+        media: MediaSection = MediaSection::default(), Nested;
+        /// `[recording]`.
+        recording: Option<RecordingSection> = None, Nested;
+        /// `[cluster]`; absent: a cluster of one.
+        cluster: Option<ClusterSection> = None, Nested;
+        /// `[[home]]`; empty: the node's own address is its only home.
+        homes as home: Vec<Home> = Vec::new(), Nested;
+        /// `[[interface]]`: further networks, of the node and of its homes.
+        interfaces as interface: Vec<Interface> = Vec::new(), Nested;
+        /// `[overload]`.
+        overload: OverloadSection = OverloadSection::default(), Nested;
+        /// `[records]`.
+        records: RecordsSection = RecordsSection::default(), Nested;
+        /// `[http]`.
+        http: HttpSection = HttpSection::default(), Nested;
+        /// `[trace]`.
+        trace: TraceSection = TraceSection::default(), Nested;
+        /// `[log]`.
+        log: LogSection = LogSection::default(), Nested;
+    }
 }
 
-/// `[node]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeSection {
-    /// Unique in the cluster.
-    pub id: u64,
-    /// Its name; `node-ID` unless written.
-    pub name: Name,
-    /// The directory for the log, CDRs and state.
-    pub data_dir: PathBuf,
-    /// Its region.
-    pub region: Option<Name>,
-    /// Its failure domain.
-    pub zone: Option<Name>,
-    /// Its share of the homes, beside the weights of the others.
-    pub weight: u32,
-    /// Whether it only votes.
-    pub witness: bool,
-    /// The number of call threads; 0: as many as the load needs.
-    pub threads: u32,
+impl NodeFile {
+    /// The node with this id and a default for everything else.
+    pub fn new(id: u64) -> NodeFile {
+        let mut file = NodeFile::default();
+        file.node.id = id;
+        file.node.name = default_name(id);
+        file
+    }
+
+    /// The folder of the sound files that flows play.
+    pub fn prompts(&self) -> PathBuf {
+        self.media
+            .prompts
+            .clone()
+            .unwrap_or_else(|| self.node.data_dir.join("prompts"))
+    }
 }
 
-/// `[sip]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SipSection {
-    /// Sockets.
-    pub listen: Vec<Listen>,
-    /// The host for Via and Contact, instead of the socket's address.
-    pub advertise: Option<Host>,
-    /// The host for Via and Contact over TLS; absent: `advertise`.
-    pub tls_name: Option<Host>,
-    /// Peers in these networks get the bound addresses.
-    pub local_networks: Vec<IpNet>,
-    /// Digest realm and the domain of our URIs.
-    pub domain: String,
-    /// The response to sources that no trunk or gateway admits.
-    pub unknown_sources: UnknownSources,
-    /// Name servers; empty: the system's.
-    pub dns: Vec<SocketAddr>,
-    /// The mark of sent SIP packets.
-    pub dscp: Dscp,
-    /// `[sip.tls]`.
-    pub tls: Option<TlsSection>,
-    /// `[sip.stir]`; absent: signatures of incoming calls are not checked.
-    pub stir: Option<StirSection>,
+section! {
+    /// This process.
+    NodeSection {
+        /// Its number, unique in the cluster and never used again after the node was removed.
+        id: u64 = 1, Needed;
+        /// Its name. Left out: `node-` and the id.
+        name: Name = default_name(1), NamedAfter(*id);
+        /// Where the log, the state and the call detail records are kept: on a disk that `fdatasync` reaches.
+        data_dir: PathBuf = PathBuf::from("./banyan-data"), Any;
+        /// Where it stands. A home goes to a node of its own region if there is one. With it, the node refuses calls of
+        /// a trunk whose `region` publishes none of its addresses; without it, they go on.
+        region: Option<Name> = None, Any;
+        /// What it may fail together with: a rack, a room, an availability zone. Votes and floating homes are spread
+        /// over zones; with three or more, calls outlive the loss of one.
+        zone: Option<Name> = None, Any;
+        /// Its size beside the other nodes, such as its number of cores. Floating homes, and the calls of a lost
+        /// address, are shared in this proportion.
+        weight: u32 = 1, Within(1, 1_000);
+        /// Whether it is a [witness](../operate/two-sites.md): it votes, but opens no SIP port, and gets no home, call,
+        /// shard, recording or sink.
+        witness: bool = false, Any;
+        /// How many threads carry calls, each the same share. 0: one for each core, eight at most, each taken when
+        /// those before it are busy, which costs least.
+        threads: u32 = 0, Within(0, 64);
+    }
+}
+
+/// A name whose default follows from this node id.
+struct NamedAfter(u64);
+
+walker!(Name, NamedAfter, |v, key, name, NamedAfter(id)| {
+    *name = default_name(id);
+    v.field(key, name);
+});
+
+fn default_name(id: u64) -> Name {
+    Name::new(&format!("node-{id}")).expect("letters, a dash and digits make a name")
+}
+
+section! {
+    /// Where SIP is served.
+    SipSection {
+        /// Sockets, as `udp://`, `tcp://` or `tls://` with address and port.
+        listen: Vec<Listen> = SIP_TRANSPORTS.map(|transport| Listen { transport, address: loopback(5060) }).to_vec(), Any;
+        /// What Via and Contact say in place of the socket's address.
+        advertise: Option<Host> = None, Any;
+        /// The host in Via and Contact over TLS: a name in the certificate that resolves to this node. None: as over
+        /// UDP and TCP.
+        tls_name: Option<Host> = None, Any;
+        /// Peers in these networks are told the bound addresses of SIP and media, and all others the advertised ones.
+        local_networks: Vec<IpNet> = Vec::new(), Any;
+        /// The digest realm and the domain of our URIs. The same on all nodes: stored passwords of trunks depend on it.
+        domain: String = "localhost".to_owned(), Text(TextKind::Domain);
+        /// What a source gets that no trunk and no gateway admits: `drop` nothing, `reject` 403.
+        unknown_sources: UnknownSources = UnknownSources::Drop, Any;
+        /// Name servers. None: those of `/etc/resolv.conf`.
+        dns: Vec<SocketAddr> = Vec::new(), Any;
+        /// The [DSCP](../operate/networks.md#priority) of the SIP that the node sends, over UDP, TCP and TLS. `0`: no
+        /// mark.
+        dscp: Dscp = Dscp::CS3, Any;
+        /// `[sip.tls]`.
+        tls: Option<TlsSection> = None, Nested;
+        /// `[sip.stir]`; absent: signatures of incoming calls are not checked.
+        stir: Option<StirSection> = None, Nested;
+    }
 }
 
 /// One `listen` of `[sip]`: `udp://127.0.0.1:5060`.
@@ -99,130 +141,157 @@ pub struct Listen {
     pub address: SocketAddr,
 }
 
-/// `[sip.tls]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsSection {
-    /// The certificate chain's file; absent with `acme`.
-    pub certificate: Option<PathBuf>,
-    /// The key's file; absent with `acme`.
-    pub key: Option<PathBuf>,
-    /// CAs for the certificates of peers that connect to us; absent: `ca`.
-    pub client_ca: Option<PathBuf>,
-    /// Whether, with `client_ca`, every peer must present a certificate.
-    pub require_client_certificate: bool,
-    /// `[[sip.tls.client]]`.
-    pub clients: Vec<ClientSection>,
-    /// CAs of peers that we connect to; absent: the system's, and those of `client_ca`.
-    pub ca: Option<PathBuf>,
-    /// `[sip.tls.acme]`: a CA issues the certificate, in place of the files.
-    pub acme: Option<AcmeSection>,
-}
-
-impl Default for TlsSection {
-    fn default() -> TlsSection {
-        TlsSection {
-            certificate: None,
-            key: None,
-            client_ca: None,
-            require_client_certificate: true,
-            clients: Vec::new(),
-            ca: None,
-            acme: None,
-        }
+section! {
+    /// Needed for a `tls://` socket. SIGHUP reads the files again; calls stay up.
+    TlsSection {
+        /// The node's certificate in PEM form, followed by the intermediate ones. It must contain the name by which
+        /// peers call the node. Needed, unless there is `[sip.tls.acme]`.
+        certificate: Option<PathBuf> = None, Any;
+        /// Its private key.
+        key: Option<PathBuf> = None, Any;
+        /// CAs of peers that connect to us. None: those of `ca`, and only the trunks and gateways with `tls.peer_names`
+        /// are asked for a certificate.
+        client_ca: Option<PathBuf> = None, Any;
+        /// Whether, with `client_ca`, every peer must present a certificate. If not, only the trunks and gateways with
+        /// `tls.peer_names` must.
+        require_client_certificate: bool = true, Any;
+        /// Authorities of peers that we connect to. None: the system's, and those of `client_ca`.
+        ca: Option<PathBuf> = None, Any;
+        /// `[[sip.tls.client]]`.
+        clients as client: Vec<ClientSection> = Vec::new(), Nested;
+        /// `[sip.tls.acme]`: a CA issues the certificate, in place of the files.
+        acme: Option<AcmeSection> = None, Nested;
     }
 }
 
-/// `[[sip.tls.client]]`: a certificate that a trunk or gateway names in `tls.client_certificate`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ClientSection {
-    /// Its name.
-    pub name: String,
-    /// The certificate chain's file.
-    pub certificate: PathBuf,
-    /// The key's file.
-    pub key: PathBuf,
+section! {
+    /// A further certificate, presented to the trunks and gateways that name it in `tls.client_certificate`. Every node
+    /// needs it.
+    ClientSection, checked by check_client_name {
+        /// Its name.
+        name: String = String::new(), Text(TextKind::Token);
+        /// The certificate in PEM form, followed by the intermediate ones.
+        certificate: PathBuf = PathBuf::new(), Needed;
+        /// Its private key.
+        key: PathBuf = PathBuf::new(), Needed;
+    }
 }
 
-/// `[sip.tls.acme]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AcmeSection {
-    /// The URL of the CA's directory.
-    pub directory: String,
-    /// The names in the certificate.
-    pub names: Vec<String>,
-    /// The contact mail address for the CA.
-    pub contact: Option<String>,
-    /// The address that serves HTTP challenges.
-    pub listen: SocketAddr,
-    /// A program that publishes DNS challenges instead.
-    pub hook: Option<PathBuf>,
-    /// CAs for the ACME server's own certificate; absent: the system's.
-    pub ca: Option<PathBuf>,
-    /// The CA's certificate profile.
-    pub profile: Option<String>,
-    /// The key identifier of an external account.
-    pub eab_id: Option<String>,
-    /// The file with its MAC key.
-    pub eab_key_file: Option<PathBuf>,
+fn check_client_name(client: &ClientSection, v: &mut impl Visit) {
+    if ["auto", "node", "none"].contains(&client.name.as_str()) {
+        let message = "this name is reserved in tls.client_certificate";
+        v.report("name", Diagnostic::new(message, "choose another name"));
+    }
 }
 
-/// `[sip.stir]`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct StirSection {
-    /// The file of CAs that are trusted for signers.
-    pub authorities: PathBuf,
-    /// The file of CAs that are trusted for CRLs only.
-    pub crl_authorities: Option<PathBuf>,
-    /// Hosts whose certificates are fetched though they have private addresses.
-    pub hosts: Vec<String>,
+section! {
+    /// In place of `certificate` and `key`: an authority gives them by ACME (RFC 8555), and all nodes share them. The
+    /// same in every node's file.
+    AcmeSection, checked by check_external_account {
+        /// Where the authority describes itself. Whoever writes it here agrees to the authority's terms.
+        directory: String = String::new(), Text(TextKind::AcmeDirectory);
+        /// The names by which peers and clients call the nodes. One certificate has them all.
+        names: Vec<String> = Vec::new(), Text(TextKind::CertificateName);
+        /// The mail address to which the authority writes.
+        contact: Option<String> = None, Text(TextKind::Email);
+        /// Where this node answers the authority's questions (http-01). Authorities ask at port 80 of each name.
+        listen: SocketAddr = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 80)), Any;
+        /// In place of `listen`: a program that puts the answers into DNS (dns-01). It is called with `add` or `del`,
+        /// the name of the TXT record and its value.
+        hook: Option<PathBuf> = None, Any;
+        /// Authorities that vouch for the directory's own server, in PEM form. None: the system's.
+        ca: Option<PathBuf> = None, Any;
+        /// The CA's certificate profile, such as `shortlived` at Let's Encrypt. None: its default.
+        profile: Option<String> = None, Text(TextKind::NotEmpty);
+        /// The key identifier of an external account (RFC 8555 §7.3.4), for a CA that demands one.
+        eab_id: Option<String> = None, Text(TextKind::NotEmpty);
+        /// The file with that account's MAC key, in base64url.
+        eab_key_file: Option<PathBuf> = None, Any;
+    }
 }
 
-/// `[media]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MediaSection {
-    /// The address that RTP sockets bind to.
-    pub address: IpAddr,
-    /// The address in SDP, if it differs.
-    pub advertise: Option<IpAddr>,
-    /// The RTP ports.
-    pub ports: PortRange,
-    /// The directory of flows' audio files; absent: `prompts` in the data directory.
-    pub prompts: Option<PathBuf>,
-    /// The most calls that decode or encode G.722 or Opus; 0: by the number of cores.
-    pub transcoded_calls: u32,
-    /// Whether the kernel forwards plain RTP.
-    pub kernel: KernelPath,
-    /// The mark of sent media packets.
-    pub dscp: Dscp,
-    /// The private networks that tenants' bots, look-ups and recorders may be in.
-    pub tenant_networks: Vec<IpNet>,
+fn check_external_account(acme: &AcmeSection, v: &mut impl Visit) {
+    let written = match (&acme.eab_id, &acme.eab_key_file) {
+        (Some(_), None) => "eab_id",
+        (None, Some(_)) => "eab_key_file",
+        (Some(_), Some(_)) | (None, None) => return,
+    };
+    let message = "an external account needs both eab_id and eab_key_file";
+    v.report(written, Diagnostic::new(message, ""));
 }
 
-/// `[cluster]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterSection {
-    /// The address for links from other nodes.
-    pub listen: SocketAddr,
-    /// The first members.
-    pub peers: Vec<Peer>,
-    /// The shared secret's file.
-    pub secret_file: Option<PathBuf>,
-    /// The file of a secret that is also accepted, during a replacement.
-    pub secondary_secret_file: Option<PathBuf>,
-    /// A certificate for links to other nodes. The secret is still required.
-    pub certificate: Option<PathBuf>,
-    /// Its key.
-    pub key: Option<PathBuf>,
-    /// Its CA.
-    pub ca: Option<PathBuf>,
-    /// The failure detection timeout.
-    pub detect: Duration,
-    /// The behaviour of homes without a quorum.
-    pub on_quorum_loss: OnQuorumLoss,
-    /// How long `keep-floating` keeps a floating home.
-    pub keep_floating_for: Duration,
-    /// The number of nodes that replicate each call; 0: all.
-    pub shard_size: u32,
+section! {
+    /// Checks who signed incoming calls: [STIR/SHAKEN](../connect/stir-shaken.md). Left out: nobody's signature is
+    /// checked.
+    StirSection {
+        /// The CAs of signers and of CRLs, in PEM form.
+        authorities: PathBuf = PathBuf::new(), Needed;
+        /// CAs that are trusted for CRLs and not for signers, such as the root of the STI-PA, in PEM form.
+        crl_authorities: Option<PathBuf> = None, Any;
+        /// Names or addresses of hosts from which signers' certificates and CRLs are fetched at any URL, also over http
+        /// or at a private address.
+        hosts: Vec<String> = Vec::new(), Text(TextKind::Domain);
+    }
+}
+
+section! {
+    /// Where the relay takes RTP.
+    MediaSection {
+        /// The address of its sockets.
+        address: IpAddr = LOOPBACK, Any;
+        /// What session descriptions say in place of it.
+        advertise: Option<IpAddr> = None, Any;
+        /// Its ports: two for each leg and stream of a call. Every trunk's own range must lie within.
+        ports: PortRange = MEDIA_PORTS, Any;
+        /// The folder of the audio files that flows play if no prompt of that name is uploaded; left out: `prompts` in
+        /// `data_dir`. Every node needs the same files.
+        prompts: Option<PathBuf> = None, Any;
+        /// The most calls on this node that decode or encode G.722 or Opus; a further one that needs it gets 503. `0`:
+        /// 50 for each relay thread.
+        transcoded_calls: u32 = 0, Within(0, 100_000);
+        /// Whether [the kernel forwards plain RTP](../operate/kernel-relay.md). `auto`: where it can, but never on
+        /// loopback or past the host's own NAT. `on`: there too, and with a warning where it can't.
+        kernel: KernelPath = KernelPath::Auto, Any;
+        /// The [DSCP](../operate/networks.md#priority) of the RTP, RTCP and T.38 that the node sends. `0`: no mark.
+        dscp: Dscp = Dscp::EF, Any;
+        /// Private networks that the SIP targets, bots, look-ups and recorders set with a tenant's token may be in.
+        /// Public addresses are always allowed.
+        tenant_networks: Vec<IpNet> = Vec::new(), Any;
+    }
+}
+
+section! {
+    /// Left out: a cluster of one.
+    ClusterSection {
+        /// Where other nodes reach this one: QUIC over UDP, and the guard's notices over TCP.
+        listen: SocketAddr = loopback(7000), Any;
+        /// The members that found the cluster, as `ID@ADDRESS:PORT`. They count at the very first start only. A node
+        /// that is to join later has none.
+        peers: Vec<Peer> = Vec::new(), Any;
+        /// A file with the key that all nodes share.
+        secret_file: Option<PathBuf> = None, Any;
+        /// A second secret, while the first is being replaced. The node accepts links and decrypts passwords with
+        /// either, and itself uses `secret_file`.
+        secondary_secret_file: Option<PathBuf> = None, Any;
+        /// What proves to the others who this node is, with `key` and `ca`. It names the node as `DNS:node-ID`. None:
+        /// the node makes one under the secret. Read at the start.
+        certificate: Option<PathBuf> = None, Any;
+        /// Its private key.
+        key: Option<PathBuf> = None, Any;
+        /// The authority of all nodes. During a replacement the file holds the old and the new one.
+        ca: Option<PathBuf> = None, Any;
+        /// How long a node may be silent before it counts as dead.
+        detect: Duration = Duration::from_millis(500), Any;
+        /// What a node does without a majority. `mute`: nothing. `keep`: its own address goes on with media and BYE.
+        /// `keep-floating`: so do its floating homes that have an `interface`, until another machine announces their
+        /// address. Set `keep-floating` on all nodes or on none.
+        on_quorum_loss: OnQuorumLoss = OnQuorumLoss::Mute, Any;
+        /// How long `keep-floating` goes on at a floating home without a majority, from 1s to 24h.
+        keep_floating_for: Duration = Duration::from_secs(3_600), Any;
+        /// How many nodes keep each call: 3, which outlives the death of one of them at a time, or 5, of two. It counts
+        /// once twice as many nodes say so. 0: all nodes keep all calls.
+        shard_size: u32 = 0, Within(0, 5);
+    }
 }
 
 /// One of `peers`: `1@127.0.0.1:7000`.
@@ -234,29 +303,31 @@ pub struct Peer {
     pub address: String,
 }
 
-/// `[[home]]`: a service address that moves between nodes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Home {
-    /// Its name.
-    pub name: Name,
-    /// The address.
-    pub address: IpNet,
-    /// The holder adds it here.
-    pub interface: Option<String>,
-    /// Or a program moves it.
-    pub hook: Option<PathBuf>,
-    /// The addresses that are advertised in place of `address`.
-    pub advertised: Advertised,
-    /// The time limit of one run of that program.
-    pub hook_timeout: Duration,
-    /// Ports: `udp:5060`.
-    pub sip: Vec<HomePort>,
-    /// RTP ports.
-    pub media_ports: PortRange,
-    /// The nodes that may hold it; empty: every node.
-    pub nodes: Vec<u64>,
-    /// Its region.
-    pub region: Option<Name>,
+section! {
+    /// A service address that moves between nodes with its calls. The same list stands in every node's file.
+    Home {
+        /// Its name.
+        name: Name = default_name(0), Needed;
+        /// The address, with its prefix length.
+        address: IpNet = IpNet::from(LOOPBACK), Needed;
+        /// The holder puts the address onto this interface and announces it.
+        interface: Option<String> = None, Text(TextKind::NotEmpty);
+        /// Or this program moves it: it is called with `add` or `del` and the address. None of both: every node can
+        /// bind the address already.
+        hook: Option<PathBuf> = None, Any;
+        /// The addresses that are advertised in place of `address`.
+        advertised: Advertised = Advertised::default(), Flattened;
+        /// How long one run of `hook` may take. Then its process group is stopped, and the run has failed.
+        hook_timeout: Duration = Duration::from_secs(60), Any;
+        /// Transports and ports at which it serves SIP.
+        sip: Vec<HomePort> = SIP_TRANSPORTS.map(|transport| HomePort { transport, port: 5060 }).to_vec(), Any;
+        /// Its RTP ports.
+        media_ports: PortRange = MEDIA_PORTS, Any;
+        /// Nodes that may hold it. None named: all.
+        nodes: Vec<u64> = Vec::new(), Any;
+        /// Where it stands.
+        region: Option<Name> = None, Any;
+    }
 }
 
 /// One of a home's `sip` ports.
@@ -268,58 +339,72 @@ pub struct HomePort {
     pub port: u16,
 }
 
-/// `[records]`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct RecordsSection {
-    /// The retention of CDR files in days; 0: forever.
-    pub keep_days: u32,
-    /// The total size limit of the files; 0: none.
-    pub max_gib: u32,
+section! {
+    /// The files of call detail records and of the audit log in `data_dir`. Each limit holds for each of the two.
+    /// Records go only once they are on the disks of two nodes and were delivered.
+    RecordsSection {
+        /// How many days they are kept; `0`: for ever. Set it alike on all nodes if there is a duty to delete.
+        keep_days: u32 = 0, Within(0, 36_500);
+        /// The oldest go while all take more than so many GiB; `0`: any number.
+        max_gib: u32 = 0, Within(0, 1_000_000);
+    }
 }
 
-/// `[http]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpSection {
-    /// The API's listen address.
-    pub listen: SocketAddr,
-    /// The token's file.
-    pub token_file: Option<PathBuf>,
-    /// Requests per token.
-    pub rate_per_minute: u32,
-    /// The proxies whose header fields name a request's client.
-    pub trusted_proxies: Vec<IpNet>,
-    /// Whether it is served under TLS, with the certificate of `[sip.tls]`.
-    pub tls: bool,
-    /// The URL at which a browser reaches this node.
-    pub url: Option<String>,
+section! {
+    /// The API, metrics and the console.
+    HttpSection {
+        /// Beyond loopback only with a token.
+        listen: SocketAddr = loopback(8080), Any;
+        /// A file with the token that requests must carry as `Authorization: Bearer`.
+        token_file: Option<PathBuf> = None, Any;
+        /// Requests a minute for each token, and five times as many for each user; 429 beyond.
+        rate_per_minute: u32 = 200, Within(1, 1_000_000);
+        /// The networks of load balancers and proxies in front of the API. For a request from one of them, `Forwarded`
+        /// or `X-Forwarded-For` names the client in sign-in limits and in the audit log.
+        trusted_proxies: Vec<IpNet> = Vec::new(), Any;
+        /// Speaks HTTPS, with the certificate of `[sip.tls]`.
+        tls: bool = false, Any;
+        /// The URL at which a browser reaches this node. The console of another node offers it when that node fails.
+        /// Left out: that of `listen`, with the address of `cluster.listen` in place of a wildcard.
+        url: Option<String> = None, Text(TextKind::Url);
+    }
 }
 
-/// `[trace]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TraceSection {
-    /// The memory limit for recent SIP messages.
-    pub bytes: u32,
-    /// A file that holds them, so that they outlive the process.
-    pub file: Option<PathBuf>,
-    /// A HEP collector that receives each message.
-    pub hep: Option<String>,
-    /// A collector that gets a trace of each call.
-    pub otlp: Option<String>,
-    /// The disk limit for the messages of selected trunks.
-    pub disk_mib: u32,
-    /// Their retention in days; 0: forever.
-    pub disk_days: u32,
-    /// The memory limit for the audio of recent calls.
-    pub sound_bytes: u32,
+section! {
+    /// What was said on the wire, for `banyan trace`.
+    TraceSection {
+        /// How much memory the SIP messages of the last calls may take: 8,000 bytes a call, without probes and
+        /// registrations. The oldest go first. 0: none are kept.
+        bytes: u32 = TRACE_BYTES, Within(0, TRACE_BYTES_MAX);
+        /// A file below `/dev/shm`, for this node alone, that holds them in place of the process: so they are there
+        /// again after it was killed or restarted. Left out: they end with the process.
+        file: Option<PathBuf> = None, Any;
+        /// The `host:port` of a collector such as Homer that is told of each SIP message of a call by HEP3 over UDP,
+        /// secrets masked, both legs under the caller's Call-ID.
+        hep: Option<String> = None, Text(TextKind::HostAndPort);
+        /// A collector of OpenTelemetry that gets a trace of each call when it ends, by OTLP over HTTP:
+        /// `http://127.0.0.1:4318`, [with its spans](../operate/opentelemetry.md). `OTEL_EXPORTER_OTLP_HEADERS` in the
+        /// environment holds keys that it wants.
+        otlp: Option<String> = None, Text(TextKind::Collector);
+        /// How much of the disk the SIP messages of trunks and gateways with `trace = "disk"` may take, in
+        /// `data_dir`/traces. The oldest go first. 0: none are written.
+        disk_mib: u32 = 1_024, Within(0, 1_000_000);
+        /// After how many days they go; `0`: only for their size.
+        disk_days: u32 = 7, Within(0, 36_500);
+        /// How much memory the sound of the last calls may take, for `banyan trace --sound`: 23,000 bytes for a second
+        /// of a call. Whoever may use the API can then listen to them. 0: none is kept.
+        sound_bytes: u32 = 0, Within(0, TRACE_BYTES_MAX);
+    }
 }
 
-/// `[log]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogSection {
-    /// As in `RUST_LOG`.
-    pub filter: String,
-    /// The format of log lines.
-    pub format: LogFormat,
+section! {
+    /// The log, on standard error.
+    LogSection {
+        /// What is written, as in `RUST_LOG`.
+        filter: String = "info".to_owned(), Text(TextKind::NotEmpty);
+        /// `text` for people, `json` for machines.
+        format: LogFormat = LogFormat::Text, Any;
+    }
 }
 
 macro_rules! words {
@@ -382,357 +467,17 @@ words! {
     }
 }
 
+const fn loopback(port: u16) -> SocketAddr {
+    SocketAddr::new(LOOPBACK, port)
+}
+
 /// The messages of some 8,000 calls.
 const TRACE_BYTES: u32 = 64 << 20;
 const TRACE_BYTES_MAX: i64 = 4_000_000_000;
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-
-impl NodeFile {
-    /// The node with this id and a default for everything else.
-    pub fn new(id: u64) -> NodeFile {
-        let listen = |transport, port| Listen {
-            transport,
-            address: SocketAddr::new(LOOPBACK, port),
-        };
-        NodeFile {
-            node: NodeSection {
-                id,
-                name: default_name(id),
-                data_dir: PathBuf::from("./banyan-data"),
-                region: None,
-                zone: None,
-                weight: 1,
-                witness: false,
-                threads: 0,
-            },
-            sip: SipSection {
-                listen: vec![listen(Transport::Udp, 5060), listen(Transport::Tcp, 5060)],
-                advertise: None,
-                tls_name: None,
-                local_networks: Vec::new(),
-                domain: "localhost".to_owned(),
-                unknown_sources: UnknownSources::Drop,
-                dns: Vec::new(),
-                dscp: Dscp::CS3,
-                tls: None,
-                stir: None,
-            },
-            media: MediaSection {
-                address: LOOPBACK,
-                advertise: None,
-                ports: PortRange {
-                    first: 10_000,
-                    last: 20_000,
-                },
-                prompts: None,
-                transcoded_calls: 0,
-                kernel: KernelPath::Auto,
-                dscp: Dscp::EF,
-                tenant_networks: Vec::new(),
-            },
-            cluster: None,
-            homes: Vec::new(),
-            interfaces: Vec::new(),
-            overload: OverloadSection::default(),
-            records: RecordsSection::default(),
-            recording: None,
-            http: HttpSection {
-                listen: SocketAddr::new(LOOPBACK, 8080),
-                token_file: None,
-                rate_per_minute: 200,
-                trusted_proxies: Vec::new(),
-                tls: false,
-                url: None,
-            },
-            trace: TraceSection {
-                bytes: TRACE_BYTES,
-                file: None,
-                hep: None,
-                otlp: None,
-                disk_mib: 1_024,
-                disk_days: 7,
-                sound_bytes: 0,
-            },
-            log: LogSection {
-                filter: "info".to_owned(),
-                format: LogFormat::Text,
-            },
-        }
-    }
-
-    /// The folder of the sound files that flows play.
-    pub fn prompts(&self) -> PathBuf {
-        self.media
-            .prompts
-            .clone()
-            .unwrap_or_else(|| self.node.data_dir.join("prompts"))
-    }
-
-    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.table("node", |v| {
-            v.required("id", &mut self.node.id);
-            self.node.name = default_name(self.node.id);
-            v.field("name", &mut self.node.name);
-            v.field("data_dir", &mut self.node.data_dir);
-            v.field("region", &mut self.node.region);
-            v.field("zone", &mut self.node.zone);
-            v.number("weight", &mut self.node.weight, 1..=1_000);
-            v.field("witness", &mut self.node.witness);
-            v.number("threads", &mut self.node.threads, 0..=64);
-        });
-        v.table("sip", |v| self.sip.visit(v));
-        v.table("media", |v| {
-            v.field("address", &mut self.media.address);
-            v.field("advertise", &mut self.media.advertise);
-            v.field("ports", &mut self.media.ports);
-            v.field("prompts", &mut self.media.prompts);
-            v.number(
-                "transcoded_calls",
-                &mut self.media.transcoded_calls,
-                0..=100_000,
-            );
-            v.field("kernel", &mut self.media.kernel);
-            v.field("dscp", &mut self.media.dscp);
-            v.field("tenant_networks", &mut self.media.tenant_networks);
-        });
-        v.maybe_table(
-            "recording",
-            &mut self.recording,
-            RecordingSection::default,
-            RecordingSection::visit,
-        );
-        v.maybe_table(
-            "cluster",
-            &mut self.cluster,
-            ClusterSection::new,
-            ClusterSection::visit,
-        );
-        v.tables("home", &mut self.homes, Home::new, Home::visit);
-        v.tables(
-            "interface",
-            &mut self.interfaces,
-            Interface::new,
-            Interface::visit,
-        );
-        v.table("overload", |v| self.overload.visit(v));
-        v.table("records", |v| {
-            v.number("keep_days", &mut self.records.keep_days, 0..=36_500);
-            v.number("max_gib", &mut self.records.max_gib, 0..=1_000_000);
-        });
-        v.table("http", |v| {
-            v.field("listen", &mut self.http.listen);
-            v.field("token_file", &mut self.http.token_file);
-            v.number(
-                "rate_per_minute",
-                &mut self.http.rate_per_minute,
-                1..=1_000_000,
-            );
-            v.field("trusted_proxies", &mut self.http.trusted_proxies);
-            v.field("tls", &mut self.http.tls);
-            v.text("url", &mut self.http.url, rules::url);
-        });
-        v.table("trace", |v| {
-            v.number("bytes", &mut self.trace.bytes, 0..=TRACE_BYTES_MAX);
-            v.field("file", &mut self.trace.file);
-            v.text("hep", &mut self.trace.hep, rules::host_and_port);
-            v.text("otlp", &mut self.trace.otlp, rules::collector);
-            v.number("disk_mib", &mut self.trace.disk_mib, 0..=1_000_000);
-            v.number("disk_days", &mut self.trace.disk_days, 0..=36_500);
-            v.number(
-                "sound_bytes",
-                &mut self.trace.sound_bytes,
-                0..=TRACE_BYTES_MAX,
-            );
-        });
-        v.table("log", |v| {
-            v.checked("filter", &mut self.log.filter, rules::non_empty);
-            v.field("format", &mut self.log.format);
-        });
-    }
-}
-
-impl SipSection {
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.field("listen", &mut self.listen);
-        v.field("advertise", &mut self.advertise);
-        v.field("tls_name", &mut self.tls_name);
-        v.field("local_networks", &mut self.local_networks);
-        v.checked("domain", &mut self.domain, rules::domain);
-        v.field("unknown_sources", &mut self.unknown_sources);
-        v.field("dns", &mut self.dns);
-        v.field("dscp", &mut self.dscp);
-        v.maybe_table("tls", &mut self.tls, TlsSection::default, TlsSection::visit);
-        v.maybe_table(
-            "stir",
-            &mut self.stir,
-            StirSection::default,
-            StirSection::visit,
-        );
-    }
-}
-
-impl TlsSection {
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.field("certificate", &mut self.certificate);
-        v.field("key", &mut self.key);
-        v.field("client_ca", &mut self.client_ca);
-        v.field(
-            "require_client_certificate",
-            &mut self.require_client_certificate,
-        );
-        v.field("ca", &mut self.ca);
-        v.tables(
-            "client",
-            &mut self.clients,
-            ClientSection::default,
-            ClientSection::visit,
-        );
-        v.maybe_table("acme", &mut self.acme, AcmeSection::new, AcmeSection::visit);
-    }
-}
-
-impl StirSection {
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.required("authorities", &mut self.authorities);
-        v.field("crl_authorities", &mut self.crl_authorities);
-        v.texts("hosts", &mut self.hosts, rules::domain);
-    }
-}
-
-impl AcmeSection {
-    fn new() -> AcmeSection {
-        AcmeSection {
-            directory: String::new(),
-            names: Vec::new(),
-            contact: None,
-            listen: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 80),
-            hook: None,
-            ca: None,
-            profile: None,
-            eab_id: None,
-            eab_key_file: None,
-        }
-    }
-
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.checked("directory", &mut self.directory, rules::acme_directory);
-        v.texts("names", &mut self.names, rules::certificate_name);
-        v.text("contact", &mut self.contact, rules::email);
-        v.field("listen", &mut self.listen);
-        v.field("hook", &mut self.hook);
-        v.field("ca", &mut self.ca);
-        v.text("profile", &mut self.profile, rules::non_empty);
-        v.text("eab_id", &mut self.eab_id, rules::non_empty);
-        v.field("eab_key_file", &mut self.eab_key_file);
-        if self.eab_id.is_some() != self.eab_key_file.is_some() {
-            let key = if self.eab_id.is_some() {
-                "eab_id"
-            } else {
-                "eab_key_file"
-            };
-            v.report(
-                key,
-                crate::schema::visit::Diagnostic::new(
-                    "an external account needs both eab_id and eab_key_file",
-                    "",
-                ),
-            );
-        }
-    }
-}
-
-impl ClientSection {
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.checked("name", &mut self.name, rules::token);
-        v.required("certificate", &mut self.certificate);
-        v.required("key", &mut self.key);
-        if ["auto", "node", "none"].contains(&self.name.as_str()) {
-            v.report(
-                "name",
-                crate::schema::visit::Diagnostic::new(
-                    "this name is reserved in tls.client_certificate",
-                    "choose another name",
-                ),
-            );
-        }
-    }
-}
-
-impl ClusterSection {
-    fn new() -> ClusterSection {
-        ClusterSection {
-            listen: SocketAddr::new(LOOPBACK, 7000),
-            peers: Vec::new(),
-            secret_file: None,
-            secondary_secret_file: None,
-            certificate: None,
-            key: None,
-            ca: None,
-            detect: Duration::from_millis(500),
-            on_quorum_loss: OnQuorumLoss::Mute,
-            keep_floating_for: Duration::from_secs(3_600),
-            shard_size: 0,
-        }
-    }
-
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.field("listen", &mut self.listen);
-        v.field("peers", &mut self.peers);
-        v.field("secret_file", &mut self.secret_file);
-        v.field("secondary_secret_file", &mut self.secondary_secret_file);
-        v.field("certificate", &mut self.certificate);
-        v.field("key", &mut self.key);
-        v.field("ca", &mut self.ca);
-        v.field("detect", &mut self.detect);
-        v.field("on_quorum_loss", &mut self.on_quorum_loss);
-        v.field("keep_floating_for", &mut self.keep_floating_for);
-        v.number("shard_size", &mut self.shard_size, 0..=5);
-    }
-}
-
-impl Home {
-    fn new() -> Home {
-        Home {
-            name: default_name(0),
-            address: IpNet::from(LOOPBACK),
-            interface: None,
-            hook: None,
-            advertised: Advertised::default(),
-            hook_timeout: Duration::from_secs(60),
-            sip: vec![
-                HomePort {
-                    transport: Transport::Udp,
-                    port: 5060,
-                },
-                HomePort {
-                    transport: Transport::Tcp,
-                    port: 5060,
-                },
-            ],
-            media_ports: PortRange {
-                first: 10_000,
-                last: 20_000,
-            },
-            nodes: Vec::new(),
-            region: None,
-        }
-    }
-
-    fn visit<V: Visit>(&mut self, v: &mut V) {
-        v.required("name", &mut self.name);
-        v.required("address", &mut self.address);
-        v.text("interface", &mut self.interface, rules::non_empty);
-        v.field("hook", &mut self.hook);
-        self.advertised.visit(v);
-        v.field("hook_timeout", &mut self.hook_timeout);
-        v.field("sip", &mut self.sip);
-        v.field("media_ports", &mut self.media_ports);
-        v.field("nodes", &mut self.nodes);
-        v.field("region", &mut self.region);
-    }
-}
-
-fn default_name(id: u64) -> Name {
-    Name::new(&format!("node-{id}")).expect("letters, a dash and digits make a name")
-}
+const SIP_TRANSPORTS: [Transport; 2] = [Transport::Udp, Transport::Tcp];
+const MEDIA_PORTS: PortRange = PortRange {
+    first: 10_000,
+    last: 20_000,
+};

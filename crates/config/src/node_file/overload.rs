@@ -3,58 +3,37 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::schema::visit::{Diagnostic, Visit};
+use trunk::declare::Within;
 
-/// `[overload]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OverloadSection {
-    /// How long the receive queue may stay non-empty.
-    pub queue_delay: Duration,
-    /// How late a task may run.
-    pub scheduling_delay: Duration,
-    /// How long a command may wait for its commit.
-    pub commit_delay: Duration,
-    /// The maximum number of commands that wait for their commit.
-    pub pending_commands: u32,
-    /// The maximum number of live calls.
-    pub calls: u32,
-    /// The maximum number of unanswered calls.
-    pub unanswered_calls: u32,
-}
+use crate::node_file::declare::section;
+use crate::schema::declared::walker;
+use crate::schema::visit::Diagnostic;
 
-impl OverloadSection {
-    pub(crate) fn visit<V: Visit>(&mut self, v: &mut V) {
-        visit_delay(v, "queue_delay", &mut self.queue_delay);
-        visit_delay(v, "scheduling_delay", &mut self.scheduling_delay);
-        visit_delay(v, "commit_delay", &mut self.commit_delay);
-        v.number(
-            "pending_commands",
-            &mut self.pending_commands,
-            1..=1_000_000,
-        );
-        v.number("calls", &mut self.calls, 1..=1_000_000);
-        v.number(
-            "unanswered_calls",
-            &mut self.unanswered_calls,
-            1..=1_000_000,
-        );
+section! {
+    /// Above any of these thresholds the node rejects new calls with 503 and Retry-After, so that admitted calls
+    /// complete. Emergency calls are exempt. `banyan_invites_shed_total` counts the rejections by reason. Delays are
+    /// from 10 ms to 1 h.
+    OverloadSection {
+        /// How long SIP messages may arrive faster than the node handles them. Reason: `busy`.
+        queue_delay: Duration = Duration::from_millis(100), Delay;
+        /// How late the node's tasks may run, for example because other processes take the CPU. Reason: `late`.
+        scheduling_delay: Duration = Duration::from_millis(500), Delay;
+        /// How long a command of this node may wait for its commit. Reason: `backlog`.
+        commit_delay: Duration = Duration::from_secs(3), Delay;
+        /// The most commands of this node that may wait for their commit. Reason: `backlog`.
+        pending_commands: u32 = 8_192, Within(1, 1_000_000);
+        /// The most live calls on this node. Calls that it takes over from another node count, but are never rejected.
+        /// Reason: `calls`.
+        calls: u32 = 200_000, Within(1, 1_000_000);
+        /// The most calls on this node that are not answered yet. Reason: `setup`.
+        unanswered_calls: u32 = 10_000, Within(1, 1_000_000);
     }
 }
 
-impl Default for OverloadSection {
-    fn default() -> OverloadSection {
-        OverloadSection {
-            queue_delay: Duration::from_millis(100),
-            scheduling_delay: Duration::from_millis(500),
-            commit_delay: Duration::from_secs(3),
-            pending_commands: 8_192,
-            calls: 200_000,
-            unanswered_calls: 10_000,
-        }
-    }
-}
+/// A duration within [`DELAYS`].
+struct Delay;
 
-fn visit_delay<V: Visit>(v: &mut V, key: &'static str, delay: &mut Duration) {
+walker!(Duration, Delay, |v, key, delay, _| {
     v.field(key, delay);
     if !DELAYS.contains(delay) {
         let message = format!("`{key}` must be from 10ms to 1h");
@@ -63,7 +42,7 @@ fn visit_delay<V: Visit>(v: &mut V, key: &'static str, delay: &mut Duration) {
             Diagnostic::new(message, "leave it out to get the default"),
         );
     }
-}
+});
 
 /// With a shorter delay even an idle node would reject calls.
 const DELAYS: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(3_600);

@@ -29,8 +29,10 @@ pub(crate) fn walk<W, T: Declared + Consistent + Walk<W, V>, V: Visit>(table: &m
 /// `impl Walker` for one type and check. The body has the visitor, the key's name, the value and the check.
 macro_rules! walker {
     ($(where $generic:ident: $($bound:path),+;)? $type:ty, $check:ty, |$v:ident, $key:ident, $value:ident, $with:pat_param| $body:expr) => {
-        impl<V: Visit, $($generic: $($bound +)+,)? const OF_GATEWAY: bool> Walker<V, $type, $check> for Keys<OF_GATEWAY> {
-            fn visit($v: &mut V, key: Key, $value: &mut $type, $with: $check) {
+        impl<V: $crate::schema::visit::Visit, $($generic: $($bound +)+,)? const OF_GATEWAY: bool>
+            trunk::declare::Walker<V, $type, $check> for $crate::schema::declared::Keys<OF_GATEWAY>
+        {
+            fn visit($v: &mut V, key: trunk::declare::Key, $value: &mut $type, $with: $check) {
                 let $key = key.name;
                 $v.describe($key, key.meaning);
                 $body;
@@ -38,6 +40,8 @@ macro_rules! walker {
         }
     };
 }
+
+pub(crate) use walker;
 
 walker!(where T: Field; T, Any, |v, key, value, _| v.field(key, value));
 walker!(where T: Field; T, Needed, |v, key, value, _| v.required(key, value));
@@ -152,5 +156,10 @@ fn rule(kind: TextKind) -> Rule {
         TextKind::Emergency => rules::emergency,
         TextKind::Url => rules::url,
         TextKind::Quirk => rules::quirk,
+        TextKind::AcmeDirectory => rules::acme_directory,
+        TextKind::CertificateName => rules::certificate_name,
+        TextKind::Email => rules::email,
+        TextKind::HostAndPort => rules::host_and_port,
+        TextKind::Collector => rules::collector,
     }
 }
