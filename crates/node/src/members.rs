@@ -12,7 +12,7 @@ use machine::museum::planted;
 use thiserror::Error;
 
 use crate::NodeHandle;
-use crate::status::report::Reports;
+use crate::messages::report::Reports;
 
 /// Why a membership change failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -15,6 +15,7 @@ use machine::Rng;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
 
 use crate::apply_listener::ApplyListener;
+use crate::messages::traces::TraceReply;
 use crate::observe::call_watch::{CallChange, CallWatch};
 use crate::observe::ended_calls::{EndedCalls, Subscription};
 use crate::observe::shed_reason::ShedReason;
@@ -27,7 +28,6 @@ use crate::site::networks::Published;
 use crate::site::random::Random;
 use crate::site::readiness::Readiness;
 use crate::site::replica::{Opened, Replica};
-use crate::status::traces::TraceReply;
 use crate::trunks::services::ProbeResult;
 use crate::{Metrics, NodeConfig, Refused, StartError, World};
 

@@ -8,7 +8,7 @@ use sip::{Framing, Message};
 use trunk::Transport;
 
 use crate::routing::switch::Switch;
-use crate::sip::socket_directory::SipSocket;
+use crate::site::networks::SipSocket;
 
 impl Switch {
     /// Begins a call that the API places, and gives the key of its INVITE.

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use call::{Flow, HomeId, Interface, NodeId};
+use call::{Flow, HomeId, NodeId};
 use cluster::{FloatingHome, HomeKind};
 use trunk::Transport;
 
+use crate::lock;
 use crate::site::Site;
 use crate::site::lease::Lease;
-use crate::{HomeConfig, lock};
+use crate::site::networks::SipSocket;
 
 /// The sockets of all homes, and their holders.
 pub(crate) struct SocketDirectory {
@@ -24,14 +25,6 @@ pub(crate) struct SocketDirectory {
 }
 
 type Sockets = Arc<[SipSocket]>;
-
-/// A SIP socket of a home.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SipSocket {
-    pub(crate) transport: Transport,
-    pub(crate) bound: SocketAddr,
-    pub(crate) interface: Interface,
-}
 
 impl SocketDirectory {
     pub(crate) fn new(site: Arc<Site>, lease: Arc<Lease>) -> SocketDirectory {
@@ -139,37 +132,5 @@ impl SocketDirectory {
         let sockets = self.of_node(node);
         let socket = sockets.iter().find(|socket| socket.bound == flow.local);
         socket.map_or(flow.local, SipSocket::shared)
-    }
-}
-
-impl SipSocket {
-    fn all_of(home: &HomeConfig) -> Vec<SipSocket> {
-        let socket = |&(transport, bound): &(Transport, SocketAddr)| {
-            let interface = home
-                .interfaces
-                .iter()
-                .find(|interface| interface.bound == bound.ip())?;
-            Some(SipSocket {
-                transport,
-                bound,
-                interface: interface.clone(),
-            })
-        };
-        home.listen.iter().filter_map(socket).collect()
-    }
-
-    /// The address that names it in the calls of other homes. Every node may have the same wildcard, so its media address
-    /// stands for that.
-    pub(crate) fn shared(&self) -> SocketAddr {
-        let media = self.interface.public_media();
-        if self.bound.ip().is_unspecified() && media.is_ipv4() == self.bound.is_ipv4() {
-            return SocketAddr::new(media, self.bound.port());
-        }
-        self.bound
-    }
-
-    /// Whether it has this shared address.
-    pub(crate) fn is_at(&self, transport: Transport, local: SocketAddr) -> bool {
-        self.transport == transport && self.shared() == local && !local.ip().is_unspecified()
     }
 }

@@ -107,6 +107,46 @@ pub struct HomeConfig {
     pub has_hook: bool,
 }
 
+/// A SIP socket of a home.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SipSocket {
+    pub(crate) transport: Transport,
+    pub(crate) bound: SocketAddr,
+    pub(crate) interface: Interface,
+}
+
+impl SipSocket {
+    pub(crate) fn all_of(home: &HomeConfig) -> Vec<SipSocket> {
+        let socket = |&(transport, bound): &(Transport, SocketAddr)| {
+            let interface = home
+                .interfaces
+                .iter()
+                .find(|interface| interface.bound == bound.ip())?;
+            Some(SipSocket {
+                transport,
+                bound,
+                interface: interface.clone(),
+            })
+        };
+        home.listen.iter().filter_map(socket).collect()
+    }
+
+    /// The address that names it in the calls of other homes. Every node may have the same wildcard, so its media address
+    /// stands for that.
+    pub(crate) fn shared(&self) -> SocketAddr {
+        let media = self.interface.public_media();
+        if self.bound.ip().is_unspecified() && media.is_ipv4() == self.bound.is_ipv4() {
+            return SocketAddr::new(media, self.bound.port());
+        }
+        self.bound
+    }
+
+    /// Whether it has this shared address.
+    pub(crate) fn is_at(&self, transport: Transport, local: SocketAddr) -> bool {
+        self.transport == transport && self.shared() == local && !local.ip().is_unspecified()
+    }
+}
+
 /// An address of the cluster as peers see it, for their firewalls.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Published {

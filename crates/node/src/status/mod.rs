@@ -1,11 +1,9 @@
 //! Status reports and trace queries between the nodes of a cluster.
 
-mod addresses;
 pub(crate) mod clocks;
 pub(crate) mod health;
 pub(crate) mod hooks;
 pub(crate) mod keys;
 pub(crate) mod reachability;
-pub(crate) mod report;
 pub(crate) mod reporter;
 pub(crate) mod traces;

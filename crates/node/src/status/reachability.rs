@@ -16,32 +16,13 @@ use env::{Batch, Datagrams, Outgoing};
 use machine::museum::planted;
 
 use crate::lock;
+use crate::messages::health::Endpoint;
 use crate::site::Site;
 use crate::site::health::{Aspect, Problem, Severity};
 
 /// Whether a datagram is a probe between nodes, or the reply to one.
 pub fn is_probe(bytes: &[u8]) -> bool {
     bytes == REQUEST || bytes == REPLY
-}
-
-/// A node's probing socket, as it reports it to the others.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Endpoint {
-    /// The name of its `[[interface]]`; empty for the node's first addresses.
-    pub(crate) interface: String,
-    pub(crate) at: SocketAddr,
-    /// Whether one of its last two probes on any path was answered.
-    pub(crate) reaches: bool,
-    /// The sockets that have not answered its last two probes. Release 0.5 does not report them.
-    pub(crate) misses: Option<Vec<SocketAddr>>,
-}
-
-impl Endpoint {
-    /// Whether it shows that the link of another socket is at fault. A node replies only to the sockets that it probes, so
-    /// its silence means nothing while it lacks their node's report.
-    fn is_witness_against(&self, socket: SocketAddr) -> bool {
-        self.reaches && self.misses.as_ref().is_none_or(|all| all.contains(&socket))
-    }
 }
 
 /// The endpoint of another node, and the age of the report about it.

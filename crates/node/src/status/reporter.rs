@@ -12,16 +12,19 @@ use machine::Instant;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
+use crate::messages::addresses::{self, ADDRESSES};
+use crate::messages::health::HEALTH;
+use crate::messages::hooks::HOOKS;
+use crate::messages::report::{self, REPORT, Report, Reports};
+use crate::messages::traces::{LIVE_CDR, SOUND, TRACE, TRACED};
 use crate::sip::socket_directory::SocketDirectory;
 use crate::site::Site;
 use crate::site::networks::Published;
-use crate::status::addresses::{self, ADDRESSES};
 use crate::status::clocks::{Clocks, ReportedClocks};
-use crate::status::health::{HEALTH, HealthReports};
-use crate::status::hooks::{HOOKS, Hooks};
+use crate::status::health::HealthReports;
+use crate::status::hooks::Hooks;
 use crate::status::keys::{KEYS, KeyReports};
-use crate::status::report::{self, REPORT, Report, Reports};
-use crate::status::traces::{LIVE_CDR, SOUND, TRACE, TRACED, Traces};
+use crate::status::traces::Traces;
 use crate::takeover::home_controller::HomeController;
 
 /// The reports that a node has stored.

@@ -11,7 +11,7 @@ use trunk::{Target, Transport};
 
 use crate::calls::actor::call::Msg;
 use crate::routing::switch::Switch;
-use crate::sip::socket_directory::SipSocket;
+use crate::site::networks::SipSocket;
 
 /// The epoch and holder of each home at the last check.
 #[derive(Default)]

@@ -11,7 +11,8 @@ use trunk::{
 };
 
 use crate::sip::reconnections::Reconnections;
-use crate::sip::socket_directory::{SipSocket, SocketDirectory};
+use crate::sip::socket_directory::SocketDirectory;
+use crate::site::networks::SipSocket;
 
 /// The replicated registrations, with the next hops that this node's connections give them.
 pub(crate) struct HomeRegistrations {

@@ -13,9 +13,10 @@ use trunk::{Features, Name, Transport};
 
 use crate::lock;
 use crate::runtime::pool::Pool;
-use crate::sip::socket_directory::{SipSocket, SocketDirectory};
+use crate::sip::socket_directory::SocketDirectory;
 use crate::site::home::Homes;
 use crate::site::home_ports::HomePorts;
+use crate::site::networks::SipSocket;
 
 /// A home's connections, ports and address at this node.
 pub(crate) struct HeldHome {

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use call::Interface;
 use trunk::{Name, Transport};
 
-use crate::sip::socket_directory::SipSocket;
-use crate::site::networks::Published;
+use crate::site::networks::{Published, SipSocket};
 
 /// The frame kind.
 pub(crate) const ADDRESSES: u8 = 25;

@@ -44,12 +44,12 @@ pub struct Report {
 pub type Reports = BTreeMap<NodeId, (Report, Duration)>;
 
 /// The kind of a query frame that holds a report.
-pub(super) const REPORT: u8 = 0;
+pub(crate) const REPORT: u8 = 0;
 /// The maximum number of indexes that are compared: one of each kind.
 const MARKS_MAX: usize = 5;
 
 /// Encodes a report as a frame.
-pub(super) fn write(report: &Report) -> Vec<u8> {
+pub(crate) fn write(report: &Report) -> Vec<u8> {
     let numbers = [
         report.up_s,
         u64::from(report.ready),
@@ -88,7 +88,7 @@ pub(super) fn write(report: &Report) -> Vec<u8> {
 }
 
 /// Decodes a frame, without its first byte.
-pub(super) fn read(bytes: &[u8]) -> Option<Report> {
+pub(crate) fn read(bytes: &[u8]) -> Option<Report> {
     let (count, rest) = bytes.split_first()?;
     let (numbers, rest) = rest.split_at_checked(usize::from(*count) * 8)?;
     let mut numbers = numbers
