@@ -9,6 +9,7 @@ use machine::museum::planted;
 
 use crate::calls::actor::call::Msg;
 use crate::lock;
+use crate::messages::NodeMessage;
 use crate::observe::call_watch::CallChange;
 use crate::observe::metrics::add;
 use crate::parts::Parts;
@@ -171,11 +172,31 @@ impl FrameSink for ApplyListener {
 
     fn asked(&self, from: NodeId, bytes: Vec<u8>) {
         let Some(parts) = self.parts() else { return };
-        let is_handled = parts.refusals.receive(from, &bytes)
-            || parts.calls.common.failed_hosts.receive(&bytes)
-            || parts.shared_names.receive(&bytes);
-        if !is_handled {
-            parts.reporter.receive_query(from, &bytes);
+        let Some(message) = NodeMessage::decode(&bytes) else {
+            return; // From a newer release.
+        };
+        let calls = &parts.calls;
+        let reporter = &parts.reporter;
+        match message {
+            NodeMessage::Report(report) => reporter.receive_report(from, report),
+            NodeMessage::HangUp(call) => {
+                calls.hang_up(call);
+            }
+            NodeMessage::Depart => parts.home_controller.depart(),
+            NodeMessage::TraceQuery(of, query) => reporter.traces.receive_query(from, of, query),
+            NodeMessage::TraceReply(id, reply) => reporter.traces.store_reply(id, from, reply),
+            NodeMessage::Control(call, order) => {
+                calls.send(call, Msg::input(Input::Control(order)));
+            }
+            NodeMessage::Hooks(reports) => reporter.hooks.receive(from, reports),
+            NodeMessage::Addresses(all, sockets) => reporter.set_addresses(from, all, sockets),
+            NodeMessage::HostFailed(host, failure) => calls.common.failed_hosts.note(host, failure),
+            NodeMessage::Health(report) => reporter.health.receive(from, report),
+            NodeMessage::Names(answers) => parts.shared_names.receive(answers),
+            NodeMessage::RefusalsQuery(id) => parts.refusals.receive_query(from, id),
+            NodeMessage::RefusalsReply(id, all) => parts.refusals.receive_reply(from, id, all),
+            NodeMessage::Keys(report) => reporter.keys.receive(from, report),
+            NodeMessage::Url(url) => reporter.set_url(from, url),
         }
     }
 

@@ -9,7 +9,7 @@ use call::NodeId;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
 use crate::lock;
-use crate::messages::refusals::{read, write};
+use crate::messages::NodeMessage;
 use crate::observe::refused_sources::{LogBatch, Refusal, RequestSummary, Rule};
 use crate::sip::incoming::Incoming;
 use crate::site::Site;
@@ -90,7 +90,7 @@ impl Refusals {
         };
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let query = lock(&self.queries).open(sender);
-        let frame = [&[QUERY][..], &query.to_be_bytes()].concat();
+        let frame = NodeMessage::RefusalsQuery(query).encode();
         let nodes: Vec<NodeId> = self
             .site
             .cluster
@@ -127,24 +127,17 @@ impl Refusals {
         own
     }
 
-    /// Handles a frame from another node. False if it is of another kind.
-    pub(crate) fn receive(&self, from: NodeId, bytes: &[u8]) -> bool {
-        let Some((kind @ (&QUERY | &REPLY), rest)) = bytes.split_first() else {
-            return false;
-        };
-        let Some((query, rest)) = rest.split_first_chunk() else {
-            return true;
-        };
-        if *kind == QUERY {
-            let mut reply = [&[REPLY][..], query].concat();
-            reply.extend(write(&self.own()).into_bytes());
-            // If the reply is lost, this node is listed as silent.
-            self.site.cluster.send_query(from, reply);
-        } else if let Some(sender) = lock(&self.queries).open.get(&u32::from_be_bytes(*query)) {
+    /// Replies to another node. If the reply is lost, this node is listed as silent.
+    pub(crate) fn receive_query(&self, from: NodeId, query: u32) {
+        let reply = NodeMessage::RefusalsReply(query, self.own());
+        self.site.cluster.send_query(from, reply.encode());
+    }
+
+    pub(crate) fn receive_reply(&self, from: NodeId, query: u32, refusals: Vec<Refusal>) {
+        if let Some(sender) = lock(&self.queries).open.get(&query) {
             // The requester may have gone.
-            let _ = sender.send((from, read(rest)));
+            let _ = sender.send((from, refusals));
         }
-        true
     }
 }
 
@@ -158,9 +151,6 @@ impl Queries {
     }
 }
 
-/// The kinds of these frames, beside those of `reporter.rs`.
-const QUERY: u8 = 0x20;
-const REPLY: u8 = 0x21;
 /// The timeout for the other nodes' replies.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of entries in a reply, most recent first: about half a MiB.

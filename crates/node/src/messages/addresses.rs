@@ -1,4 +1,4 @@
-//! The frame in which a node sends the others its own addresses: one line of text for each.
+//! A node's own addresses. The body has one line of text for each.
 
 use std::net::SocketAddr;
 
@@ -7,22 +7,19 @@ use trunk::{Name, Transport};
 
 use crate::site::networks::{Published, SipSocket};
 
-/// The frame kind.
-pub(crate) const ADDRESSES: u8 = 25;
-
-pub(crate) fn write(addresses: &[Published], sockets: &[SipSocket]) -> Vec<u8> {
+pub(super) fn write(addresses: &[Published], sockets: &[SipSocket]) -> Vec<u8> {
     let line = |address: &Published| match address {
         Published::Sip(transport, host, port) => format!("{transport} {host} {port}\n"),
         Published::Media(address, first, last) => format!("rtp {address} {first} {last}\n"),
     };
-    let mut frame = vec![ADDRESSES];
+    let mut body = Vec::new();
     for address in addresses {
-        frame.extend(line(address).into_bytes());
+        body.extend(line(address).into_bytes());
     }
     for socket in sockets {
-        frame.extend(socket_line(socket).into_bytes());
+        body.extend(socket_line(socket).into_bytes());
     }
-    frame
+    body
 }
 
 /// An absent value is an empty word.
@@ -45,8 +42,7 @@ fn socket_line(socket: &SipSocket) -> String {
     format!("socket {transport} {bound} {media} {name} {advertise} {tls_name} {networks}\n")
 }
 
-/// Reads the sockets of a frame without its kind.
-pub(crate) fn read_sockets(bytes: &[u8]) -> Vec<SipSocket> {
+pub(super) fn read_sockets(bytes: &[u8]) -> Vec<SipSocket> {
     String::from_utf8_lossy(bytes)
         .lines()
         .filter_map(read_socket)
@@ -95,8 +91,8 @@ fn read_transport(word: &str) -> Option<Transport> {
         .find(|transport| transport.to_string() == word)
 }
 
-/// Reads a frame without its kind. Lines of a newer release are skipped.
-pub(crate) fn read(bytes: &[u8]) -> Vec<Published> {
+/// Lines of a newer release are skipped.
+pub(super) fn read(bytes: &[u8]) -> Vec<Published> {
     let read = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
         ["rtp", address, first, last] => Some(Published::Media(
             address.parse().ok()?,
@@ -131,7 +127,7 @@ mod tests {
             .collect();
         assert_eq!(shared, ["192.0.2.1:5060", "10.0.0.1:5061"]);
         assert_eq!(sockets[0].interface.name, None);
-        assert_eq!(&write(&[], &sockets)[1..], text.as_bytes());
+        assert_eq!(write(&[], &sockets), text.as_bytes());
         assert_eq!(read(text.as_bytes()), []);
     }
 
@@ -141,13 +137,13 @@ mod tests {
             Published::Sip(Transport::Tls, "[2001:db8::1]".to_owned(), 5061),
             Published::Media("192.0.2.1".parse().unwrap(), 10_000, 20_000),
         ];
-        let frame = write(&all, &[]);
+        let body = write(&all, &[]);
         assert_eq!(
-            &frame[1..],
+            &body[..],
             b"tls [2001:db8::1] 5061\nrtp 192.0.2.1 10000 20000\n"
         );
         assert_eq!(
-            read(&[&frame[1..], b"quic host 1\nrtp x 1 2\n"].concat()),
+            read(&[&body[..], b"quic host 1\nrtp x 1 2\n"].concat()),
             all
         );
     }

@@ -35,7 +35,7 @@ impl Endpoint {
     }
 }
 
-pub(crate) fn write(report: &HealthReport) -> Vec<u8> {
+pub(super) fn write(report: &HealthReport) -> Vec<u8> {
     let mut text = String::new();
     for Problem {
         aspect,
@@ -70,10 +70,10 @@ pub(crate) fn write(report: &HealthReport) -> Vec<u8> {
             let _ = writeln!(text, "{kind} {} {network}", u8::from(*works));
         }
     }
-    [&[HEALTH], text.as_bytes()].concat()
+    text.into_bytes()
 }
 
-pub(crate) fn read(bytes: &[u8]) -> HealthReport {
+pub(super) fn read(bytes: &[u8]) -> HealthReport {
     let mut report = HealthReport::default();
     for line in String::from_utf8_lossy(bytes).lines() {
         match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
@@ -121,9 +121,6 @@ pub(crate) fn read(bytes: &[u8]) -> HealthReport {
     report
 }
 
-/// The frame kind.
-pub(crate) const HEALTH: u8 = 28;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,14 +145,14 @@ mod tests {
                 routes: [(NetworkId("IPv4/192.0.2.10".to_owned()), true)].into(),
             },
         };
-        let frame = write(&report);
+        let body = write(&report);
         assert_eq!(
-            &frame[1..],
+            &body[..],
             b"problem interface stops-calls eth0 has no link\nprobe [2001:db8::1]:40000 0 \n\
               link 0 IPv6/sip/0/\nroute 1 IPv4/192.0.2.10\n"
         );
         assert_eq!(
-            read(&[&frame[1..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()),
+            read(&[&body[..], b"problem fan 1 stands\nprobe x 1 a\nnew\n\xff"].concat()),
             report
         );
     }
@@ -165,6 +162,6 @@ mod tests {
         let text = b"probe 192.0.2.1:1 1 \nmisses \nprobe 192.0.2.1:2 0 b\nmisses 192.0.2.2:1,192.0.2.3:1\n";
         let report = read(text);
         assert_eq!(report.endpoints[0].misses, Some(Vec::new()));
-        assert_eq!(&write(&report)[1..], text);
+        assert_eq!(write(&report), text);
     }
 }

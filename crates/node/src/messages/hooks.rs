@@ -7,6 +7,8 @@ use std::time::Duration;
 use env::{HookAction, HookPhase};
 use machine::WallTime;
 
+use super::take;
+
 /// The last run of an address's hook on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HookReport {
@@ -26,8 +28,8 @@ pub struct HookReport {
     pub error: Option<String>,
 }
 
-pub(crate) fn write(reports: &[HookReport]) -> Vec<u8> {
-    let mut out = vec![HOOKS];
+pub(super) fn write(reports: &[HookReport]) -> Vec<u8> {
+    let mut out = Vec::new();
     for report in reports {
         out.extend([report.action as u8, report.phase as u8]);
         out.extend(report.began.0.to_be_bytes());
@@ -49,7 +51,7 @@ pub(crate) fn write(reports: &[HookReport]) -> Vec<u8> {
     out
 }
 
-pub(crate) fn read(bytes: &mut &[u8]) -> Option<HookReport> {
+pub(super) fn read(bytes: &mut &[u8]) -> Option<HookReport> {
     let [action, phase] = take(bytes)?.map(usize::from);
     let began = i64::from_be_bytes(take(bytes)?);
     let elapsed = u64::from_be_bytes(take(bytes)?);
@@ -73,17 +75,11 @@ pub(crate) fn read(bytes: &mut &[u8]) -> Option<HookReport> {
     })
 }
 
-fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-    bytes.split_off(..N)?.try_into().ok()
-}
-
 fn text(bytes: &mut &[u8]) -> Option<String> {
     let length = usize::from(u16::from_be_bytes(take(bytes)?));
     Some(String::from_utf8_lossy(bytes.split_off(..length)?).into_owned())
 }
 
-/// The kind of the query frame. Older releases ignore it.
-pub(crate) const HOOKS: u8 = 24;
 const TEXT_BYTES_MAX: usize = 1_024;
 
 #[cfg(test)]
@@ -101,9 +97,9 @@ mod tests {
             elapsed: Duration::from_millis(5),
             error: Some("no".to_owned()),
         };
-        let bytes = b"\x18\x01\x02\0\0\0\0\0\0\x01\x02\0\0\0\0\0\0\0\x05\0\x01h\0\x03::1\0\x02no";
+        let bytes = b"\x01\x02\0\0\0\0\0\0\x01\x02\0\0\0\0\0\0\0\x05\0\x01h\0\x03::1\0\x02no";
         assert_eq!(write(std::slice::from_ref(&report)), bytes);
-        assert_eq!(read(&mut &bytes[1..]), Some(report));
-        assert!((1..bytes.len()).all(|end| read(&mut &bytes[1..end]).is_none()));
+        assert_eq!(read(&mut &bytes[..]), Some(report));
+        assert!((0..bytes.len()).all(|end| read(&mut &bytes[..end]).is_none()));
     }
 }

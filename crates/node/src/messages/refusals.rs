@@ -5,7 +5,7 @@ use machine::WallTime;
 use crate::observe::refused_sources::Refusal;
 
 /// Encodes one line per entry, with tab-separated fields. Tabs and line ends inside fields are already escaped.
-pub(crate) fn write(refusals: &[Refusal]) -> String {
+pub(super) fn write(refusals: &[Refusal]) -> String {
     let mut out = String::new();
     for refusal in refusals {
         let Refusal {
@@ -29,7 +29,7 @@ pub(crate) fn write(refusals: &[Refusal]) -> String {
 }
 
 /// Decodes the lines. Extra fields from a newer release are ignored, and unreadable lines are skipped.
-pub(crate) fn read(bytes: &[u8]) -> Vec<Refusal> {
+pub(super) fn read(bytes: &[u8]) -> Vec<Refusal> {
     let refusal = |line: &str| {
         let mut fields = line.split('\t');
         let mut field = || fields.next();

@@ -1,6 +1,6 @@
 //! The status report that each node sends to the others every second, so that any node can show the status of all.
 //!
-//! A frame is `REPORT count(1) number(8)… lights(1) [node(8) light(1)]… version`. Numbers may be appended; a node reads
+//! The body is `count(1) number(8)… lights(1) [node(8) light(1)]… version`. Numbers may be appended; a node reads
 //! those that it knows.
 
 use std::collections::BTreeMap;
@@ -43,13 +43,10 @@ pub struct Report {
 /// The newest reports, and how long ago each came.
 pub type Reports = BTreeMap<NodeId, (Report, Duration)>;
 
-/// The kind of a query frame that holds a report.
-pub(crate) const REPORT: u8 = 0;
 /// The maximum number of indexes that are compared: one of each kind.
 const MARKS_MAX: usize = 5;
 
-/// Encodes a report as a frame.
-pub(crate) fn write(report: &Report) -> Vec<u8> {
+pub(super) fn write(report: &Report) -> Vec<u8> {
     let numbers = [
         report.up_s,
         u64::from(report.ready),
@@ -73,7 +70,7 @@ pub(crate) fn write(report: &Report) -> Vec<u8> {
         .chain(wall)
         .chain(counted)
         .collect();
-    let mut out = vec![REPORT, numbers.len() as u8];
+    let mut out = vec![numbers.len() as u8];
     for number in &numbers {
         out.extend(number.to_be_bytes());
     }
@@ -87,8 +84,7 @@ pub(crate) fn write(report: &Report) -> Vec<u8> {
     out
 }
 
-/// Decodes a frame, without its first byte.
-pub(crate) fn read(bytes: &[u8]) -> Option<Report> {
+pub(super) fn read(bytes: &[u8]) -> Option<Report> {
     let (count, rest) = bytes.split_first()?;
     let (numbers, rest) = rest.split_at_checked(usize::from(*count) * 8)?;
     let mut numbers = numbers
@@ -169,10 +165,9 @@ mod tests {
     #[test]
     fn a_report_round_trips_and_a_truncated_one_is_rejected() {
         let bytes = write(&report());
-        assert_eq!(bytes.first(), Some(&REPORT));
-        assert_eq!(read(&bytes[1..]), Some(report()));
+        assert_eq!(read(&bytes), Some(report()));
         let fixed = bytes.len() - "1.2.3".len();
-        assert!((1..fixed).all(|len| read(&bytes[1..len]).is_none()));
+        assert!((0..fixed).all(|len| read(&bytes[..len]).is_none()));
     }
 
     #[test]
@@ -192,16 +187,16 @@ mod tests {
                 ..report()
             },
         ] {
-            assert_eq!(read(&write(&report)[1..]), Some(report));
+            assert_eq!(read(&write(&report)), Some(report));
         }
     }
 
     #[test]
     fn extra_numbers_of_a_newer_release_are_ignored() {
         let mut bytes = write(&report());
-        bytes[1] += 1;
-        let after_numbers = 2 + 19 * 8;
+        bytes[0] += 1;
+        let after_numbers = 1 + 19 * 8;
         bytes.splice(after_numbers..after_numbers, [9; 8]);
-        assert_eq!(read(&bytes[1..]), Some(report()));
+        assert_eq!(read(&bytes), Some(report()));
     }
 }

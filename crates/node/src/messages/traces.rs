@@ -4,9 +4,22 @@
 //! messages, RTP packets or the JSON of a live call's CDR, by the kind of the query. A release that does not know it does
 //! not reply, and is listed as silent.
 
-use std::collections::BTreeSet;
-
 use trace::Found;
+
+/// What a query asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Sip,
+    Audio,
+    LiveCdr,
+}
+
+/// The names of the calls that are sought, and the number that the reply repeats.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TraceQuery {
+    pub(crate) number: u64,
+    pub(crate) names: Vec<Vec<u8>>,
+}
 
 /// One node's reply to a trace query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,10 +35,9 @@ pub enum TraceReply {
 const KEPT: u8 = 1;
 const CUT: u8 = 2;
 
-pub(crate) fn write_query(kind: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> Vec<u8> {
-    let mut out = vec![kind];
-    out.extend(number.to_be_bytes());
-    for name in names {
+pub(super) fn write_query(query: &TraceQuery) -> Vec<u8> {
+    let mut out = query.number.to_be_bytes().to_vec();
+    for name in &query.names {
         // No parsed message has a longer field.
         let Ok(length) = u16::try_from(name.len()) else {
             continue;
@@ -36,7 +48,7 @@ pub(crate) fn write_query(kind: u8, number: u64, names: &BTreeSet<Vec<u8>>) -> V
     out
 }
 
-pub(crate) fn read_query(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
+pub(super) fn read_query(bytes: &[u8]) -> Option<TraceQuery> {
     let (number, mut rest) = bytes.split_first_chunk::<8>()?;
     let mut names = Vec::new();
     while let Some((length, after)) = rest.split_first_chunk::<2>() {
@@ -44,10 +56,11 @@ pub(crate) fn read_query(bytes: &[u8]) -> Option<(u64, Vec<Vec<u8>>)> {
         names.push(name.to_vec());
         rest = after;
     }
-    Some((u64::from_be_bytes(*number), names))
+    let number = u64::from_be_bytes(*number);
+    Some(TraceQuery { number, names })
 }
 
-pub(crate) fn write_reply(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
+pub(super) fn write_reply(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
     let (flags, since, records) = match trace_reply {
         TraceReply::Kept(found, since) => (
             KEPT | if found.is_cut { CUT } else { 0 },
@@ -56,15 +69,14 @@ pub(crate) fn write_reply(number: u64, trace_reply: &TraceReply) -> Vec<u8> {
         ),
         TraceReply::Off | TraceReply::Silent => (0, None, &[][..]),
     };
-    let mut out = vec![TRACED];
-    out.extend(number.to_be_bytes());
+    let mut out = number.to_be_bytes().to_vec();
     out.push(flags);
     out.extend(since.unwrap_or_default().to_be_bytes());
     out.extend_from_slice(records);
     out
 }
 
-pub(crate) fn read_reply(bytes: &[u8]) -> Option<(u64, TraceReply)> {
+pub(super) fn read_reply(bytes: &[u8]) -> Option<(u64, TraceReply)> {
     let (number, rest) = bytes.split_first_chunk::<8>()?;
     let (flags, rest) = rest.split_first()?;
     let (since, records) = rest.split_first_chunk::<8>()?;
@@ -81,29 +93,17 @@ pub(crate) fn read_reply(bytes: &[u8]) -> Option<(u64, TraceReply)> {
     Some((u64::from_be_bytes(*number), trace_reply))
 }
 
-/// The frame kind of a query for SIP messages.
-pub(crate) const TRACE: u8 = 8;
-/// The frame kind of a reply.
-pub(crate) const TRACED: u8 = 9;
-/// The frame kind of a query for audio.
-pub(crate) const SOUND: u8 = 10;
-/// The frame kind of a query for a live call's CDR.
-pub(crate) const LIVE_CDR: u8 = 48;
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn queries_and_replies_round_trip() {
-        let names = BTreeSet::from([b"0000010000000007".to_vec(), b"a b@c".to_vec()]);
-        let bytes = write_query(TRACE, 7, &names);
-        assert_eq!(bytes.first(), Some(&TRACE));
-        assert_eq!(
-            read_query(&bytes[1..]),
-            Some((7, names.into_iter().collect()))
-        );
-        assert_eq!(read_query(&bytes[1..bytes.len() - 1]), None);
+        let names = vec![b"0000010000000007".to_vec(), b"a b@c".to_vec()];
+        let query = TraceQuery { number: 7, names };
+        let bytes = write_query(&query);
+        assert_eq!(read_query(&bytes), Some(query));
+        assert_eq!(read_query(&bytes[..bytes.len() - 1]), None);
         let found = Found {
             records: b"records".to_vec(),
             is_cut: true,
@@ -114,8 +114,7 @@ mod tests {
             TraceReply::Off,
         ] {
             let bytes = write_reply(9, &trace_reply);
-            assert_eq!(bytes.first(), Some(&TRACED));
-            assert_eq!(read_reply(&bytes[1..]), Some((9, trace_reply)));
+            assert_eq!(read_reply(&bytes), Some((9, trace_reply)));
         }
         assert_eq!(read_reply(&[0; 16]), None);
     }

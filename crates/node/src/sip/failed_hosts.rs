@@ -1,7 +1,6 @@
 //! Notifies the node that maintains a registration when its registrar has failed a call or a probe.
 //!
-//! A frame is `HOST_FAILED is_silent(1) address(19)`. Nothing is committed: a frame that is lost is replaced by the next
-//! failure.
+//! Nothing is committed: a message that is lost is replaced by the next failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,9 +9,9 @@ use std::time::Duration;
 
 use call::{HostFailure, NodeId};
 use machine::Instant;
-use trace::{push_address, read_address};
 
 use crate::lock;
+use crate::messages::NodeMessage;
 use crate::site::Site;
 
 /// The recent failures of carriers' hosts.
@@ -50,27 +49,10 @@ impl FailedHosts {
             if node == self.site.cluster.node() {
                 self.note(host, failure);
             } else {
-                let mut frame = vec![HOST_FAILED, u8::from(failure == HostFailure::Silent)];
-                push_address(&mut frame, host);
+                let frame = NodeMessage::HostFailed(host, failure).encode();
                 self.site.cluster.send_query(node, frame);
             }
         }
-    }
-
-    /// Handles a frame from another node. Returns whether it is a report.
-    pub(crate) fn receive(&self, frame: &[u8]) -> bool {
-        let [HOST_FAILED, is_silent, address @ ..] = frame else {
-            return false;
-        };
-        if let Some(host) = read_address(address) {
-            let failure = if *is_silent == 1 {
-                HostFailure::Silent
-            } else {
-                HostFailure::Rejected
-            };
-            self.note(host, failure);
-        }
-        true
     }
 
     /// Whether a host has failed in this way after `since`.
@@ -85,7 +67,7 @@ impl FailedHosts {
             .is_some_and(|at| *at > since)
     }
 
-    fn note(&self, host: SocketAddr, failure: HostFailure) {
+    pub(crate) fn note(&self, host: SocketAddr, failure: HostFailure) {
         let now = self.site.now();
         let mut received = lock(&self.received);
         received.retain(|_, at| now.since(*at) < KEPT);
@@ -109,8 +91,6 @@ impl FailedHosts {
     }
 }
 
-/// The kind of query frame; `status/reporter.rs` has the others.
-const HOST_FAILED: u8 = 26;
 /// The least time between two reports of one failure.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Longer than a registration waits before it acts on a failure.

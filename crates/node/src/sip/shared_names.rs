@@ -1,8 +1,7 @@
 //! Sends the other nodes the DNS answers that this one uses, so that they have stale records if they take over its calls while
 //! DNS fails.
 //!
-//! A frame is `NAMES` and a JSON list of questions with their records. Nothing is committed: a frame that is lost is repeated
-//! after a later look-up.
+//! Nothing is committed: a message that is lost is repeated after a later look-up.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,6 +11,7 @@ use machine::Instant;
 use trunk::{Question, Records};
 
 use crate::lock;
+use crate::messages::NodeMessage;
 use crate::site::Site;
 
 /// The names that the nodes have recently sent each other.
@@ -45,9 +45,7 @@ impl SharedNames {
         if answers.is_empty() {
             return;
         }
-        let mut frame = vec![NAMES];
-        serde_json::to_writer(&mut frame, &Vec::from_iter(answers))
-            .expect("a list of structs is JSON");
+        let frame = NodeMessage::Names(Vec::from_iter(answers)).encode();
         let own = self.site.cluster.node();
         let others: Vec<_> = self.site.cluster.read(|state| {
             state
@@ -61,22 +59,14 @@ impl SharedNames {
         }
     }
 
-    /// Handles a frame from another node. Returns whether it is a list of names.
-    pub(crate) fn receive(&self, frame: &[u8]) -> bool {
-        let [NAMES, list @ ..] = frame else {
-            return false;
-        };
-        for (question, records) in
-            serde_json::from_slice::<Vec<(Question, Records)>>(list).unwrap_or_default()
-        {
+    /// Keeps another node's answers.
+    pub(crate) fn receive(&self, answers: Vec<(Question, Records)>) {
+        for (question, records) in answers {
             self.site.world.resolver.keep_stale(&question, records);
             lock(&self.shared).insert(question, self.site.now());
         }
-        true
     }
 }
 
-/// The kind of query frame; `status/reporter.rs` has the others.
-const NAMES: u8 = 29;
 /// The least time between two frames with the same question.
 const INTERVAL: Duration = Duration::from_secs(60);

@@ -10,7 +10,7 @@ use call::NodeId;
 use machine::Instant;
 
 use crate::lock;
-use crate::messages::health::{HealthReport, read, write};
+use crate::messages::health::HealthReport;
 use crate::observe::metrics::header;
 use crate::site::Site;
 use crate::site::health::{Aspect, OtherNode, Problem};
@@ -141,19 +141,19 @@ impl HealthReports {
         lock(&self.received).remove(&node);
     }
 
-    /// The frame for the other nodes; `None` if there is nothing to report.
-    pub(crate) fn frame(&self) -> Option<Vec<u8>> {
+    /// This node's report; `None` if there is nothing to report.
+    pub(crate) fn own(&self) -> Option<HealthReport> {
         let report = HealthReport {
             problems: self.site.problems(),
             endpoints: self.reachability.endpoints(),
             networks: lock(&self.site.health.networks).clone(),
         };
-        (report != HealthReport::default()).then(|| write(&report))
+        (report != HealthReport::default()).then_some(report)
     }
 
-    /// Stores the body of another node's frame.
-    pub(crate) fn receive(&self, from: NodeId, bytes: &[u8]) {
-        lock(&self.received).insert(from, (read(bytes), self.site.now()));
+    /// Stores another node's report.
+    pub(crate) fn receive(&self, from: NodeId, report: HealthReport) {
+        lock(&self.received).insert(from, (report, self.site.now()));
         // Calls may be silent, and their move waits for this report.
         if self.site.health.lacks_route.load(Ordering::Relaxed) {
             self.compare_interfaces();

@@ -10,7 +10,7 @@ use env::{HookPhase, HookState};
 use machine::{Instant, WallTime};
 
 use crate::lock;
-use crate::messages::hooks::{HookReport, read, write};
+use crate::messages::hooks::HookReport;
 use crate::observe::metrics::header;
 use crate::site::Site;
 
@@ -59,15 +59,8 @@ impl Hooks {
             .collect()
     }
 
-    /// The frame for the other nodes; `None` if no hook has been run.
-    pub(crate) fn frame(&self) -> Option<Vec<u8>> {
-        let reports = self.own();
-        (!reports.is_empty()).then(|| write(&reports))
-    }
-
-    /// Stores the body of another node's frame.
-    pub(crate) fn receive(&self, from: NodeId, mut bytes: &[u8]) {
-        let reports = std::iter::from_fn(|| read(&mut bytes)).collect();
+    /// Stores another node's reports.
+    pub(crate) fn receive(&self, from: NodeId, reports: Vec<HookReport>) {
         lock(&self.received).insert(from, (reports, self.site.now()));
     }
 

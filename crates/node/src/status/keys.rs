@@ -1,6 +1,6 @@
 //! The state of the certificates and secrets of this node and of the others.
 //!
-//! The binary checks the keys. A node that has its result sends `KEYS` and the result in JSON beside each status report.
+//! The binary checks the keys. A node that has its result sends it beside each status report.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -41,17 +41,9 @@ impl KeyReports {
         reports
     }
 
-    /// The frame for the other nodes; `None` until this node has a report.
-    pub(crate) fn frame(&self) -> Option<Vec<u8>> {
-        let json = serde_json::to_vec(&self.own()?).ok()?;
-        Some([&[KEYS][..], &json].concat())
-    }
-
-    /// Stores the body of another node's frame.
-    pub(crate) fn receive(&self, from: NodeId, json: &[u8]) {
-        if let Ok(report) = serde_json::from_slice(json) {
-            lock(&self.reports).insert(from, report);
-        }
+    /// Stores another node's report.
+    pub(crate) fn receive(&self, from: NodeId, report: KeyReport) {
+        lock(&self.reports).insert(from, report);
     }
 
     /// Appends this node's metrics.
@@ -74,10 +66,7 @@ impl KeyReports {
         gauge(out, "secrets_differing", help, report.mismatches as u64);
     }
 
-    fn own(&self) -> Option<KeyReport> {
+    pub(crate) fn own(&self) -> Option<KeyReport> {
         lock(&self.reports).get(&self.site.cluster.node()).cloned()
     }
 }
-
-/// The kind of the query frame. Older releases ignore it.
-pub(crate) const KEYS: u8 = 40;

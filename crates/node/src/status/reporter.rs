@@ -1,4 +1,4 @@
-//! Sends this node's status report to the other nodes, stores theirs, and dispatches their queries.
+//! Sends this node's status report to the other nodes, stores theirs, and sends them orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -12,18 +12,15 @@ use machine::Instant;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
-use crate::messages::addresses::{self, ADDRESSES};
-use crate::messages::health::HEALTH;
-use crate::messages::hooks::HOOKS;
-use crate::messages::report::{self, REPORT, Report, Reports};
-use crate::messages::traces::{LIVE_CDR, SOUND, TRACE, TRACED};
+use crate::messages::NodeMessage;
+use crate::messages::report::{Report, Reports};
 use crate::sip::socket_directory::SocketDirectory;
 use crate::site::Site;
-use crate::site::networks::Published;
+use crate::site::networks::{Published, SipSocket};
 use crate::status::clocks::{Clocks, ReportedClocks};
 use crate::status::health::HealthReports;
 use crate::status::hooks::Hooks;
-use crate::status::keys::{KEYS, KeyReports};
+use crate::status::keys::KeyReports;
 use crate::status::traces::Traces;
 use crate::takeover::home_controller::HomeController;
 
@@ -43,11 +40,6 @@ struct NodeReports {
     window_began_at: Instant,
 }
 
-/// The kinds of query frames between nodes; `report.rs`, `refusals.rs`, `failed_hosts.rs` and `shared_names.rs` have more.
-const HANG_UP: u8 = 1;
-const DEPART: u8 = 2;
-const CONTROL: u8 = 16;
-const URL: u8 = 47;
 /// The interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a node repeats its addresses. The calls of other nodes need them, and a frame can be lost.
@@ -94,12 +86,8 @@ impl Reporter {
     pub(crate) async fn report(self: Arc<Reporter>) {
         let began = self.site.now();
         let mut informed = BTreeMap::new();
-        let published = self
-            .site
-            .config
-            .own_home()
-            .map(|home| home.published())
-            .unwrap_or_default();
+        let home = self.site.config.own_home();
+        let published = home.expect("the start has checked its name").published();
         lock(&self.reports)
             .addresses
             .insert(self.site.cluster.node(), published.clone());
@@ -107,14 +95,16 @@ impl Reporter {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
             self.health.compare_interfaces();
-            let frames = [
-                Some(report::write(&report)),
-                self.hooks.frame(),
-                self.health.frame(),
-                self.keys.frame(),
-                self.url_frame(),
-            ];
             let own = self.site.cluster.node();
+            let hooks = self.hooks.own();
+            let frames = [
+                Some(NodeMessage::Report(report.clone())),
+                (!hooks.is_empty()).then_some(NodeMessage::Hooks(hooks)),
+                self.health.own().map(NodeMessage::Health),
+                self.keys.own().map(NodeMessage::Keys),
+                self.url(own).map(NodeMessage::Url),
+            ]
+            .map(|message| message.as_ref().map(NodeMessage::encode));
             lock(&self.reports).received.insert(own, (report, now));
             let others = self
                 .site
@@ -133,7 +123,8 @@ impl Reporter {
                     .get(&node)
                     .is_none_or(|at| now.since(*at) >= ADDRESSES_INTERVAL);
                 if is_new || is_due {
-                    let frame = addresses::write(&published, &self.sockets().of_node(own));
+                    let sockets = self.sockets().of_node(own).to_vec();
+                    let frame = NodeMessage::Addresses(published.clone(), sockets).encode();
                     if self.site.cluster.send_query(node, frame) {
                         informed.insert(node, now);
                     }
@@ -151,12 +142,6 @@ impl Reporter {
 
     pub(crate) fn set_url(&self, node: NodeId, url: String) {
         lock(&self.reports).urls.insert(node, url);
-    }
-
-    fn url_frame(&self) -> Option<Vec<u8>> {
-        let mut frame = self.url(self.site.cluster.node())?.into_bytes();
-        frame.insert(0, URL);
-        Some(frame)
     }
 
     fn sockets(&self) -> &SocketDirectory {
@@ -263,23 +248,20 @@ impl Reporter {
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return false;
         };
-        let mut frame = vec![HANG_UP];
-        frame.extend(call.0.to_be_bytes());
+        let frame = NodeMessage::HangUp(call).encode();
         self.site.cluster.send_query(holder, frame)
     }
 
     /// Gives an order to a call on any node; false if no node carries it.
     pub(crate) fn control_anywhere(&self, call: CallId, order: &Control) -> bool {
+        let order = Box::new(order.clone());
         if self.calls.has(call) {
-            return self
-                .calls
-                .send(call, Msg::input(Input::Control(Box::new(order.clone()))));
+            return self.calls.send(call, Msg::input(Input::Control(order)));
         }
         let Some(holder) = self.site.cluster.holder_of(call) else {
             return false;
         };
-        let json = serde_json::to_vec(order).unwrap_or_default();
-        let frame = [&[CONTROL][..], &call.0.to_be_bytes(), &json].concat();
+        let frame = NodeMessage::Control(call, order).encode();
         self.site.cluster.send_query(holder, frame)
     }
 
@@ -289,62 +271,21 @@ impl Reporter {
             self.home_controller.depart();
         } else {
             // If the frame is lost, the node that runs the removal sees that the target stays.
-            self.site.cluster.send_query(node, vec![DEPART]);
+            let frame = NodeMessage::Depart.encode();
+            self.site.cluster.send_query(node, frame);
         }
     }
 
-    /// Handles a query frame from another node.
-    pub(crate) fn receive_query(self: &Arc<Reporter>, from: NodeId, bytes: &[u8]) {
-        match bytes.split_first() {
-            Some((&REPORT, rest)) => {
-                if let Some(report) = report::read(rest) {
-                    self.home_controller.note_report(from);
-                    self.compare(from, &report.marks);
-                    lock(&self.reports)
-                        .received
-                        .insert(from, (report, self.site.now()));
-                }
-            }
-            Some((&HANG_UP, rest)) => {
-                if let Some(call) = rest.first_chunk().map(|id| CallId(u64::from_be_bytes(*id))) {
-                    self.calls.hang_up(call);
-                }
-            }
-            Some((&CONTROL, rest)) => {
-                if let Some((id, json)) = rest.split_first_chunk()
-                    && let Ok(order) = serde_json::from_slice::<Control>(json)
-                {
-                    let call = CallId(u64::from_be_bytes(*id));
-                    self.calls
-                        .send(call, Msg::input(Input::Control(Box::new(order))));
-                }
-            }
-            Some((&ADDRESSES, rest)) => {
-                self.sockets().insert(from, addresses::read_sockets(rest));
-                lock(&self.reports)
-                    .addresses
-                    .insert(from, addresses::read(rest));
-            }
-            Some((&URL, rest)) => self.set_url(from, String::from_utf8_lossy(rest).into_owned()),
-            Some((&DEPART, _)) => self.home_controller.depart(),
-            Some((&HEALTH, rest)) => self.health.receive(from, rest),
-            Some((&HOOKS, rest)) => self.hooks.receive(from, rest),
-            Some((&KEYS, rest)) => self.keys.receive(from, rest),
-            Some((&kind @ (TRACE | SOUND | LIVE_CDR), rest)) => {
-                let Some(answer) = self.traces.receive_query(kind, rest) else {
-                    return;
-                };
-                let site = self.site.clone();
-                // If the reply is lost, the requester lists this node as silent.
-                let task = async move {
-                    site.cluster.send_query(from, answer.await);
-                };
-                self.site.spawn("trace", task);
-            }
-            Some((&TRACED, rest)) => self.traces.receive_reply(from, rest),
-            // An unknown query from a newer release.
-            _ => {}
-        }
+    pub(crate) fn receive_report(self: &Arc<Reporter>, from: NodeId, report: Report) {
+        self.home_controller.note_report(from);
+        self.compare(from, &report.marks);
+        let now = self.site.now();
+        lock(&self.reports).received.insert(from, (report, now));
+    }
+
+    pub(crate) fn set_addresses(&self, node: NodeId, all: Vec<Published>, sockets: Vec<SipSocket>) {
+        self.sockets().insert(node, sockets);
+        lock(&self.reports).addresses.insert(node, all);
     }
 }
 

@@ -1,7 +1,6 @@
 //! Queries every node for its stored messages of a call.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,9 +13,8 @@ use tokio::sync::Notify;
 use trace::{Found, names_of, search_names};
 
 use crate::lock;
-use crate::messages::traces::{
-    LIVE_CDR, SOUND, TRACE, TraceReply, read_query, read_reply, write_query, write_reply,
-};
+use crate::messages::NodeMessage;
+use crate::messages::traces::{Subject, TraceQuery, TraceReply};
 use crate::site::Site;
 
 /// Finds the messages of a call on all nodes.
@@ -75,7 +73,8 @@ impl Traces {
                     None
                 }
             };
-            let (found, own_reply) = futures::join!(self.query_nodes(TRACE, others, &sought), here);
+            let (found, own_reply) =
+                futures::join!(self.query_nodes(Subject::Sip, others, &sought), here);
             all.extend(found);
             all.extend(own_reply.map(|own_reply| (own, own_reply)));
             let known: BTreeMap<NodeId, BTreeSet<Vec<u8>>> = all
@@ -121,7 +120,7 @@ impl Traces {
             .map(|call| call.to_string().into_bytes())
             .collect();
         let (mut all, own_reply) = futures::join!(
-            self.query_nodes(SOUND, others, &names),
+            self.query_nodes(Subject::Audio, others, &names),
             self.find_audio(names.iter().cloned().collect())
         );
         all.insert(own, own_reply);
@@ -142,7 +141,7 @@ impl Traces {
         }
         let names = BTreeSet::from([call.to_string().into_bytes()]);
         let mut replies = self
-            .query_nodes(LIVE_CDR, BTreeSet::from([holder]), &names)
+            .query_nodes(Subject::LiveCdr, BTreeSet::from([holder]), &names)
             .await;
         match replies.remove(&holder)? {
             TraceReply::Kept(found, _) => serde_json::from_slice(&found.records).ok(),
@@ -195,7 +194,7 @@ impl Traces {
 
     async fn query_nodes(
         &self,
-        kind: u8,
+        subject: Subject,
         nodes: BTreeSet<NodeId>,
         names: &BTreeSet<Vec<u8>>,
     ) -> BTreeMap<NodeId, TraceReply> {
@@ -215,7 +214,8 @@ impl Traces {
             queries.open.insert(number, query);
             number
         };
-        let frame = write_query(kind, number, names);
+        let names = names.iter().cloned().collect();
+        let frame = NodeMessage::TraceQuery(subject, TraceQuery { number, names }).encode();
         for node in &nodes {
             if !self.site.cluster.send_query(*node, frame.clone()) {
                 self.store_reply(number, *node, TraceReply::Silent);
@@ -230,7 +230,7 @@ impl Traces {
         replies
     }
 
-    fn store_reply(&self, number: u64, by: NodeId, trace_reply: TraceReply) {
+    pub(crate) fn store_reply(&self, number: u64, by: NodeId, trace_reply: TraceReply) {
         let mut queries = lock(&self.queries);
         let Some(query) = queries.open.get_mut(&number) else {
             return;
@@ -244,28 +244,18 @@ impl Traces {
     }
 
     /// Handles a query from another node.
-    pub(crate) fn receive_query(
-        self: &Arc<Traces>,
-        kind: u8,
-        bytes: &[u8],
-    ) -> Option<impl Future<Output = Vec<u8>> + use<>> {
-        let (number, names) = read_query(bytes)?;
+    pub(crate) fn receive_query(self: &Arc<Self>, from: NodeId, of: Subject, query: TraceQuery) {
         let traces = self.clone();
-        Some(async move {
-            let found = match kind {
-                SOUND => traces.find_audio(names).await,
-                LIVE_CDR => traces.find_cdr(&names),
-                _ => traces.find_messages(names).await,
+        self.site.spawn("trace", async move {
+            let found = match of {
+                Subject::Sip => traces.find_messages(query.names).await,
+                Subject::Audio => traces.find_audio(query.names).await,
+                Subject::LiveCdr => traces.find_cdr(&query.names),
             };
-            write_reply(number, &found)
-        })
-    }
-
-    /// Handles a reply from another node.
-    pub(crate) fn receive_reply(&self, from: NodeId, bytes: &[u8]) {
-        if let Some((number, trace_reply)) = read_reply(bytes) {
-            self.store_reply(number, from, trace_reply);
-        }
+            // If the reply is lost, the requester lists this node as silent.
+            let reply = NodeMessage::TraceReply(query.number, found);
+            traces.site.cluster.send_query(from, reply.encode());
+        });
     }
 }
 
