@@ -73,6 +73,7 @@ impl<'a> PortsOf<'a> {
             self.home.ports.release(self.now, &taken);
             return false;
         }
+        debug_assert_eq!(self.calls.streams(self.call), 0, "old ports go first");
         self.calls.hold_ports(self.call, taken);
         self.calls.add_media(session);
         true
@@ -164,7 +165,8 @@ pub(crate) fn borrow(
     calls: &Calls,
     home: &Home,
     call: CallId,
-    (side, streams): (Side, usize),
+    side: Side,
+    streams: usize,
     ranges: Ranges,
 ) -> Option<Vec<u16>> {
     let own = calls
@@ -174,10 +176,9 @@ pub(crate) fn borrow(
     let [ingress, egress] = within(&own, ranges);
     let mut table = lock(&calls.table);
     let live = table.get_mut(call)?;
-    let range = if side == Side::Ingress {
-        ingress
-    } else {
-        egress
+    let range = match side {
+        Side::Ingress => ingress,
+        Side::Egress => egress,
     };
     let pairs = own
         .ports

@@ -43,16 +43,12 @@ impl Lease {
             .cluster
             .as_ref()
             .and_then(|cluster| cluster.keeps_floating);
-        let home = if site.config.keeps() {
-            site.config.own_home().ok()
-        } else {
-            None
-        };
-        let own = home
-            .iter()
-            .flat_map(|home| &home.interfaces)
-            .map(|interface| interface.media)
-            .collect();
+        let mut own = BTreeSet::new();
+        if site.config.keeps() {
+            let home = site.config.own_home();
+            let interfaces = home.expect("the start has checked its name").interfaces;
+            own.extend(interfaces.iter().map(|interface| interface.media));
+        }
         Lease {
             site,
             lost: Mutex::default(),
@@ -105,6 +101,7 @@ impl Lease {
             lost.or(Some(now))
         };
         let own = self.own.clone();
+        // Without a lease the deadline is now, which stops all media but the exempt.
         site.world.relay.send_until(
             until.unwrap_or(now),
             Exempt {

@@ -575,7 +575,7 @@ impl CallActor {
                 }
                 Output::Relay(RelayChange::Borrow(side, streams, ranges)) => {
                     let ports =
-                        ports::borrow(&self.calls, &state.home, state.id, (side, streams), ranges);
+                        ports::borrow(&self.calls, &state.home, state.id, side, streams, ranges);
                     let (now, wall) = self.time(state.since);
                     call.handle(now, wall, Input::Borrowed(side, ports));
                 }
