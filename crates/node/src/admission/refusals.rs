@@ -91,12 +91,8 @@ impl Refusals {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         let query = lock(&self.queries).open(sender);
         let frame = NodeMessage::RefusalsQuery(query).encode();
-        let nodes: Vec<NodeId> = self
-            .site
-            .cluster
-            .read(|state| state.nodes().map(|(id, _)| id).collect());
         let mut pending = BTreeSet::new();
-        for node in nodes.into_iter().filter(|node| *node != own) {
+        for node in self.site.cluster.other_nodes() {
             let is_sent = self.site.cluster.send_query(node, frame.clone());
             if is_sent {
                 pending.insert(node);

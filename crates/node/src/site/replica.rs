@@ -1,5 +1,6 @@
 //! A node's access to the replicated state: opening it, proposing to it and reading it.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -383,6 +384,13 @@ impl Replica {
     /// Sends a frame to another node. If it is lost, the SIP peer retransmits.
     pub(crate) fn forward(&self, to: NodeId, bytes: Vec<u8>) -> bool {
         self.cluster.send(to, Purpose::Forward, bytes)
+    }
+
+    /// The other nodes of the cluster, alive or not.
+    pub(crate) fn other_nodes(&self) -> BTreeSet<NodeId> {
+        let mut all: BTreeSet<_> = self.read(|state| state.nodes().map(|(id, _)| id).collect());
+        all.remove(&self.node());
+        all
     }
 
     /// Sends a query or a notification to another node.

@@ -106,11 +106,7 @@ impl Reporter {
             ]
             .map(|message| message.as_ref().map(NodeMessage::encode));
             lock(&self.reports).received.insert(own, (report, now));
-            let others = self
-                .site
-                .cluster
-                .read(|state| state.nodes().map(|(id, _)| id).collect::<Vec<_>>());
-            for node in others.into_iter().filter(|node| *node != own) {
+            for node in self.site.cluster.other_nodes() {
                 for frame in frames.iter().flatten() {
                     self.site.cluster.send_query(node, frame.clone());
                 }

@@ -52,10 +52,7 @@ impl Traces {
     /// Each node's messages of the call with this name.
     pub(crate) async fn trace(&self, name: &str) -> BTreeMap<NodeId, TraceReply> {
         let own = self.site.cluster.node();
-        let mut nodes: BTreeSet<NodeId> = self
-            .site
-            .cluster
-            .read(|state| state.nodes().map(|(id, _)| id).collect());
+        let mut nodes = self.site.cluster.other_nodes();
         nodes.insert(own);
         let mut names: BTreeSet<Vec<u8>> = search_names(name).into_iter().collect();
         names.extend(other_name(
@@ -110,11 +107,7 @@ impl Traces {
     /// Each node's stored audio of these calls.
     pub(crate) async fn sound(&self, calls: &BTreeSet<CallId>) -> BTreeMap<NodeId, TraceReply> {
         let own = self.site.cluster.node();
-        let nodes = self
-            .site
-            .cluster
-            .read(|state| state.nodes().map(|(id, _)| id).collect::<BTreeSet<_>>());
-        let others = nodes.into_iter().filter(|node| *node != own).collect();
+        let others = self.site.cluster.other_nodes();
         let names: BTreeSet<Vec<u8>> = calls
             .iter()
             .map(|call| call.to_string().into_bytes())
