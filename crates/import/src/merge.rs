@@ -328,7 +328,34 @@ impl<'a> Merger<'a> {
             copies: self
                 .copies
                 .after_import(old, self.deck, &new.rates, is_taken),
+            derived_prefixes: self.derived_prefixes(old),
         }
+    }
+
+    fn derived_prefixes(&self, old: Option<&Tariff>) -> Option<Vec<String>> {
+        let mut all: BTreeSet<&str> = self
+            .deck
+            .derived_prefixes
+            .iter()
+            .map(SmolStr::as_str)
+            .collect();
+        for prefix in old.into_iter().flat_map(Tariff::derived_prefixes) {
+            // A row of the carrier gives the prefix a price of its own. The tariff's export has rows for all.
+            let stays = if self.listed.contains_key(&(false, prefix.as_str())) {
+                self.deck.export == Some(Export::Own)
+            } else {
+                self.amends
+            };
+            if stays {
+                all.insert(prefix);
+            }
+        }
+        let all: Vec<String> = all
+            .into_iter()
+            .take(DERIVED_MAX)
+            .map(str::to_owned)
+            .collect();
+        (!all.is_empty()).then_some(all)
     }
 
     /// The deck's entries for the prefix and band of a rate, and one origin.
@@ -684,4 +711,6 @@ impl RateChanges {
 }
 
 const ENDED_KEPT_MS: i64 = 24 * 3_600_000;
+/// They are stored in one row.
+const DERIVED_MAX: usize = 2_000;
 const EXAMPLES_MAX: usize = 10;

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use trunk::Tariff;
+
+use super::assumptions::text;
 use super::notes::{Note, Notes};
 use super::{Deck, Target, is_dialled_form};
 use crate::blocks::is_hand_made;
@@ -17,9 +20,13 @@ pub(super) fn check(
     target: Target<'_>,
     reading: &mut Reading,
 ) -> Result<(), ReadError> {
-    let (Some(tariff), false) = (target.tariff, given.amend) else {
+    let Some(tariff) = target.tariff else {
         return Ok(());
     };
+    if given.amend {
+        warn_of_lost_increments(deck, tariff, reading);
+        return Ok(());
+    }
     let listed: BTreeSet<&str> = deck
         .entries
         .iter()
@@ -73,6 +80,27 @@ pub(super) fn check(
         ));
     }
     Ok(())
+}
+
+/// A carrier may state its increments only on the cover of the whole deck.
+fn warn_of_lost_increments(deck: &Deck, tariff: &Tariff, reading: &mut Reading) {
+    for entry in &deck.entries {
+        let rate = &entry.rate;
+        if rate.increments.is_some() || rate.blocked || entry.is_removal() {
+            continue;
+        }
+        let old = tariff.rates.get(&rate.prefix, rate.incoming);
+        if let Some(pair) = old.and_then(|old| old.increments)
+            && pair != tariff.increments
+        {
+            reading.warn(&format!(
+                "prefixes such as {} had the increments {}, and now get the tariff's: keep them with --increments",
+                rate.prefix,
+                text(pair)
+            ));
+            return;
+        }
+    }
 }
 
 fn is_title_of_amendment(note: &Note) -> bool {

@@ -75,6 +75,8 @@ pub struct Deck {
     pub(crate) options: Kept,
     /// The schedules of its time bands, in the order of their precedence.
     pub(crate) bands: Vec<Name>,
+    /// See [`trunk::Imports::derived_prefixes`].
+    pub(crate) derived_prefixes: BTreeSet<SmolStr>,
 }
 
 /// The tariff that an export was made of.

@@ -56,6 +56,7 @@ impl Outside<'_> {
         reading: &mut Reading,
     ) -> Result<(), ReadError> {
         // All prefixes are split off first, so that each gets the terms of the shorter ones too.
+        self.places.follow_amendment()?;
         for sheet in all
             .iter()
             .filter(|sheet| !matches!(sheet.kind, Kind::Codes(_)))
@@ -82,7 +83,8 @@ impl Outside<'_> {
                 }),
             }
         }
-        Ok(())
+        // A sheet may have blocked or removed further prefixes.
+        self.places.follow_amendment()
     }
 
     fn codes(&self, table: &Table) -> Result<Option<Destinations>, ReadError> {
@@ -557,7 +559,7 @@ impl Outside<'_> {
                 .get(&rate.prefix)
                 .map(|(_, pair)| *pair);
             if let Some(pair) = stated.or(self.terms.general)
-                && pair != usual
+                && (pair != usual || (stated.is_some() && rate.increments.is_some()))
                 && !entry.has_increments
             {
                 rate.increments = Some(pair);

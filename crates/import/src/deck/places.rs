@@ -98,24 +98,54 @@ impl<'a> Places<'a> {
             let start = prefix.get(..length).unwrap_or_default();
             let rows = self.of_prefix(start);
             if rows.is_empty() {
-                if self
-                    .amended
-                    .is_some_and(|old| old.rates.get(start, false).is_some())
-                {
+                if self.keeps_own_price(start) {
                     break;
                 }
                 continue;
             }
             if length < prefix.len() {
+                let old = self.amended.and_then(|old| old.rates.get(prefix, false));
                 for at in rows {
                     let mut copy = self.deck.entries[at].clone();
                     copy.rate.prefix = prefix.into();
+                    // An amendment need not repeat the terms of the whole deck.
+                    if let Some(pair) = old.and_then(|old| old.increments)
+                        && !copy.has_increments
+                        && !copy.rate.blocked
+                    {
+                        copy.rate.increments = Some(pair);
+                    }
                     self.push(copy)?;
                 }
+                self.deck.derived_prefixes.insert(prefix.into());
             }
             break;
         }
         Ok(())
+    }
+
+    /// Lets the prefixes that earlier imports have split off follow an amendment of their shorter prefix.
+    pub(super) fn follow_amendment(&mut self) -> Result<(), ReadError> {
+        let Some(old) = self.amended else {
+            return Ok(());
+        };
+        for prefix in old.derived_prefixes() {
+            if old.rates.get(prefix, false).is_some() {
+                self.split_off(prefix)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the amended tariff has the prefix from a row of its own.
+    fn keeps_own_price(&self, prefix: &str) -> bool {
+        let Some(old) = self.amended else {
+            return false;
+        };
+        let derived = old
+            .derived_prefixes()
+            .binary_search_by(|other| other.as_str().cmp(prefix));
+        derived.is_err() && old.rates.get(prefix, false).is_some()
     }
 
     /// A prefix and all longer ones.

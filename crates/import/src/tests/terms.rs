@@ -21,6 +21,13 @@ fn tariff(file: &str, options: &RateOptions) -> Tariff {
         .0
 }
 
+fn amending() -> RateOptions {
+    RateOptions {
+        amend: true,
+        ..options()
+    }
+}
+
 fn next(old: &Tariff, file: impl AsRef<[u8]>, options: &RateOptions) -> String {
     import(Some(old), file.as_ref(), options, NOW).map_or_else(|why| why, |(new, _)| listed(&new))
 }
@@ -357,4 +364,32 @@ fn one_run_names_all_doubts() {
     ] {
         assert!(refusal.contains(option), "{option}: {refusal}");
     }
+}
+
+#[test]
+fn a_prefix_with_only_terms_of_its_own_follows_amendments() {
+    let file = with_sheet(
+        "Code,Rate\n51,0.03\n519,0.05\n",
+        "Steps",
+        "Code,Increments\n511,60/60\n",
+    );
+    let (old, _) = import(None, &file, &options(), NOW).unwrap();
+    assert_eq!(
+        next(&old, "Code,Rate\n51,0.09\n", &amending()),
+        "+519 0.05; +51 0.09; +511 0.09 60/60"
+    );
+    assert_eq!(
+        next(&old, "Code,Rate,Status\n51,0.03,blocked\n", &amending()),
+        "+519 0.05; +51 blocked; +511 blocked"
+    );
+    let own_row = "Code,Rate\n511,0.04\n";
+    assert!(
+        reading(Some(&old), own_row, &amending()).warnings[0]
+            .contains("+511 had the increments 60/60")
+    );
+    let (old, _) = import(Some(&old), own_row.as_bytes(), &amending(), NOW).unwrap();
+    assert_eq!(
+        next(&old, "Code,Rate\n51,0.09\n", &amending()),
+        "+519 0.05; +511 0.04; +51 0.09"
+    );
 }

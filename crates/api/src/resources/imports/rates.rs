@@ -174,6 +174,7 @@ fn drop_unstorable(node: &NodeHandle, tariff: &mut Tariff) -> Option<String> {
         let imports = tariff.imports.as_mut()?;
         // The first import after the upgrade recognises a copy by its prices.
         imports.copies = None;
+        imports.derived_prefixes = None;
         imports.amendment_options.take()?;
         "the options of an amendment"
     };

@@ -22,6 +22,10 @@ pub struct Imports {
     /// The other tariffs whose exports were imported, each with those of its rates that a deck would not replace.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub copies: Option<Vec<(Name, Rates)>>,
+    /// The sorted prefixes that have no row in the carrier's deck, but terms of their own. They have the price of the
+    /// next shorter prefix.
+    #[serde(index = 5, skip_serializing_if = "Option::is_none")]
+    pub derived_prefixes: Option<Vec<String>>,
 }
 
 /// The options of an import that also apply to later decks of the same layout.
@@ -49,6 +53,14 @@ impl Tariff {
     /// The options that amendments have left for later amendments.
     pub fn amendment_options(&self) -> Option<&DeckOptions> {
         self.imports.as_deref()?.amendment_options.as_ref()
+    }
+
+    /// See [`Imports::derived_prefixes`].
+    pub fn derived_prefixes(&self) -> &[String] {
+        self.imports
+            .as_deref()
+            .and_then(|imports| imports.derived_prefixes.as_deref())
+            .unwrap_or_default()
     }
 
     /// See [`Imports::copies`].
