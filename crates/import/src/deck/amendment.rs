@@ -113,9 +113,9 @@ fn is_title_of_amendment(note: &Note) -> bool {
         ]);
     // Terms of a contract use these words too.
     is_partial
-        && !note.has(
-            "subject may any reserve reserves agreement contract minute minutes payment payments",
-        )
+        && !note.has("subject any reserve reserves agreement contract payment payments")
+        && !note.has_phrase(&["partial minute", "partial minutes"])
+        && !note.is_possibility()
 }
 
 fn says_that_others_stay(note: &Note) -> bool {

@@ -97,6 +97,19 @@ impl Assumptions<'_> {
                 "the file's title mentions {in_file}; its prices are taken as {given}"
             ));
         }
+        if given.is_none()
+            && in_file.is_none()
+            && let Some(noted) = self
+                .notes
+                .currencies_of_other_sheets()
+                .find(|noted| Some(noted.code) != self.tariffs_currency())
+        {
+            reading.warn(&format!(
+                "the other sheets state several currencies, such as {} in {}: confirm the deck's with --currency",
+                noted.code,
+                noted.note.place()
+            ));
+        }
         let decided = given
             .map(|code| (code, "--currency".to_owned()))
             .or(in_file);

@@ -150,8 +150,13 @@ impl Side {
         }
         let words = cell::words(text);
         let at = words.iter().position(|word| is_in("eea noneea", word))?;
-        let mut before = words.iter().take(at + 1).rev().take(4);
-        if before.any(|word| is_in("noneea out than", word) || is_in(NEGATIONS, word)) {
+        // In `Non-Geographic from EEA` and `Norway (NO) from EEA`, no word negates the EEA.
+        let before = words[..at].iter().rfind(|word| !is_in(BEFORE_EEA, word));
+        let is_negation = |word: &String| {
+            is_in("out than", word)
+                || (is_in(NEGATIONS, word) && !text.contains(&format!("({})", word.to_uppercase())))
+        };
+        if words[at] == "noneea" || before.is_some_and(is_negation) {
             Some(Side::Outside)
         } else {
             Some(Side::Inside)
@@ -225,5 +230,6 @@ pub(super) fn prefixes(list: &str) -> Result<Vec<String>, RowError> {
 }
 
 const EEA_STATES: usize = 30;
+const BEFORE_EEA: &str = "the a an of in from within eu or and originating originated located";
 const NEGATIONS: &str = "non not no ex excl excluding except without extra nicht hors outside outsidethe fromnon fromoutside";
 const ALL_CALLERS: &str = "all any default other others allother allothers row restofworld restoftheworld alle tous todos";

@@ -66,7 +66,8 @@ pub(super) fn check(
             }
             let amounts = amounts(&note);
             // No tariff can hold a charge for calls of bad quality.
-            let is_penalty = note.has(PENALTIES) && Side::of(&note.text).is_none();
+            let is_penalty =
+                (note.has(PENALTIES) || note.is_possibility()) && Side::of(&note.text).is_none();
             let has_amount = !amounts.is_empty()
                 || (note.text.contains('%') && note.has("eea destinations mobile"));
             if is_held || is_penalty || !has_amount {
@@ -112,13 +113,34 @@ fn withdraws_a_priced_code(note: &Note, deck: &Deck) -> bool {
         })
 }
 
+/// The charges that a sentence adds to calls.
 fn charges(note: &Note) -> Vec<Charge> {
-    let is_denied = (note.has("included include includes inclusive waived removed keine kein")
-        && !note.has("not don doesn vat tax taxes"))
-        || note.has_phrase(&["no longer"]);
-    if is_denied || note.has(OTHER_SUBJECTS) {
+    let is_for_calls = note.has_phrase(&["per call", "per minute", "each call", "every call"]);
+    if note.has(OTHER_SUBJECTS) && !is_for_calls {
         return Vec::new();
     }
+    if !is_denial(note) {
+        return named_charges(note);
+    }
+    // `Minimum charge 0.02, connection fee included` denies only one of them.
+    let (denials, others): (Vec<Note>, Vec<Note>) = note.clauses().into_iter().partition(is_denial);
+    if denials
+        .iter()
+        .all(|clause| named_charges(clause).is_empty())
+    {
+        return Vec::new();
+    }
+    others.iter().flat_map(named_charges).collect()
+}
+
+/// Whether a note says that a charge is not added. `VAT included` and `(includes UK)` are about something else.
+fn is_denial(note: &Note) -> bool {
+    let is_in_prices = note.has("include includes") && !note.text.contains("(include");
+    let is_free = is_in_prices || note.has("included inclusive waived removed keine kein");
+    (is_free && !note.has("not don doesn vat tax taxes")) || note.has_phrase(&["no longer"])
+}
+
+fn named_charges(note: &Note) -> Vec<Charge> {
     let is_per_call = note.has_phrase(&["per call"])
         || (note.has("each every") && note.has("call") && !note.has("minute min"));
     let is_extra = note.has("extra additional more plus")
@@ -198,8 +220,7 @@ fn proposal(charge: Charge, note: &Note, amounts: &[&str]) -> String {
 
 const OTHER_SUBJECTS: &str =
     "invoice invoices payment payments month monthly card paypal sms porting installation account";
-const PENALTIES: &str =
-    "invalid missing manipulated short asr acd abandoned incomplete payphone may";
+const PENALTIES: &str = "invalid missing manipulated short asr acd abandoned incomplete payphone";
 /// The words of a note whose surcharge is for all destinations.
 const PLAIN_SURCHARGE: &str = "note a an the all any call calls caller callers traffic from originating originated origin \
     origins with cli number numbers outside non not in eea countries surcharge surcharged of per minute min applies apply \

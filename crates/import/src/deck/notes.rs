@@ -134,10 +134,18 @@ impl Notes {
         if let Some(own) = self.currency_of_own_sheet() {
             return Some(own);
         }
+        let mut stated = self.currencies_of_other_sheets();
+        let first = stated.next()?;
+        stated
+            .all(|other| other.code == first.code)
+            .then_some(first)
+    }
+
+    pub(super) fn currencies_of_other_sheets(&self) -> impl Iterator<Item = NotedCurrency<'_>> {
         let others = self
             .iter()
             .filter(|note| note.is_on_other_sheet() && !note.is_about_invoices());
-        let mut stated = others.filter_map(|note| {
+        others.filter_map(|note| {
             let code = note
                 .labelled_currency()
                 .or_else(|| note.currency_of_prices())?;
@@ -146,11 +154,7 @@ impl Notes {
                 note,
                 is_stated: true,
             })
-        });
-        let first = stated.next()?;
-        stated
-            .all(|other| other.code == first.code)
-            .then_some(first)
+        })
     }
 
     /// The currency that a note states, else the only one that the titles mention.
@@ -349,15 +353,23 @@ impl Note {
             }
         }
         texts.push(&self.text[start..]);
-        let sentence = |text: &str| Note {
+        texts.into_iter().map(|text| self.part(text)).collect()
+    }
+
+    pub(super) fn clauses(&self) -> Vec<Note> {
+        let texts = self.text.split(", ").flat_map(|text| text.split(" but "));
+        texts.take(PARTS_MAX).map(|text| self.part(text)).collect()
+    }
+
+    fn part(&self, text: &str) -> Note {
+        Note {
             sheet: self.sheet.clone(),
             row_key: self.row_key.clone(),
             line: self.line,
             text: text.trim().to_owned(),
             words: cell::words(text),
             is_title: self.is_title,
-        };
-        texts.into_iter().map(sentence).collect()
+        }
     }
 
     pub(super) fn has(&self, list: &str) -> bool {
@@ -376,6 +388,17 @@ impl Note {
         phrases
             .iter()
             .any(|phrase| text.contains(&format!(" {phrase} ")))
+    }
+
+    /// Whether it has the verb `may`. Beside a number that word is the month.
+    pub(super) fn is_possibility(&self) -> bool {
+        let is_number = |word: &String| word.starts_with(|c: char| c.is_ascii_digit());
+        let has_month = self.text.contains("May") || self.text.contains("MAY");
+        let has_date = self
+            .words
+            .windows(2)
+            .any(|two| two.iter().any(is_number) && two.iter().any(|word| word == "may"));
+        self.text.contains(" may ") || (self.has("may") && !(has_month && has_date))
     }
 
     pub(super) fn is_on_other_sheet(&self) -> bool {

@@ -199,6 +199,7 @@ fn the_eea_needs_no_option() {
         "Code,Rate,Destination\n43,0.01,Austria from EEA\n43,0.2,Austria\n",
         "Code,Rate,Destination\n43,0.01,Austria\n43,0.2,Austria (non-EEA)\n",
         "Code,Rate,Destination\n43,0.01,Austria\n43,0.2,Austria excl. EEA\n",
+        "Code,Rate,Destination\n43,0.01,Austria Non-Geographic from EEA\n43,0.2,Austria Non-Geographic\n",
     ] {
         assert_eq!(rates(file), "+43 0.01 for EEA; +43 0.2", "{file}");
     }
@@ -325,7 +326,12 @@ fn a_deck_that_removes_most_rates_stops_only_if_it_calls_itself_an_amendment() {
     assert!(
         reading(Some(&old), short, &options()).warnings[0].contains("removes 2 of the tariff's 3")
     );
-    for title in ["Rate amendment", "All other codes remain unchanged"] {
+    for title in [
+        "Rate amendment",
+        "Rate amendment of May 2026",
+        "Rate amendment (EUR per minute)",
+        "All other codes remain unchanged",
+    ] {
         let file = format!("{title}\n{short}");
         assert!(next(&old, &file, &options()).ends_with("--amend or --replace"));
         assert_eq!(
@@ -392,4 +398,41 @@ fn a_prefix_with_only_terms_of_its_own_follows_amendments() {
         next(&old, "Code,Rate\n51,0.09\n", &amending()),
         "+519 0.05; +511 0.04; +51 0.09"
     );
+}
+
+#[test]
+fn other_words_of_a_sentence_do_not_hide_its_charge() {
+    for (note, option) in [
+        (
+            "Since 1 May a connection fee of 0.05 applies",
+            "--setup 0.05",
+        ),
+        (
+            "A connection fee of 0.05 per call is added to your invoice",
+            "--setup 0.05",
+        ),
+        (
+            "Non-EEA callers (includes UK) pay a surcharge of 0.15",
+            "--surcharge",
+        ),
+        (
+            "Minimum charge 0.02, connection fee included",
+            "--minimum 0.02",
+        ),
+        (
+            "Minimum charge 0.02, no connection fee, VAT included",
+            "--minimum 0.02",
+        ),
+    ] {
+        assert!(
+            rates(format!("{DECK}\"{note}\"\n")).contains(option),
+            "{note}"
+        );
+    }
+    for note in [
+        "Surcharges of 0.15, where they apply, are included",
+        "A surcharge of 0.15 may apply",
+    ] {
+        assert_eq!(rates(format!("{DECK}\"{note}\"\n")), PLAIN, "{note}");
+    }
 }
