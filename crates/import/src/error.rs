@@ -528,6 +528,10 @@ pub enum RowError {
     UnknownDestination { text: Quoted },
     #[error("the surcharge states no unit, and the prices are not in whole units for a minute")]
     SurchargeWithoutUnit,
+    #[error("a note gives the surcharges another unit than their heading")]
+    UnitInNote,
+    #[error("the code may be that of the origin, and not of a destination")]
+    CodeOfOrigin,
     #[error("the origin is missing")]
     MissingOrigin,
     #[error("the same calls already have another value")]

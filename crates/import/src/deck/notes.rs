@@ -187,6 +187,12 @@ impl Notes {
             .then_some(first)
     }
 
+    /// The texts of the future dates that the notes give as a start.
+    pub(super) fn future_starts(&self, now: WallTime) -> impl Iterator<Item = String> {
+        let starts = self.iter().filter_map(Note::start_date);
+        starts.filter(move |text| !date::has_passed(text, now))
+    }
+
     /// The place of a field such as `Currency: EUR cents`.
     pub(super) fn labelled_cents(&self) -> Option<String> {
         let is_field = |note: &&Note| {

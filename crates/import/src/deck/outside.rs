@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use trunk::{Rate, SmolStr, UnitPrice};
 
 use super::assumptions::{Assumptions, text};
-use super::callers::{self, Groups};
+use super::callers::{self, Callers, Groups};
 use super::destinations::Destinations;
-use super::notes::Note;
+use super::notes::{Note, Notes};
 use super::places::{Place, Places};
 use super::rows::Columns;
 use super::settled::{self, Settled};
@@ -41,6 +41,8 @@ pub(super) struct Outside<'a> {
 #[derive(Default)]
 pub(super) struct Terms {
     surcharges: Surcharges,
+    /// The rows of surcharges for destinations that the table lacks.
+    unmatched_surcharges: usize,
     /// Each pair with the size of the place that it was stated for.
     increments: BTreeMap<SmolStr, (usize, [u32; 2])>,
     /// The increments of all other destinations.
@@ -83,6 +85,12 @@ impl Outside<'_> {
                 }),
             }
         }
+        if self.terms.unmatched_surcharges > 0 {
+            reading.warn(&format!(
+                "{} surcharge(s) are for destinations without a price in this file, so they change no rate",
+                self.terms.unmatched_surcharges
+            ));
+        }
         // A sheet may have blocked or removed further prefixes.
         self.places.follow_amendment()
     }
@@ -122,11 +130,14 @@ impl Outside<'_> {
 
     /// Returns the number of rows that were read.
     fn read_sheet(&mut self, table: &Table, kind: Kind) -> Result<usize, ReadError> {
+        let notes = Notes::of(table, |row| sheets::is_data(table, row));
+        let sheet_start = notes.future_starts(self.facts.target.now).next();
         let mut amounts = None;
         match kind {
             Kind::Increments if !self.places.lacks_increments => return Ok(0),
             Kind::Surcharges(at) => {
                 check_surcharges(table, at)?;
+                self.check_notes_of_surcharges(table.heading(at), &notes)?;
                 amounts = Some(at);
             }
             Kind::Increments
@@ -146,7 +157,9 @@ impl Outside<'_> {
             let outcome = match kind {
                 Kind::Surcharges(at) => self.read_surcharge(table, codes.as_ref(), row, at, prices),
                 Kind::Increments => self.read_increments(table, codes.as_ref(), row, &columns),
-                Kind::Codes(status) => self.read_codes(table, codes.as_ref(), row, status),
+                Kind::Codes(status) => {
+                    self.read_codes(table, codes.as_ref(), row, status, sheet_start.as_deref())
+                }
             };
             match outcome {
                 Err(ReadError::Headings(cause)) => {
@@ -160,6 +173,36 @@ impl Outside<'_> {
             rows += 1;
         }
         Ok(rows)
+    }
+
+    /// Fails if the text around a table of surcharges gives them another unit, currency or start.
+    fn check_notes_of_surcharges(&self, heading: &str, notes: &Notes) -> Result<(), RowError> {
+        let is_in_cents = !money::names_hundredths(heading) && notes.about_cents().next().is_some();
+        let is_for_a_call = !unit::names_minutes(heading)
+            && notes.iter().any(|note| note.has_phrase(&["per call"]));
+        if is_in_cents || is_for_a_call {
+            return Err(RowError::UnitInNote);
+        }
+        self.check_currency(notes.currency().map(|noted| noted.code))?;
+        for day in notes.future_starts(self.facts.target.now) {
+            if self.dates.for_note(&day).start(&day)? > self.places.start {
+                return Err(RowError::DatedTerm);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_currency(&self, named: Option<&str>) -> Result<(), RowError> {
+        if let Some(named) = named
+            && let Some(earlier) = self.facts.likely_currency()
+            && !money::is_compatible(named, &earlier)
+        {
+            return Err(RowError::MixedCurrencies {
+                currency: named.to_owned(),
+                earlier,
+            });
+        }
+        Ok(())
     }
 
     /// The prefixes that a row is about; `None` for all others. With `is_exact`, `Germany` excludes `Germany Mobile`.
@@ -211,6 +254,7 @@ impl Outside<'_> {
             Some(place) => Ok(Some(place)),
             // An amendment lists only some of the destinations.
             None if self.facts.given.amend && !name.is_empty() => Ok(Some(Place::new())),
+            None if self.places.lacks_country_of(name)? => Ok(Some(Place::new())),
             None => Err(RowError::UnknownDestination { text: quoted(name) }.into()),
         }
     }
@@ -236,25 +280,27 @@ impl Outside<'_> {
         if self.has_other_unit && !is_in_cents && !amount.names_cents && currency.is_none() {
             return Err(RowError::SurchargeWithoutUnit.into());
         }
-        if let Some(named) = currency
-            && let Some(earlier) = self.facts.likely_currency()
-            && !money::is_compatible(named, &earlier)
-        {
-            return Err(RowError::MixedCurrencies {
-                currency: named.to_owned(),
-                earlier,
-            }
-            .into());
-        }
+        self.check_currency(currency)?;
         let origin = row.get(table.column("origins"));
         if origin.is_empty() {
             return Err(RowError::MissingOrigin.into());
         }
         let callers = self.groups.callers(origin)?;
+        if let (Some(codes), Callers::Inside(origins)) = (codes, &callers)
+            && table.column("destination").is_none()
+            && let Ok(prefixes) = codes.prefixes(row)
+            && prefixes
+                .iter()
+                .map(|prefix| prefix.as_str())
+                .eq(origins.iter().map(String::as_str))
+        {
+            return Err(RowError::CodeOfOrigin.into());
+        }
         let place = match self.place(table, codes, row, true)? {
             Some(place) => place,
             None => self.places.under("+")?,
         };
+        self.terms.unmatched_surcharges += usize::from(place.is_empty());
         if !self
             .terms
             .surcharges
@@ -295,6 +341,7 @@ impl Outside<'_> {
         codes: Option<&Destinations>,
         row: Row<'_>,
         named: Status,
+        sheet_start: Option<&str>,
     ) -> Result<(), ReadError> {
         let status = match row.get(table.column("status")) {
             "" => named,
@@ -307,13 +354,20 @@ impl Outside<'_> {
             return Ok(());
         };
         let target = self.facts.target;
-        let start = match row
+        // A whole deck removes what it does not list, when it begins.
+        let is_implied = status == Status::Removed && !self.facts.given.amend;
+        let day = row
             .cells()
-            .find(|cell| !cell.contains(',') && date::is_date(cell))
-        {
-            Some(day) if !date::has_passed(day, target.now) => self.dates.start(day)?,
+            .find(|cell| !cell.contains(',') && date::is_date(cell));
+        let start = match (day, sheet_start) {
+            (Some(day), _) if !date::has_passed(day, target.now) => self.dates.start(day)?,
+            (None, Some(day)) if !is_implied => self.dates.for_note(day).start(day)?,
             _ => None,
         };
+        // A log of changes also lists the past removals of codes that are back.
+        if is_implied && start.is_none() && (day.is_some() || named == Status::Unknown) {
+            return Ok(());
+        }
         let name = row.get(table.column("destination"));
         for prefix in codes.prefixes(row)? {
             self.places.count(1)?;
@@ -341,8 +395,7 @@ impl Outside<'_> {
                 }
                 .into());
             }
-            // A whole deck removes what it does not list.
-            if status == Status::Removed && start.is_none() && !self.facts.given.amend {
+            if is_implied && start.is_none() {
                 continue;
             }
             if let Some(tariff) = target.tariff {

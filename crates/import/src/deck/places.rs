@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::WallTime;
-use trunk::{SmolStr, Tariff};
+use trunk::{NationalPlan, SmolStr, Tariff};
 
 use super::{Deck, Entry};
 use crate::error::{FileError, ReadError};
@@ -194,11 +194,7 @@ impl<'a> Places<'a> {
             if prefixes.is_disjoint(&shared) {
                 continue;
             }
-            let words: Vec<&str> = name.split_whitespace().take(NAME_WORDS_MAX).collect();
-            match (1..=words.len())
-                .rev()
-                .find_map(|count| countries::named(&words[..count].concat()))
-            {
+            match leading_country(name) {
                 Some(named) if named.country == country.country => {
                     place.extend(prefixes.intersection(&shared).cloned());
                 }
@@ -207,6 +203,15 @@ impl<'a> Places<'a> {
             }
         }
         Ok((!place.is_empty() || !has_unnamed).then_some(place))
+    }
+
+    /// Whether a name such as `Mexico Mobile` begins with a country that has no rates.
+    pub(super) fn lacks_country_of(&self, name: &str) -> Result<bool, ReadError> {
+        let Some(country) = leading_country(&key(name)) else {
+            return Ok(false);
+        };
+        let rates = self.under(&format!("+{}", countries::calling_code(country)))?;
+        Ok(rates.is_empty())
     }
 
     fn by_prefix(&self) -> &BTreeMap<SmolStr, Vec<usize>> {
@@ -238,6 +243,14 @@ impl<'a> Places<'a> {
             index
         })
     }
+}
+
+/// The country that the first words of a [`key`] name.
+fn leading_country(key: &str) -> Option<&'static NationalPlan> {
+    let words: Vec<&str> = key.split_whitespace().take(NAME_WORDS_MAX).collect();
+    (1..=words.len())
+        .rev()
+        .find_map(|count| countries::named(&words[..count].concat()))
 }
 
 fn key(name: &str) -> String {

@@ -148,6 +148,18 @@ pub(super) fn sort(
     let mut others = std::mem::take(&mut main.others);
     let main = &*main;
     others.retain(|other| !ignored.has_sheet(other.name(), reading));
+    others.retain(|other| {
+        let is_other_service = kind(other).is_some() && is_about_messages(other);
+        if is_other_service {
+            reading.warn(&format!("{} is not read", describe(other)));
+        }
+        !is_other_service
+    });
+    let workbooks_with_decks: BTreeSet<String> = others
+        .iter()
+        .filter(|other| kind(other).is_none() && is_deck(other))
+        .filter_map(|other| workbook(other).map(str::to_owned))
+        .collect();
     // `Silver surcharges` belongs to the deck `Silver`.
     let decks: Vec<String> = others
         .iter()
@@ -162,8 +174,9 @@ pub(super) fn sort(
                 .any(|deck| deck.len() > 2 && *deck != name && name.contains(deck));
         let is_of_other_workbook = workbook(other)
             .zip(workbook(main))
-            .is_some_and(|(its, own)| its != own);
-        !is_of_other_deck && !is_of_other_workbook
+            .is_some_and(|(its, own)| its != own && workbooks_with_decks.contains(its));
+        // The other deck itself stays, for its warning.
+        !is_of_other_deck && (!is_of_other_workbook || (kind(other).is_none() && is_deck(other)))
     });
     let mut sheets = Vec::new();
     let mut rest = Vec::new();
@@ -298,6 +311,17 @@ fn charges(table: &Table) -> Option<usize> {
     let is_whole_deck = has_codes(table) && has("per_minute");
     let is_charge = is_headed(at) || has("origins") || is_fee;
     (surcharges::is_named_in(own_name(table)) || (is_charge && !is_whole_deck)).then_some(at)
+}
+
+/// Whether it has the charges of text messages, and not of calls.
+fn is_about_messages(table: &Table) -> bool {
+    let headings = (0..table.width()).map(|at| table.heading(at));
+    let words: Vec<String> = headings
+        .chain([own_name(table)])
+        .flat_map(cell::words)
+        .collect();
+    let has = |list: &str| words.iter().any(|word| cell::is_in(list, word));
+    has("sms mms") && !has("voice call calls min minute")
 }
 
 fn is_amount(text: &str) -> bool {

@@ -66,6 +66,12 @@ fn a_sheet_that_changes_no_price_changes_no_rate() {
             "Tonga is billed 60/60.\nA surcharge of 0.50 EUR applies to card payments.\n",
         ),
         ("Removed codes", "Code\n53\n"),
+        ("Code changes", "Code,Status\n436,Removed\n436,New\n"),
+        ("Steps", "Destination,Increments\nMexico Mobile,60/60\n"),
+        (
+            "SMS",
+            "Country,Price per SMS,Carrier surcharge\nUSA,0.007,0.003\n",
+        ),
     ] {
         assert_eq!(rates(with_sheet(DECK, name, sheet)), PLAIN, "{sheet}");
     }
@@ -435,4 +441,40 @@ fn other_words_of_a_sentence_do_not_hide_its_charge() {
     ] {
         assert_eq!(rates(format!("{DECK}\"{note}\"\n")), PLAIN, "{note}");
     }
+}
+
+#[test]
+fn the_title_of_a_sheet_applies_to_its_terms() {
+    let sheet = "Destination,Origin,Surcharge\nAustria,Turkey,0.2\n";
+    for (title, cause) in [
+        ("All amounts in euro cents", "another unit"),
+        ("Amounts per call", "another unit"),
+        ("Amounts in USD", "is in USD"),
+        ("Valid from 1 March 2027", "a start or an end"),
+    ] {
+        let refusal = rates(with_sheet(DECK, "Extra", &format!("{title}\n{sheet}")));
+        assert!(refusal.contains(cause), "{title}: {refusal}");
+    }
+    let codes = "Effective 1 March 2027\nDestination,Code\nAustria Mobile,436\n";
+    let file = with_sheet("Code,Rate\n51,0.04\n", "Removed codes", codes);
+    assert_eq!(
+        next(&tariff(DECK, &options()), file, &amending()),
+        "+43 0.01; +436 0.02 until 2027-03-01; +51 0.04"
+    );
+}
+
+#[test]
+fn the_code_of_an_origin_is_not_taken_for_a_destination() {
+    let file = with_sheet(DECK, "Extra", "Origin,Code,Surcharge\nTurkey,90,0.21\n");
+    assert!(rates(file).contains("may be that of the origin"));
+}
+
+#[test]
+fn terms_in_another_folder_of_an_archive_apply() {
+    let sheet = "Destination,Origin,Surcharge\nPeru,Turkey,0.2\n";
+    let file = zipped(&[
+        ("terms/Extra.csv", sheet.as_bytes()),
+        ("rates/Rates.csv", DECK.as_bytes()),
+    ]);
+    assert_eq!(rates(file), format!("{PLAIN}; +51 0.23 for +90"));
 }
