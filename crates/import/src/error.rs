@@ -183,6 +183,14 @@ pub enum ReadError {
          --other-prices keep or --other-prices remove, or add the carrier's --surcharge"
     )]
     OtherPrices { prefix: String },
+    #[error(
+        "the file states the increments {in_file}, and the tariff's last import had {saved}: decide with {option}"
+    )]
+    SavedIncrementsDiffer {
+        option: &'static str,
+        in_file: String,
+        saved: String,
+    },
     #[error("line {line}: {cause}")]
     BadLine { line: u32, cause: RowError },
     #[error("the terms outside the table concern too many rates: import the deck in parts")]

@@ -43,8 +43,10 @@ pub(super) struct Terms {
     surcharges: Surcharges,
     /// The rows of surcharges for destinations that the table lacks.
     unmatched_surcharges: usize,
-    /// Each pair with the size of the place that it was stated for.
+    /// The file's increments, each with the size of the place that it was stated for.
     increments: BTreeMap<SmolStr, (usize, [u32; 2])>,
+    /// Those of `--country-increments`, which go before the file's.
+    chosen_increments: BTreeMap<SmolStr, [u32; 2]>,
     /// The increments of all other destinations.
     general: Option<[u32; 2]>,
 }
@@ -472,10 +474,10 @@ impl Outside<'_> {
                 steps.insert(prefix, pair);
             }
         }
-        // Longer prefixes come later, and an option goes before the file.
+        // Longer prefixes come later.
         for (prefix, pair) in steps {
             for covered in self.places.under(&prefix)? {
-                self.terms.increments.insert(covered, (0, pair));
+                self.terms.chosen_increments.insert(covered, pair);
             }
         }
         for (prefixes, callers, amount) in surcharges {
@@ -549,6 +551,7 @@ impl Outside<'_> {
                 }
             }
         }
+        self.check_saved_increments(settled, doubts);
         let usual = self.usual_increments();
         if options.increments.is_some() {
             self.terms.general = None;
@@ -561,20 +564,21 @@ impl Outside<'_> {
             reading.assume("increments", &text(*pair), &note.place());
         }
         let used = self.terms.general.unwrap_or(usual);
+        let about_some = open.len();
         open.extend(
             general
                 .iter()
                 .filter(|(_, pair)| *pair != used)
                 .map(|(note, _)| *note),
         );
-        for note in open {
+        for (at, note) in open.into_iter().enumerate() {
             let Some(conflict) = note.other_increments(used) else {
                 continue;
             };
-            if settled.settle(
-                conflict.key,
-                given.increments.is_some() || given.country_increments.is_some(),
-            ) {
+            // An option for some countries says nothing about the others.
+            let is_chosen =
+                given.country_increments.is_some() && (at < about_some || !may_be_general);
+            if settled.settle(conflict.key, given.increments.is_some() || is_chosen) {
                 continue;
             }
             let note = conflict.text;
@@ -585,6 +589,40 @@ impl Outside<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Stops if a saved option would override increments that the earlier file did not have.
+    fn check_saved_increments(&self, settled: &mut Settled, doubts: &mut Doubts) {
+        let Assumptions { given, options, .. } = *self.facts;
+        let mut check =
+            |option: &'static str, is_given: bool, in_file: [u32; 2], saved: [u32; 2]| {
+                let key = format!("{option} {} for {}", text(saved), text(in_file));
+                if in_file != saved && !settled.settle(key, is_given) {
+                    doubts.add(ReadError::SavedIncrementsDiffer {
+                        option,
+                        in_file: text(in_file),
+                        saved: text(saved),
+                    });
+                }
+            };
+        for (prefix, chosen) in &self.terms.chosen_increments {
+            if let Some((_, in_file)) = self.terms.increments.get(prefix) {
+                check(
+                    "--country-increments",
+                    given.country_increments.is_some(),
+                    *in_file,
+                    *chosen,
+                );
+            }
+        }
+        if let (Some(in_file), Some(_)) = (self.terms.general, &options.increments) {
+            check(
+                "--increments",
+                given.increments.is_some(),
+                in_file,
+                self.usual_increments(),
+            );
+        }
     }
 
     /// Changes the rates by all terms that were read.
@@ -606,11 +644,7 @@ impl Outside<'_> {
             if rate.blocked {
                 continue;
             }
-            let stated = self
-                .terms
-                .increments
-                .get(&rate.prefix)
-                .map(|(_, pair)| *pair);
+            let stated = self.terms.increments_of(&rate.prefix);
             if let Some(pair) = stated.or(self.terms.general)
                 && (pair != usual || (stated.is_some() && rate.increments.is_some()))
                 && !entry.has_increments
@@ -648,6 +682,11 @@ impl Outside<'_> {
 }
 
 impl Terms {
+    fn increments_of(&self, prefix: &str) -> Option<[u32; 2]> {
+        let in_file = self.increments.get(prefix).map(|(_, pair)| pair);
+        self.chosen_increments.get(prefix).or(in_file).copied()
+    }
+
     /// Returns false if a place of this size already has other increments.
     fn add_increments(&mut self, place: &Place, pair: [u32; 2]) -> bool {
         let size = place.len();
@@ -660,7 +699,8 @@ impl Terms {
             if size < known.0 {
                 *known = (size, pair);
             }
-            agrees &= known.0 != size || known.1 == pair;
+            agrees &=
+                known.0 != size || known.1 == pair || self.chosen_increments.contains_key(prefix);
         }
         agrees
     }

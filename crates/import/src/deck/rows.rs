@@ -348,7 +348,12 @@ impl<'a> RowReader<'a> {
         } else {
             variants::schedule(&name)?
         };
+        let is_new = !self.deck.bands.contains(&band);
         self.deck.add_band(&band)?;
+        // As with columns, the later band is the more special one.
+        if is_new && !self.columns.is_export {
+            self.deck.bands.rotate_right(1);
+        }
         Ok(Some(band))
     }
 

@@ -14,9 +14,16 @@ use crate::reading::Reading;
 #[derive(Debug, Default)]
 pub(super) struct Surcharges(BTreeMap<SmolStr, Amounts>);
 
-/// The surcharges of one prefix, by origin. The empty origin stands for all other callers.
+/// The surcharges of one prefix.
 #[derive(Debug, Default)]
-pub(super) struct Amounts(BTreeMap<String, Amount>);
+pub(super) struct Amounts {
+    /// The empty origin stands for all other callers.
+    by_origin: BTreeMap<String, Amount>,
+    /// The origins that a surcharge such as that for `non-EEA` leaves out.
+    exempt: BTreeSet<String>,
+    /// The surcharge that was stated for all callers. It also applies to the exempt ones.
+    for_all: Option<Amount>,
+}
 
 #[derive(Debug, Clone, Copy)]
 struct Amount {
@@ -64,7 +71,8 @@ impl Surcharges {
                 .collect();
             if !priced.is_empty() {
                 reading.warn("where a prefix has prices by origin in the table, only the surcharges of further listed origins are added");
-                amounts.0.retain(|origin, amount| {
+                amounts.exempt.clear();
+                amounts.by_origin.retain(|origin, amount| {
                     !origin.is_empty() && !priced.contains(origin) && amount.per_minute.0 > 0
                 });
             }
@@ -93,7 +101,12 @@ impl Amounts {
             breadth,
         };
         match callers {
-            Callers::Inside(origins) if origins.is_empty() => self.set("", amount),
+            Callers::Inside(origins) if origins.is_empty() => {
+                if self.for_all.is_none_or(|known| breadth < known.breadth) {
+                    self.for_all = Some(amount);
+                }
+                self.set("", amount)
+            }
             Callers::Inside(origins) => {
                 let mut agrees = true;
                 for origin in origins {
@@ -102,20 +115,14 @@ impl Amounts {
                 agrees
             }
             Callers::Outside(origins) => {
-                let exempt = Amount {
-                    per_minute: UnitPrice(0),
-                    breadth: usize::MAX,
-                };
-                for origin in origins {
-                    self.set(origin, exempt);
-                }
+                self.exempt.extend(origins.iter().cloned());
                 self.set("", amount)
             }
         }
     }
 
     fn set(&mut self, origin: &str, amount: Amount) -> bool {
-        let known = self.0.entry(origin.to_owned()).or_insert(amount);
+        let known = self.by_origin.entry(origin.to_owned()).or_insert(amount);
         if amount.breadth < known.breadth {
             *known = amount;
         }
@@ -124,17 +131,22 @@ impl Amounts {
 
     /// Returns the rates of the listed origins, and adds the surcharge of all other callers to `base`.
     pub(super) fn split(&self, base: &mut Rate) -> Vec<Rate> {
-        if self.0.values().all(|amount| amount.per_minute.0 == 0) {
+        if self
+            .by_origin
+            .values()
+            .all(|amount| amount.per_minute.0 == 0)
+        {
             return Vec::new();
         }
         let mut by_amount: BTreeMap<UnitPrice, Vec<String>> = BTreeMap::new();
-        for (origin, amount) in &self.0 {
-            if !origin.is_empty() {
-                by_amount
-                    .entry(amount.per_minute)
-                    .or_default()
-                    .push(origin.clone());
-            }
+        let origins: BTreeSet<&String> = self.by_origin.keys().chain(&self.exempt).collect();
+        for origin in origins.into_iter().filter(|origin| !origin.is_empty()) {
+            let amount = self.by_origin.get(origin).copied().or(self.for_all);
+            let per_minute = amount.map_or(UnitPrice(0), |amount| amount.per_minute);
+            by_amount
+                .entry(per_minute)
+                .or_default()
+                .push(origin.clone());
         }
         if !base.origins.is_empty() && !by_amount.is_empty() {
             return Vec::new();
@@ -145,7 +157,7 @@ impl Amounts {
             raise(&mut rate, amount);
             rates.push(rate);
         }
-        if let Some(amount) = self.0.get("") {
+        if let Some(amount) = self.by_origin.get("") {
             raise(base, amount.per_minute);
         }
         rates

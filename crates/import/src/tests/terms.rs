@@ -478,3 +478,36 @@ fn terms_in_another_folder_of_an_archive_apply() {
     ]);
     assert_eq!(rates(file), format!("{PLAIN}; +51 0.23 for +90"));
 }
+
+#[test]
+fn increments_for_a_country_decide_neither_a_later_term_nor_other_countries() {
+    let given = RateOptions {
+        country_increments: some("51=60/60"),
+        ..options()
+    };
+    let changed = format!("{DECK}Peru is billed 30/6\n");
+    assert!(
+        next(&tariff(DECK, &given), &changed, &options())
+            .ends_with("decide with --country-increments")
+    );
+    assert_eq!(
+        next(&tariff(&changed, &given), &changed, &options()),
+        format!("{PLAIN} 60/60")
+    );
+    assert!(
+        rates_with(format!("{DECK}Billing increments 30/6\n"), &given)
+            .contains("decide with --increments")
+    );
+}
+
+#[test]
+fn callers_that_one_surcharge_leaves_out_pay_that_for_all() {
+    let given = RateOptions {
+        surcharges: some("all=0.01,non-EEA to 43=0.15"),
+        ..options()
+    };
+    assert_eq!(
+        rates_with("Code,Rate\n43,0.01\n51,0.03\n", &given),
+        "+43 0.16; +51 0.04; +43 0.02 for EEA"
+    );
+}
