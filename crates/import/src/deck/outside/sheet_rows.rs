@@ -1,102 +1,26 @@
-//! Applies the terms from outside a deck's table to its rates: those of other sheets, of notes and of options.
+//! Reads the rows of a sheet with surcharges, increments, or removed or blocked codes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use trunk::{Rate, SmolStr, UnitPrice};
+use trunk::Rate;
 
-use super::assumptions::{Assumptions, text};
-use super::callers::{self, Callers, Groups};
-use super::destinations::Destinations;
-use super::notes::{Note, Notes};
-use super::places::{Place, Places};
-use super::rows::Columns;
-use super::settled::{self, Settled};
-use super::sheets::{self, Kind, TermSheet};
-use super::stated_increments::{self, Statement};
-use super::status::{self, Status};
-use super::surcharges::{self, Surcharges};
-use super::{Entry, EntryKind, headless, increments, unit};
+use super::Outside;
 use crate::cell::{self, is_in, quoted};
-use crate::date::{self, DateParser};
-use crate::doubts::Doubts;
-use crate::error::{OptionError, ReadError, RowError};
+use crate::date;
+use crate::deck::callers::{self, Callers};
+use crate::deck::destinations::Destinations;
+use crate::deck::notes::Notes;
+use crate::deck::places::Place;
+use crate::deck::rows::Columns;
+use crate::deck::sheets::{self, Kind, TermSheet};
+use crate::deck::status::{self, Status};
+use crate::deck::{Entry, EntryKind, headless, surcharges, unit};
+use crate::error::{ReadError, RowError};
 use crate::money::{self, PriceParser};
-use crate::options;
-use crate::reading::Reading;
 use crate::sheet::Row;
 use crate::table::Table;
 
-/// A deck, and the facts that its outside terms are read with.
-pub(super) struct Outside<'a> {
-    pub(super) facts: &'a Assumptions<'a>,
-    pub(super) places: Places<'a>,
-    pub(super) groups: &'a Groups,
-    pub(super) dates: &'a DateParser,
-    /// Whether the table's prices are in cents, or for another time than a minute.
-    pub(super) has_other_unit: bool,
-    pub(super) terms: Terms,
-}
-
-/// The terms that are collected before they are applied.
-#[derive(Default)]
-pub(super) struct Terms {
-    surcharges: Surcharges,
-    /// The rows of surcharges for destinations that the table lacks.
-    unmatched_surcharges: usize,
-    /// The file's increments, each with the size of the place that it was stated for.
-    increments: BTreeMap<SmolStr, (usize, [u32; 2])>,
-    /// Those of `--country-increments`, which go before the file's.
-    chosen_increments: BTreeMap<SmolStr, [u32; 2]>,
-    /// The increments of all other destinations.
-    general: Option<[u32; 2]>,
-}
-
 impl Outside<'_> {
-    /// Reads the terms of the sheets and of the options.
-    pub(super) fn read_sheets(
-        &mut self,
-        all: &[TermSheet],
-        doubts: &mut Doubts,
-        reading: &mut Reading,
-    ) -> Result<(), ReadError> {
-        // All prefixes are split off first, so that each gets the terms of the shorter ones too.
-        self.places.follow_amendment()?;
-        for sheet in all
-            .iter()
-            .filter(|sheet| !matches!(sheet.kind, Kind::Codes(_)))
-        {
-            self.split_off(sheet)?;
-        }
-        self.read_options()?;
-        for TermSheet { table, kind } in all {
-            let subject = match kind {
-                Kind::Surcharges(_) => "surcharges",
-                Kind::Increments => "increments",
-                Kind::Codes(_) => "removed or blocked codes",
-            };
-            match self.read_sheet(table, *kind) {
-                Ok(rows) => {
-                    reading.assume(subject, &format!("{rows} row(s)"), &sheets::describe(table))
-                }
-                Err(error @ (ReadError::File(_) | ReadError::TooManyTerms)) => return Err(error),
-                Err(cause) => doubts.add(ReadError::UnclearSheet {
-                    sheet: quoted(table.name()),
-                    subject,
-                    cause: Box::new(cause),
-                    ignore: settled::ignore_option(table.name()),
-                }),
-            }
-        }
-        if self.terms.unmatched_surcharges > 0 {
-            reading.warn(&format!(
-                "{} surcharge(s) are for destinations without a price in this file, so they change no rate",
-                self.terms.unmatched_surcharges
-            ));
-        }
-        // A sheet may have blocked or removed further prefixes.
-        self.places.follow_amendment()
-    }
-
     fn codes(&self, table: &Table) -> Result<Option<Destinations>, ReadError> {
         if !sheets::has_codes(table) {
             return Ok(None);
@@ -109,7 +33,7 @@ impl Outside<'_> {
         Destinations::new(table, &options).map(Some)
     }
 
-    fn split_off(&mut self, sheet: &TermSheet) -> Result<(), ReadError> {
+    pub(super) fn split_off(&mut self, sheet: &TermSheet) -> Result<(), ReadError> {
         let Ok(Some(codes)) = self.codes(&sheet.table) else {
             return Ok(());
         };
@@ -131,7 +55,7 @@ impl Outside<'_> {
     }
 
     /// Returns the number of rows that were read.
-    fn read_sheet(&mut self, table: &Table, kind: Kind) -> Result<usize, ReadError> {
+    pub(super) fn read_sheet(&mut self, table: &Table, kind: Kind) -> Result<usize, ReadError> {
         let notes = Notes::of(table, |row| sheets::is_data(table, row));
         let sheet_start = notes.future_starts(self.facts.target.now).next();
         let mut amounts = None;
@@ -439,271 +363,6 @@ impl Outside<'_> {
         }
         Ok(())
     }
-
-    /// Reads `--surcharge` and `--country-increments`.
-    fn read_options(&mut self) -> Result<(), ReadError> {
-        let options = self.facts.options;
-        let invalid = |cause: RowError| OptionError::InvalidValue {
-            option: "--surcharge",
-            cause,
-        };
-        let mut surcharges = Vec::new();
-        for (calls, value) in options::pairs("--surcharge", options.surcharges.as_deref())? {
-            let (origin, prefixes) = match calls.split_once(" to ") {
-                Some((origin, list)) => (origin, callers::prefixes(list).map_err(invalid)?),
-                None => (calls.as_str(), vec!["+".to_owned()]),
-            };
-            let callers = self.groups.callers(origin).map_err(invalid)?;
-            for prefix in &prefixes {
-                self.places.split_off(prefix)?;
-            }
-            surcharges.push((prefixes, callers, amount("--surcharge", &value)?));
-        }
-        let option = "--country-increments";
-        let mut steps = BTreeMap::new();
-        for (list, value) in options::pairs(option, options.country_increments.as_deref())? {
-            let invalid = |cause: RowError| OptionError::InvalidValue { option, cause };
-            let pair = increments::pair(&value).map_err(invalid)?;
-            let pair = pair.ok_or_else(|| {
-                invalid(RowError::NotIncrements {
-                    text: quoted(&value),
-                })
-            })?;
-            for prefix in callers::prefixes(&list).map_err(invalid)? {
-                self.places.split_off(&prefix)?;
-                steps.insert(prefix, pair);
-            }
-        }
-        // Longer prefixes come later.
-        for (prefix, pair) in steps {
-            for covered in self.places.under(&prefix)? {
-                self.terms.chosen_increments.insert(covered, pair);
-            }
-        }
-        for (prefixes, callers, amount) in surcharges {
-            for prefix in prefixes {
-                let place = self.places.under(&prefix)?;
-                if !self
-                    .terms
-                    .surcharges
-                    .add(&self.places, &place, &callers, amount)?
-                {
-                    return Err(invalid(RowError::ContradictingTerm).into());
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Reads the increments in notes. Stops at a note that is not understood, and names others than the rates get.
-    pub(super) fn read_notes(
-        &mut self,
-        settled: &mut Settled,
-        doubts: &mut Doubts,
-        reading: &mut Reading,
-    ) -> Result<(), ReadError> {
-        if !self.places.lacks_increments {
-            return Ok(());
-        }
-        let Assumptions {
-            notes,
-            given,
-            options,
-            ..
-        } = *self.facts;
-        let sentences: Vec<_> = notes.iter().flat_map(Note::sentences).collect();
-        let has_pairs = sentences
-            .iter()
-            .any(|note| stated_increments::has_pair(&note.text));
-        let mut open = Vec::new();
-        let mut general: Vec<(&Note, [u32; 2])> = Vec::new();
-        let mut has_countries = false;
-        let mut may_be_general = true;
-        for note in sentences.iter().filter(|note| !note.is_about_invoices()) {
-            let statement = if has_pairs {
-                stated_increments::read(&note.text, &self.places)?
-            } else {
-                Statement::Unclear
-            };
-            let Statement::Rules(rules) = statement else {
-                // `Billed 60/60:` may head a list of countries. A country alone may also end an address.
-                let follows_pair = general.last().is_some_and(|(last, _)| note.follows(last));
-                may_be_general &= !(follows_pair && matches!(statement, Statement::Places));
-                open.push(note);
-                continue;
-            };
-            for rule in rules {
-                let Some(place) = rule.place else {
-                    if note.is_about_billing() || has_countries {
-                        general.push((note, rule.pair));
-                    }
-                    continue;
-                };
-                has_countries = true;
-                if !self.terms.add_increments(&place, rule.pair) {
-                    open.push(note);
-                } else if !place.is_empty() {
-                    reading.assume(
-                        "increments",
-                        &format!("{} for {} prefix(es)", text(rule.pair), place.len()),
-                        &note.place(),
-                    );
-                }
-            }
-        }
-        self.check_saved_increments(settled, doubts);
-        let usual = self.usual_increments();
-        if options.increments.is_some() {
-            self.terms.general = None;
-        } else if let Some((note, pair)) = general.first()
-            // A lone note among the rates may be about one section. A tariff's own increments are the user's choice.
-            && (has_countries || (note.is_on_other_sheet() && usual == [1, 1]))
-            && may_be_general && self.terms.general.is_none()
-        {
-            self.terms.general = Some(*pair);
-            reading.assume("increments", &text(*pair), &note.place());
-        }
-        let used = self.terms.general.unwrap_or(usual);
-        let about_some = open.len();
-        open.extend(
-            general
-                .iter()
-                .filter(|(_, pair)| *pair != used)
-                .map(|(note, _)| *note),
-        );
-        for (at, note) in open.into_iter().enumerate() {
-            let Some(conflict) = note.other_increments(used) else {
-                continue;
-            };
-            // An option for some countries says nothing about the others.
-            let is_chosen =
-                given.country_increments.is_some() && (at < about_some || !may_be_general);
-            if settled.settle(conflict.key, given.increments.is_some() || is_chosen) {
-                continue;
-            }
-            let note = conflict.text;
-            let increments = text(used);
-            doubts.add(match options.increments {
-                Some(_) => ReadError::NoteContradictsKeptIncrements { note, increments },
-                None => ReadError::NoteContradictsIncrements { note, increments },
-            });
-        }
-        Ok(())
-    }
-
-    /// Stops if a saved option would override increments that the earlier file did not have.
-    fn check_saved_increments(&self, settled: &mut Settled, doubts: &mut Doubts) {
-        let Assumptions { given, options, .. } = *self.facts;
-        let mut check =
-            |option: &'static str, is_given: bool, in_file: [u32; 2], saved: [u32; 2]| {
-                let key = format!("{option} {} for {}", text(saved), text(in_file));
-                if in_file != saved && !settled.settle(key, is_given) {
-                    doubts.add(ReadError::SavedIncrementsDiffer {
-                        option,
-                        in_file: text(in_file),
-                        saved: text(saved),
-                    });
-                }
-            };
-        for (prefix, chosen) in &self.terms.chosen_increments {
-            if let Some((_, in_file)) = self.terms.increments.get(prefix) {
-                check(
-                    "--country-increments",
-                    given.country_increments.is_some(),
-                    *in_file,
-                    *chosen,
-                );
-            }
-        }
-        if let (Some(in_file), Some(_)) = (self.terms.general, &options.increments) {
-            check(
-                "--increments",
-                given.increments.is_some(),
-                in_file,
-                self.usual_increments(),
-            );
-        }
-    }
-
-    /// Changes the rates by all terms that were read.
-    pub(super) fn apply(mut self, reading: &mut Reading) -> Result<(), ReadError> {
-        let options = self.facts.options;
-        let minimum = options
-            .minimum
-            .as_deref()
-            .map(|text| amount("--minimum", text))
-            .transpose()?;
-        let setup = options
-            .setup
-            .as_deref()
-            .map(|text| amount("--setup", text))
-            .transpose()?;
-        let usual = self.usual_increments();
-        for entry in self.places.entries() {
-            let rate = &mut entry.rate;
-            if rate.blocked {
-                continue;
-            }
-            let stated = self.terms.increments_of(&rate.prefix);
-            if let Some(pair) = stated.or(self.terms.general)
-                && (pair != usual || (stated.is_some() && rate.increments.is_some()))
-                && !entry.has_increments
-            {
-                rate.increments = Some(pair);
-            }
-            // Free calls stay free.
-            if rate.per_minute.0 == 0 && rate.setup.0 == 0 {
-                continue;
-            }
-            if minimum > Some(UnitPrice(0)) && rate.minimum.is_none() {
-                rate.minimum = minimum;
-            }
-            if let Some(setup) = setup
-                && rate.setup.0 == 0
-            {
-                rate.setup = setup;
-            }
-        }
-        self.terms.surcharges.apply(&mut self.places, reading)
-    }
-
-    /// The increments of rates for which the file states none.
-    fn usual_increments(&self) -> [u32; 2] {
-        let given = self
-            .facts
-            .options
-            .increments
-            .as_deref()
-            .and_then(|text| increments::pair(text).ok()?);
-        given
-            .or(self.facts.target.tariff.map(|tariff| tariff.increments))
-            .unwrap_or([1, 1])
-    }
-}
-
-impl Terms {
-    fn increments_of(&self, prefix: &str) -> Option<[u32; 2]> {
-        let in_file = self.increments.get(prefix).map(|(_, pair)| pair);
-        self.chosen_increments.get(prefix).or(in_file).copied()
-    }
-
-    /// Returns false if a place of this size already has other increments.
-    fn add_increments(&mut self, place: &Place, pair: [u32; 2]) -> bool {
-        let size = place.len();
-        let mut agrees = true;
-        for prefix in place {
-            let known = self
-                .increments
-                .entry(prefix.clone())
-                .or_insert((size, pair));
-            if size < known.0 {
-                *known = (size, pair);
-            }
-            agrees &=
-                known.0 != size || known.1 == pair || self.chosen_increments.contains_key(prefix);
-        }
-        agrees
-    }
 }
 
 /// Fails unless a sheet has one surcharge of a minute in each row, and says for whom and to where.
@@ -750,13 +409,6 @@ fn check_surcharges(table: &Table, at: usize) -> Result<(), RowError> {
         }),
         None => Ok(()),
     }
-}
-
-fn amount(option: &'static str, text: &str) -> Result<UnitPrice, OptionError> {
-    UnitPrice::parse(text).ok_or_else(|| OptionError::InvalidValue {
-        option,
-        cause: RowError::NotAPrice { text: quoted(text) },
-    })
 }
 
 const ALL_PLACES: &str = "all any default other others allother allothers alldestinations otherdestinations \

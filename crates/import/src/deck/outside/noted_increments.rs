@@ -1,0 +1,142 @@
+//! Reads the increments in notes, and compares the file's increments with the options.
+
+use super::Outside;
+use crate::deck::assumptions::{Assumptions, text};
+use crate::deck::notes::Note;
+use crate::deck::settled::Settled;
+use crate::deck::stated_increments::{self, Statement};
+use crate::doubts::Doubts;
+use crate::error::ReadError;
+use crate::reading::Reading;
+
+impl Outside<'_> {
+    /// Reads the increments in notes. Stops at a note that is not understood, and names others than the rates get.
+    pub(in crate::deck) fn read_notes(
+        &mut self,
+        settled: &mut Settled,
+        doubts: &mut Doubts,
+        reading: &mut Reading,
+    ) -> Result<(), ReadError> {
+        if !self.places.lacks_increments {
+            return Ok(());
+        }
+        let Assumptions {
+            notes,
+            given,
+            options,
+            ..
+        } = *self.facts;
+        let sentences: Vec<_> = notes.iter().flat_map(Note::sentences).collect();
+        let has_pairs = sentences
+            .iter()
+            .any(|note| stated_increments::has_pair(&note.text));
+        let mut open = Vec::new();
+        let mut general: Vec<(&Note, [u32; 2])> = Vec::new();
+        let mut has_countries = false;
+        let mut may_be_general = true;
+        for note in sentences.iter().filter(|note| !note.is_about_invoices()) {
+            let statement = if has_pairs {
+                stated_increments::read(&note.text, &self.places)?
+            } else {
+                Statement::Unclear
+            };
+            let Statement::Rules(rules) = statement else {
+                // `Billed 60/60:` may head a list of countries. A country alone may also end an address.
+                let follows_pair = general.last().is_some_and(|(last, _)| note.follows(last));
+                may_be_general &= !(follows_pair && matches!(statement, Statement::Places));
+                open.push(note);
+                continue;
+            };
+            for rule in rules {
+                let Some(place) = rule.place else {
+                    if note.is_about_billing() || has_countries {
+                        general.push((note, rule.pair));
+                    }
+                    continue;
+                };
+                has_countries = true;
+                if !self.terms.add_increments(&place, rule.pair) {
+                    open.push(note);
+                } else if !place.is_empty() {
+                    reading.assume(
+                        "increments",
+                        &format!("{} for {} prefix(es)", text(rule.pair), place.len()),
+                        &note.place(),
+                    );
+                }
+            }
+        }
+        self.check_saved_increments(settled, doubts);
+        let usual = self.usual_increments();
+        if options.increments.is_some() {
+            self.terms.general = None;
+        } else if let Some((note, pair)) = general.first()
+            // A lone note among the rates may be about one section. A tariff's own increments are the user's choice.
+            && (has_countries || (note.is_on_other_sheet() && usual == [1, 1]))
+            && may_be_general && self.terms.general.is_none()
+        {
+            self.terms.general = Some(*pair);
+            reading.assume("increments", &text(*pair), &note.place());
+        }
+        let used = self.terms.general.unwrap_or(usual);
+        let about_some = open.len();
+        open.extend(
+            general
+                .iter()
+                .filter(|(_, pair)| *pair != used)
+                .map(|(note, _)| *note),
+        );
+        for (at, note) in open.into_iter().enumerate() {
+            let Some(conflict) = note.other_increments(used) else {
+                continue;
+            };
+            // An option for some countries says nothing about the others.
+            let is_chosen =
+                given.country_increments.is_some() && (at < about_some || !may_be_general);
+            if settled.settle(conflict.key, given.increments.is_some() || is_chosen) {
+                continue;
+            }
+            let note = conflict.text;
+            let increments = text(used);
+            doubts.add(match options.increments {
+                Some(_) => ReadError::NoteContradictsKeptIncrements { note, increments },
+                None => ReadError::NoteContradictsIncrements { note, increments },
+            });
+        }
+        Ok(())
+    }
+
+    /// Stops if a saved option would override increments that the earlier file did not have.
+    fn check_saved_increments(&self, settled: &mut Settled, doubts: &mut Doubts) {
+        let Assumptions { given, options, .. } = *self.facts;
+        let mut check =
+            |option: &'static str, is_given: bool, in_file: [u32; 2], saved: [u32; 2]| {
+                let key = format!("{option} {} for {}", text(saved), text(in_file));
+                if in_file != saved && !settled.settle(key, is_given) {
+                    doubts.add(ReadError::SavedIncrementsDiffer {
+                        option,
+                        in_file: text(in_file),
+                        saved: text(saved),
+                    });
+                }
+            };
+        for (prefix, chosen) in &self.terms.chosen_increments {
+            if let Some((_, in_file)) = self.terms.increments.get(prefix) {
+                check(
+                    "--country-increments",
+                    given.country_increments.is_some(),
+                    *in_file,
+                    *chosen,
+                );
+            }
+        }
+        if let (Some(in_file), Some(_)) = (self.terms.general, &options.increments) {
+            check(
+                "--increments",
+                given.increments.is_some(),
+                in_file,
+                self.usual_increments(),
+            );
+        }
+    }
+}
