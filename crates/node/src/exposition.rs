@@ -1,22 +1,19 @@
 //! All metrics of this node, in the Prometheus text format.
 
-use std::fmt::Write;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
-use cluster::{Demand, SinkProgress, State, Usage};
-use trunk::Scope;
+use cluster::{Demand, State};
+use trunk::{Name, Scope};
 
 use crate::lock;
 use crate::observe::attempts::write_demotions;
+use crate::observe::encoder::{Encoder, Family, Label, encode};
 use crate::observe::groups;
-use crate::observe::metrics::{counter, gauge, header};
 use crate::parts::Parts;
 
 impl Parts {
     /// Renders all metrics.
     pub(crate) fn metrics_text(&self) -> String {
-        let mut out = String::with_capacity(8_192);
+        let mut out = Encoder::default();
         write_build(&mut out);
         self.site.metrics.write(&mut out);
         lock(&self.site.metrics.tally)
@@ -29,46 +26,26 @@ impl Parts {
             .queues
             .write(&mut out, &self.site.cluster.resources());
         self.write_groups(&mut out);
-        gauge(
-            &mut out,
-            "timers",
-            "deadlines of calls",
-            self.calls.timers() as u64,
-        );
+        encode! { out;
+            /// deadlines of calls
+            gauge timers = self.calls.timers();
+        }
         self.calls.write(&mut out);
         let (free, size) = self.homes.free_ports(self.site.now());
-        gauge(
-            &mut out,
-            "media_port_pairs_free",
-            "port pairs that can be taken",
-            free as u64,
-        );
-        gauge(
-            &mut out,
-            "media_port_pairs",
-            "port pairs in all",
-            size as u64,
-        );
-        let rules = self.site.world.relay.kernel_rules().unwrap_or(0);
-        gauge(
-            &mut out,
-            "media_kernel_rules",
-            "directions of streams that the kernel forwards",
-            rules as u64,
-        );
+        encode! { out;
+            /// port pairs that can be taken
+            gauge media_port_pairs_free = free;
+            /// port pairs in all
+            gauge media_port_pairs = size;
+            /// directions of streams that the kernel forwards
+            gauge media_kernel_rules = self.site.world.relay.kernel_rules().unwrap_or(0);
+        }
         let usage = self.site.world.relay.usage();
         lock(&self.site.metrics.services).write(&mut out, usage);
-        let registered = self
-            .site
-            .metrics
-            .carrier_registrations
-            .load(Ordering::Relaxed);
-        gauge(
-            &mut out,
-            "carrier_registrations",
-            "accounts that this node has registered",
-            registered,
-        );
+        encode! { out;
+            /// accounts that this node has registered
+            gauge carrier_registrations = &self.site.metrics.carrier_registrations;
+        }
         self.site.ended_calls.write(&mut out);
         if let Some(archive) = self.site.archive() {
             archive.write(&mut out);
@@ -80,10 +57,10 @@ impl Parts {
         self.reporter.hooks.write_metrics(&mut out);
         self.reporter.health.write_metrics(&mut out);
         self.reporter.keys.write_metrics(&mut out);
-        out
+        out.finish()
     }
 
-    fn write_groups(&self, out: &mut String) {
+    fn write_groups(&self, out: &mut Encoder) {
         let cluster = &self.site.cluster;
         let resources = cluster.resources();
         groups::write_members(out, &resources, |name| {
@@ -96,29 +73,17 @@ impl Parts {
         );
     }
 
-    fn write_retention(&self, out: &mut String) {
-        let differ = self.reporter.clocks().disagreement().is_some();
-        gauge(
-            out,
-            "clocks_differ",
-            "whether the clocks of two nodes differ by more than a minute",
-            u64::from(differ),
-        );
-        let failures = self
-            .site
-            .config
-            .recordings
-            .as_ref()
-            .map_or(0, |recordings| recordings.retention_failures());
-        gauge(
-            out,
-            "recording_retention_failures",
-            "old recordings and folders that the last pass could not delete or list",
-            failures,
-        );
+    fn write_retention(&self, out: &mut Encoder) {
+        let recordings = self.site.config.recordings.as_ref();
+        encode! { out;
+            /// whether the clocks of two nodes differ by more than a minute
+            gauge clocks_differ = self.reporter.clocks().disagreement().is_some();
+            /// old recordings and folders that the last pass could not delete or list
+            gauge recording_retention_failures = recordings.map_or(0, |recordings| recordings.retention_failures());
+        }
     }
 
-    fn write_recordings(&self, out: &mut String) {
+    fn write_recordings(&self, out: &mut Encoder) {
         let status = self
             .site
             .config
@@ -126,310 +91,129 @@ impl Parts {
             .as_ref()
             .map(|recordings| recordings.status())
             .unwrap_or_default();
-        let is_failing = status.store_failure.is_some();
-        let gauges = [
-            (
-                "recording_store_failing",
-                "whether the last probe of the storage has failed",
-                u64::from(is_failing),
-            ),
-            (
-                "recording_spool_bytes",
-                "audio that this node has yet to upload",
-                status.spool_bytes,
-            ),
-            (
-                "recording_copy_bytes",
-                "copies of other nodes' audio in this node's spool",
-                status.copy_bytes,
-            ),
-            (
-                "recording_single_copies",
-                "recordings in a cluster whose spooled audio no second node has",
-                status.single_copies,
-            ),
-            (
-                "recording_spool_capacity_bytes",
-                "the most that the spool may hold at present",
-                status.spool_capacity,
-            ),
-            (
-                "recording_backlog",
-                "recordings of ended calls that have no file yet",
-                status.backlog,
-            ),
-            (
-                "recording_backlog_seconds",
-                "how long the first of them has waited",
-                status.backlog_age.as_secs(),
-            ),
-        ];
-        for (name, help, value) in gauges {
-            gauge(out, name, help, value);
+        encode! { out;
+            /// whether the last probe of the storage has failed
+            gauge recording_store_failing = status.store_failure.is_some();
+            /// audio that this node has yet to upload
+            gauge recording_spool_bytes = status.spool_bytes;
+            /// copies of other nodes' audio in this node's spool
+            gauge recording_copy_bytes = status.copy_bytes;
+            /// recordings in a cluster whose spooled audio no second node has
+            gauge recording_single_copies = status.single_copies;
+            /// the most that the spool may hold at present
+            gauge recording_spool_capacity_bytes = status.spool_capacity;
+            /// recordings of ended calls that have no file yet
+            gauge recording_backlog = status.backlog;
+            /// how long the first of them has waited
+            gauge recording_backlog_seconds = status.backlog_age.as_secs();
+            /// uploads of parts and files that failed, and are repeated
+            counter recording_uploads_failed_total = status.failed_uploads;
+            /// audio that could not be spooled
+            counter recording_lost_milliseconds_total = status.lost.as_millis();
         }
-        let failed = "uploads of parts and files that failed, and are repeated";
-        counter(
-            out,
-            "recording_uploads_failed_total",
-            failed,
-            status.failed_uploads,
-        );
-        let lost_ms = u64::try_from(status.lost.as_millis()).unwrap_or(u64::MAX);
-        counter(
-            out,
-            "recording_lost_milliseconds_total",
-            "audio that could not be spooled",
-            lost_ms,
-        );
     }
 
-    fn write_transport(&self, out: &mut String) {
+    fn write_transport(&self, out: &mut Encoder) {
         let counters = &self.transport.counters;
-        let all: [(&str, &str, &AtomicU64); 13] = [
-            (
-                "datagrams_received_total",
-                "datagrams received",
-                &counters.datagrams_in,
-            ),
-            (
-                "datagrams_sent_total",
-                "datagrams handed to the network",
-                &counters.datagrams_out,
-            ),
-            (
-                "datagrams_unsent_total",
-                "datagrams that a full buffer dropped",
-                &counters.datagrams_dropped,
-            ),
-            (
-                "datagram_batches_sent_total",
-                "batches handed to the network",
-                &counters.sends,
-            ),
-            (
-                "connections_accepted_total",
-                "connections accepted",
-                &counters.accepted,
-            ),
-            (
-                "connections_dialled_total",
-                "connections opened by us",
-                &counters.dialled,
-            ),
-            (
-                "connections_evicted_total",
-                "connections closed to make room",
-                &counters.evicted,
-            ),
-            (
-                "connections_timed_out_total",
-                "connections closed after a timeout",
-                &counters.timed_out,
-            ),
-            (
-                "connections_unframeable_total",
-                "connections closed after a framing error",
-                &counters.unframeable,
-            ),
-            (
-                "tls_handshakes_failed_total",
-                "failed TLS handshakes",
-                &counters.handshakes_failed,
-            ),
-            (
-                "connections_congested_total",
-                "connections of peers that do not read",
-                &counters.congested,
-            ),
-            (
-                "stream_messages_received_total",
-                "messages over streams",
-                &counters.stream_messages_in,
-            ),
-            (
-                "stream_messages_sent_total",
-                "messages over streams",
-                &counters.stream_messages_out,
-            ),
-        ];
-        for (name, help, value) in all {
-            counter(out, name, help, value.load(Ordering::Relaxed));
+        encode! { out;
+            /// datagrams received
+            counter datagrams_received_total = &counters.datagrams_in;
+            /// datagrams handed to the network
+            counter datagrams_sent_total = &counters.datagrams_out;
+            /// datagrams that a full buffer dropped
+            counter datagrams_unsent_total = &counters.datagrams_dropped;
+            /// batches handed to the network
+            counter datagram_batches_sent_total = &counters.sends;
+            /// connections accepted
+            counter connections_accepted_total = &counters.accepted;
+            /// connections opened by us
+            counter connections_dialled_total = &counters.dialled;
+            /// connections closed to make room
+            counter connections_evicted_total = &counters.evicted;
+            /// connections closed after a timeout
+            counter connections_timed_out_total = &counters.timed_out;
+            /// connections closed after a framing error
+            counter connections_unframeable_total = &counters.unframeable;
+            /// failed TLS handshakes
+            counter tls_handshakes_failed_total = &counters.handshakes_failed;
+            /// connections of peers that do not read
+            counter connections_congested_total = &counters.congested;
+            /// messages over streams
+            counter stream_messages_received_total = &counters.stream_messages_in;
+            /// messages over streams
+            counter stream_messages_sent_total = &counters.stream_messages_out;
         }
         write_certificates(self.site.config.tls.as_ref(), out);
         let (open, of_unknown_sources) = self.transport.streams.open();
-        gauge(out, "connections", "open connections", open as u64);
-        gauge(
-            out,
-            "connections_of_strangers",
-            "open connections from unknown sources",
-            of_unknown_sources as u64,
-        );
+        encode! { out;
+            /// open connections
+            gauge connections = open;
+            /// open connections from unknown sources
+            gauge connections_of_strangers = of_unknown_sources;
+        }
     }
 
-    fn write_cluster(&self, out: &mut String) {
+    fn write_cluster(&self, out: &mut Encoder) {
         let status = self.site.cluster.cluster().status();
-        gauge(
-            out,
-            "leader",
-            "whether this node leads",
-            u64::from(status.leads),
-        );
-        gauge(out, "raft_term", "the current Raft term", status.term);
-        gauge(
-            out,
-            "homes",
-            "homes that this node holds",
-            self.homes.all().len() as u64,
-        );
         let lease = self.site.cluster.cluster().lease_status();
-        let ms = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        gauge(
-            out,
-            "round_trip_milliseconds",
-            "to the leader, or from the leader to a majority",
-            ms(lease.round_trip),
-        );
-        let needed = lease.detect_needed.map_or(0, ms);
-        gauge(
-            out,
-            "detect_needed_milliseconds",
-            "what cluster.detect should be for that round trip; 0 where it is enough",
-            needed,
-        );
-        self.write_lease(out, lease.stalls);
+        encode! { out;
+            /// whether this node leads
+            gauge leader = status.leads;
+            /// the current Raft term
+            gauge raft_term = status.term;
+            /// homes that this node holds
+            gauge homes = self.homes.all().len();
+            /// to the leader, or from the leader to a majority
+            gauge round_trip_milliseconds = lease.round_trip.as_millis();
+            /// what cluster.detect should be for that round trip; 0 where it is enough
+            gauge detect_needed_milliseconds = lease.detect_needed.map_or(0, |needed| needed.as_millis());
+            /// whether this node has the lease to send from its homes
+            gauge lease = self.site.cluster.may_send();
+            /// floating addresses that this node keeps without a lease
+            gauge kept_addresses = self.lease.kept_count();
+            /// times this node stalled and lost its lease
+            counter lease_stalls_total = lease.stalls;
+        }
         self.write_log(out, &status);
         self.write_state(out);
     }
 
-    fn write_log(&self, out: &mut String, status: &cluster::Status) {
-        gauge(
-            out,
-            "log_applied_index",
-            "the last batch that was applied",
-            status.applied,
-        );
-        gauge(
-            out,
-            "proposals_waiting",
-            "commands that wait for their commit",
-            status.backlog.commands as u64,
-        );
-        gauge(
-            out,
-            "states_differing",
-            "nodes whose state is not this one's at the same index of the log",
-            self.reporter.differing() as u64,
-        );
-        gauge(
-            out,
-            "cdrs_waiting",
-            "CDRs that too few nodes have on disk",
-            status.cdrs_waiting as u64,
-        );
-        let bytes = self.site.cluster.cluster().cdr_bytes();
-        gauge(
-            out,
-            "cdr_files_bytes",
-            "disk space used by CDR files and their indexes",
-            bytes,
-        );
-        let syncs = status.syncs;
+    fn write_log(&self, out: &mut Encoder, status: &cluster::Status) {
         let (main_rounds, _) = self.site.cluster.cluster().shards().rounds_led();
-        counter(
-            out,
-            "log_rounds_total",
-            "rounds of the main group that this node has led",
-            main_rounds,
-        );
-        counter(
-            out,
-            "log_syncs_total",
-            "times the log was made durable",
-            syncs.count,
-        );
-        counter(
-            out,
-            "log_bytes_total",
-            "bytes written to the log",
-            syncs.bytes,
-        );
-        histogram(
-            out,
-            "log_sync_seconds",
-            "how long it takes to make the log durable",
-            &syncs,
-        );
-        let commits = status.commits;
-        counter(
-            out,
-            "proposal_batches_total",
-            "batches of this node that were committed",
-            commits.count,
-        );
-        counter(
-            out,
-            "proposals_total",
-            "commands in these batches",
-            commits.bytes,
-        );
-        histogram(
-            out,
-            "commit_seconds",
-            "time from proposing a batch until it is applied on this node",
-            &commits,
-        );
+        encode! { out;
+            /// the last batch that was applied
+            gauge log_applied_index = status.applied;
+            /// commands that wait for their commit
+            gauge proposals_waiting = status.backlog.commands;
+            /// nodes whose state is not this one's at the same index of the log
+            gauge states_differing = self.reporter.differing();
+            /// CDRs that too few nodes have on disk
+            gauge cdrs_waiting = status.cdrs_waiting;
+            /// disk space used by CDR files and their indexes
+            gauge cdr_files_bytes = self.site.cluster.cluster().cdr_bytes();
+            /// rounds of the main group that this node has led
+            counter log_rounds_total = main_rounds;
+            /// times the log was made durable
+            counter log_syncs_total = status.syncs.count;
+            /// bytes written to the log
+            counter log_bytes_total = status.syncs.bytes;
+        }
+        let help = "how long it takes to make the log durable";
+        write_times(out.histogram("log_sync_seconds", help), &status.syncs);
+        encode! { out;
+            /// batches of this node that were committed
+            counter proposal_batches_total = status.commits.count;
+            /// commands in these batches
+            counter proposals_total = status.commits.bytes;
+        }
+        let help = "time from proposing a batch until it is applied on this node";
+        write_times(out.histogram("commit_seconds", help), &status.commits);
     }
 
-    fn write_state(&self, out: &mut String) {
-        let (calls, slots, down) = self.site.cluster.read(|state| {
-            (
-                state.call_counts().all(),
-                state.slots_used().map(|(_, used)| used).sum::<usize>(),
-                state.targets_down(),
-            )
-        });
-        // 52 bits, so that the value is exact as a float.
-        let digest = self.site.cluster.read(cluster::State::digest) >> 12;
-        gauge(
-            out,
-            "state_digest",
-            "equal on nodes that have applied the same",
-            digest,
-        );
-        gauge(
-            out,
-            "cluster_calls",
-            "live calls of the whole cluster",
-            calls as u64,
-        );
-        let closing = self.site.cluster.read(|state| state.closing().iter().len());
-        gauge(
-            out,
-            "cluster_closing_calls",
-            "ended calls of the main group that may still owe a message",
-            closing as u64,
-        );
-        gauge(
-            out,
-            "cluster_slots",
-            "slots held in the whole cluster",
-            slots as u64,
-        );
-        gauge(
-            out,
-            "targets_down",
-            "targets that do not answer OPTIONS",
-            down as u64,
-        );
-        let (_, certificate) = self.site.cluster.read(State::certificate);
-        gauge(
-            out,
-            "certificate_orders_failing",
-            "ACME orders since the last successful one",
-            u64::from(certificate.tries),
-        );
+    fn write_state(&self, out: &mut Encoder) {
+        // The state is read anew for each part, so that a scrape delays no commit for long.
         for write in [
-            write_nodes,
+            write_totals,
             write_shards,
             write_limits,
             write_sinks,
@@ -440,84 +224,86 @@ impl Parts {
             self.site.cluster.read(|state| write(state, out));
         }
     }
+}
 
-    fn write_lease(&self, out: &mut String, stalls: u64) {
-        let may_send = self.site.cluster.may_send();
-        let kept = self.lease.kept_count() as u64;
-        gauge(
-            out,
-            "lease",
-            "whether this node has the lease to send from its homes",
-            u64::from(may_send),
-        );
-        gauge(
-            out,
-            "kept_addresses",
-            "floating addresses that this node keeps without a lease",
-            kept,
-        );
-        counter(
-            out,
-            "lease_stalls_total",
-            "times this node stalled and lost its lease",
-            stalls,
-        );
+/// Appends the digest of the state, and the counts over the whole cluster.
+fn write_totals(state: &State, out: &mut Encoder) {
+    // 52 bits, so that the value is exact as a float.
+    let digest = state.digest() >> 12;
+    let (_, certificate) = state.certificate();
+    // Dead nodes may have left Prometheus' targets together with their pods.
+    let down = state.nodes().filter(|(_, node)| !node.alive).count();
+    encode! { out;
+        /// equal on nodes that have applied the same
+        gauge state_digest = digest;
+        /// live calls of the whole cluster
+        gauge cluster_calls = state.call_counts().all();
+        /// ended calls of the main group that may still owe a message
+        gauge cluster_closing_calls = state.closing().iter().len();
+        /// slots held in the whole cluster
+        gauge cluster_slots = state.slots_used().map(|(_, used)| used).sum::<usize>();
+        /// targets that do not answer OPTIONS
+        gauge targets_down = state.targets_down();
+        /// ACME orders since the last successful one
+        gauge certificate_orders_failing = certificate.tries;
+        /// nodes that are down and have not been removed
+        gauge nodes_down = down;
     }
 }
 
-/// Appends the number of dead nodes, which may have left Prometheus' targets together with their pods.
-fn write_nodes(state: &State, out: &mut String) {
-    let down = state.nodes().filter(|(_, node)| !node.alive).count();
-    gauge(
-        out,
-        "nodes_down",
-        "nodes that are down and have not been removed",
-        down as u64,
-    );
-}
-
 /// Appends the number of shards, their status and their contents.
-fn write_shards(state: &State, out: &mut String) {
+fn write_shards(state: &State, out: &mut Encoder) {
     let shards = || state.shards().iter().map(|(_, shard)| shard);
-    gauge(
-        out,
-        "shards",
-        "shards beside the main group",
-        shards().count() as u64,
-    );
-    let stuck = shards().filter(|shard| !shard.has_majority(state)).count();
-    gauge(
-        out,
-        "shards_without_majority",
-        "shards that have lost their majority",
-        stuck as u64,
-    );
-    gauge(
-        out,
-        "shard_calls",
-        "live calls that shards keep",
-        shards().map(|shard| shard.calls as u64).sum(),
-    );
+    encode! { out;
+        /// shards beside the main group
+        gauge shards = shards().count();
+        /// shards that have lost their majority
+        gauge shards_without_majority = shards().filter(|shard| !shard.has_majority(state)).count();
+        /// live calls that shards keep
+        gauge shard_calls = shards().map(|shard| shard.calls as u64).sum::<u64>();
+    }
 }
 
 /// Appends the build information. The commit comes from `BANYAN_COMMIT` in cargo's environment.
-fn write_build(out: &mut String) {
+fn write_build(out: &mut Encoder) {
     let version = env!("CARGO_PKG_VERSION");
     let commit = option_env!("BANYAN_COMMIT").unwrap_or_default();
-    header(
-        out,
-        "build_info",
-        "always 1; its labels say which release runs, and which commit it was built from",
-        "gauge",
-    );
-    let _ = writeln!(
-        out,
-        "banyan_build_info{{version=\"{version}\",commit=\"{commit}\"}} 1"
-    );
+    let help = "always 1; its labels say which release runs, and which commit it was built from";
+    let mut family = out.gauge("build_info", help);
+    family.sample(&[("version", &version), ("commit", &commit)], true);
 }
 
 /// Appends the usage and the value of each cluster-wide limit.
-fn write_limits(state: &State, out: &mut String) {
+fn write_limits(state: &State, out: &mut Encoder) {
+    let limits = limits(state);
+    let help = "calls that count against a limit, over the whole cluster";
+    let mut family = out.gauge("limit_used", help);
+    for limit in &limits {
+        family.sample(&limit.labels(), limit.used);
+    }
+    let mut family = out.gauge("limit", "limits of trunks, gateways and tenants");
+    for limit in &limits {
+        family.sample(&limit.labels(), limit.value);
+    }
+}
+
+/// A limit that is set.
+struct Limit {
+    /// `trunk`, `gateway` or `tenant`.
+    kind: &'static str,
+    owner: Name,
+    key: &'static str,
+    value: u32,
+    used: u32,
+}
+
+impl Limit {
+    fn labels(&self) -> [Label<'_>; 2] {
+        [(self.kind, &self.owner), ("limit", &self.key)]
+    }
+}
+
+fn limits(state: &State) -> Vec<Limit> {
     let resources = state.resources();
     let trunks = resources
         .trunks
@@ -527,213 +313,125 @@ fn write_limits(state: &State, out: &mut String) {
         .gateways
         .values()
         .map(|gateway| (Scope::Gateway(gateway.name.clone()), &gateway.limits));
-    let mut used = String::new();
-    let mut limits = String::new();
+    let mut limits = Vec::new();
     for (scope, set) in trunks.chain(gateways) {
-        let Usage {
-            concurrent,
-            paid_legs,
-            second,
-            minute,
-            hour,
-            day,
-            week,
-        } = state.usage(&scope);
+        let usage = state.usage(&scope);
         let all = [
-            ("concurrent", set.concurrent, concurrent),
-            ("paid_legs", set.paid_legs, paid_legs),
-            ("per_second", set.per_second, second),
-            ("per_minute", set.per_minute, minute),
-            ("per_hour", set.per_hour, hour),
-            ("per_day", set.per_day, day),
-            ("per_week", set.per_week, week),
+            ("concurrent", set.concurrent, usage.concurrent),
+            ("paid_legs", set.paid_legs, usage.paid_legs),
+            ("per_second", set.per_second, usage.second),
+            ("per_minute", set.per_minute, usage.minute),
+            ("per_hour", set.per_hour, usage.hour),
+            ("per_day", set.per_day, usage.day),
+            ("per_week", set.per_week, usage.week),
         ];
-        for (limit, value, count) in all {
+        for (key, value, used) in all {
             let Some(value) = value else { continue };
-            // Names of resources need no escapes.
-            let labels = format!(
-                "{{{}=\"{}\",limit=\"{limit}\"}}",
-                scope.kind(),
-                scope.name()
-            );
-            let _ = writeln!(used, "banyan_limit_used{labels} {count}");
-            let _ = writeln!(limits, "banyan_limit{labels} {value}");
+            limits.push(Limit {
+                kind: scope.kind(),
+                owner: scope.name().clone(),
+                key,
+                value,
+                used,
+            });
         }
     }
     for (name, tenant) in resources.tenants.iter() {
         if let Some(value) = tenant.concurrent
-            && let Some(count) = state.tenant_channels(name)
+            && let Some(used) = state.tenant_channels(name)
         {
-            let labels = format!("{{tenant=\"{name}\",limit=\"concurrent\"}}");
-            let _ = writeln!(used, "banyan_limit_used{labels} {count}");
-            let _ = writeln!(limits, "banyan_limit{labels} {value}");
+            limits.push(Limit {
+                kind: "tenant",
+                owner: name.clone(),
+                key: "concurrent",
+                value,
+                used,
+            });
         }
     }
-    header(
-        out,
-        "limit_used",
-        "calls that count against a limit, over the whole cluster",
-        "gauge",
-    );
-    out.push_str(&used);
-    header(
-        out,
-        "limit",
-        "limits of trunks, gateways and tenants",
-        "gauge",
-    );
-    out.push_str(&limits);
+    limits
 }
 
 /// Appends the progress of each sink.
-fn write_sinks(state: &State, out: &mut String) {
-    let sinks = || {
-        state
-            .resources()
-            .sinks
-            .keys()
-            .filter_map(|name| Some((name, state.sink(name)?)))
-    };
-    let mut write =
-        |name: &str, help: &str, kind: &str, value: &dyn Fn(&SinkProgress, u64) -> u64| {
-            header(out, name, help, kind);
-            for (sink, progress) in sinks() {
-                let _ = writeln!(
-                    out,
-                    "banyan_{name}{{sink=\"{sink}\"}} {}",
-                    value(progress, state.sink_backlog(sink))
-                );
-            }
-        };
-
-    write(
-        "sink_delivered_seq",
-        "the last CDR that a sink has",
-        "gauge",
-        &|progress, _| progress.delivered,
-    );
-    write(
-        "sink_behind",
-        "CDRs that a sink does not have yet",
-        "gauge",
-        &|_, backlog| backlog,
-    );
-    write(
-        "sink_failing",
-        "whether a sink is not reached, or takes no CDRs",
-        "gauge",
-        &|progress, _| u64::from(progress.fails),
-    );
-    write(
-        "sink_errors_total",
-        "times a sink was not reached, or did not take CDRs",
-        "counter",
-        &|progress, _| progress.errors,
-    );
+fn write_sinks(state: &State, out: &mut Encoder) {
+    let names = state.resources().sinks.keys();
+    let sinks: Vec<_> = names
+        .filter_map(|name| Some((name, state.sink(name)?)))
+        .collect();
+    let mut family = out.gauge("sink_delivered_seq", "the last CDR that a sink has");
+    for (name, progress) in &sinks {
+        family.sample(&[("sink", name)], progress.delivered);
+    }
+    let mut family = out.gauge("sink_behind", "CDRs that a sink does not have yet");
+    for (name, _) in &sinks {
+        family.sample(&[("sink", name)], state.sink_backlog(name));
+    }
+    let help = "whether a sink is not reached, or takes no CDRs";
+    let mut family = out.gauge("sink_failing", help);
+    for (name, progress) in &sinks {
+        family.sample(&[("sink", name)], progress.fails);
+    }
+    let help = "times a sink was not reached, or did not take CDRs";
+    let mut family = out.counter("sink_errors_total", help);
+    for (name, progress) in &sinks {
+        family.sample(&[("sink", name)], progress.errors);
+    }
 }
 
 /// Appends the alerts about tenants that are raised.
-fn write_billing_alerts(state: &State, out: &mut String) {
-    header(
-        out,
-        "tenant_alert",
-        "1 while an alert about a tenant is raised: low-balance or unusual-spending",
-        "gauge",
-    );
+fn write_billing_alerts(state: &State, out: &mut Encoder) {
+    let help = "1 while an alert about a tenant is raised: low-balance or unusual-spending";
+    let mut family = out.gauge("tenant_alert", help);
     for (tenant, kind) in state.tenant_alerts().keys() {
-        let _ = writeln!(
-            out,
-            "banyan_tenant_alert{{tenant=\"{tenant}\",alert=\"{}\"}} 1",
-            kind.word()
-        );
+        family.sample(&[("tenant", &tenant), ("alert", &kind.word())], true);
     }
-    header(
-        out,
-        "unpriced_call_alert",
-        "1 while a trunk's recent call to a carrier had no price",
-        "gauge",
-    );
+    let help = "1 while a trunk's recent call to a carrier had no price";
+    let mut family = out.gauge("unpriced_call_alert", help);
     for trunk in state.unpriced_calls().keys() {
-        let _ = writeln!(out, "banyan_unpriced_call_alert{{trunk=\"{trunk}\"}} 1");
+        family.sample(&[("trunk", &trunk)], true);
     }
 }
 
-fn write_resource_mistakes(state: &State, out: &mut String) {
-    header(
-        out,
-        "flow_broken",
-        "1 while a step of a flow has a mistake, or names what does not exist",
-        "gauge",
-    );
+fn write_resource_mistakes(state: &State, out: &mut Encoder) {
+    let help = "1 while a step of a flow has a mistake, or names what does not exist";
+    let mut family = out.gauge("flow_broken", help);
     for flow in state.resources().broken_flows() {
-        let _ = writeln!(out, "banyan_flow_broken{{flow=\"{}\"}} 1", flow.name);
+        family.sample(&[("flow", &flow.name)], true);
     }
-    header(
-        out,
-        "extension_conflict",
-        "1 while a trunk's calls to an extension leave as emergency calls, and no setting asks for that",
-        "gauge",
-    );
+    let help = "1 while a trunk's calls to an extension leave as emergency calls, and no setting asks for that";
+    let mut family = out.gauge("extension_conflict", help);
     for trunk in trunk::DialPlan::trunks_with_hidden_extensions(state.resources()) {
-        let _ = writeln!(
-            out,
-            "banyan_extension_conflict{{trunk=\"{}\"}} 1",
-            trunk.name
-        );
+        family.sample(&[("trunk", &trunk.name)], true);
     }
 }
 
 /// Appends a histogram of times.
-fn histogram(out: &mut String, name: &str, help: &str, sample: &SyncSample) {
-    header(out, name, help, "histogram");
-    let mut below = 0;
+fn write_times(mut family: Family<'_>, sample: &SyncSample) {
     let bounds = SYNC_BOUNDS_US.iter().map(|us| *us as f64 / 1e6);
-    for (bound, count) in bounds.zip(sample.buckets) {
-        below += count;
-        let _ = writeln!(out, "banyan_{name}_bucket{{le=\"{bound}\"}} {below}");
-    }
-    let _ = writeln!(out, "banyan_{name}_bucket{{le=\"+Inf\"}} {}", sample.count);
-    let _ = writeln!(out, "banyan_{name}_sum {}", sample.sum_ns as f64 / 1e9);
-    let _ = writeln!(out, "banyan_{name}_count {}", sample.count);
+    let sum = sample.sum_ns as f64 / 1e9;
+    family.buckets(&[], bounds.zip(sample.buckets), sum, sample.count);
 }
 
-fn write_certificates(tls: Option<&transport::Tls>, out: &mut String) {
+fn write_certificates(tls: Option<&transport::Tls>, out: &mut Encoder) {
     let validity = tls.and_then(transport::Tls::validity);
-    for (name, help, time) in [
-        (
-            "certificate_start_seconds",
-            "when this node's certificate starts, in seconds since 1970",
-            validity.map(|validity| validity.starts),
-        ),
-        (
-            "certificate_end_seconds",
-            "when this node's certificate ends, in seconds since 1970",
-            validity.map(|validity| validity.ends),
-        ),
-    ] {
-        header(out, name, help, "gauge");
-        if let Some(time) = time {
-            let _ = writeln!(out, "banyan_{name} {}", time.0 / 1_000);
-        }
+    let help = "when this node's certificate starts, in seconds since 1970";
+    let mut family = out.gauge("certificate_start_seconds", help);
+    if let Some(validity) = validity {
+        family.sample(&[], validity.starts.0 / 1_000);
     }
-    let help = "whether this node presents a self-signed certificate until ACME has issued one";
-    gauge(
-        out,
-        "certificate_interim",
-        help,
-        u64::from(tls.is_some_and(transport::Tls::is_interim)),
-    );
+    let help = "when this node's certificate ends, in seconds since 1970";
+    let mut family = out.gauge("certificate_end_seconds", help);
+    if let Some(validity) = validity {
+        family.sample(&[], validity.ends.0 / 1_000);
+    }
+    encode! { out;
+        /// whether this node presents a self-signed certificate until ACME has issued one
+        gauge certificate_interim = tls.is_some_and(transport::Tls::is_interim);
+    }
     let help = "when a certificate of [[sip.tls.client]] ends, in seconds since 1970";
-    header(out, "client_certificate_end_seconds", help, "gauge");
-    for (name, validity) in tls
-        .map(transport::Tls::client_validities)
-        .unwrap_or_default()
-    {
-        let _ = writeln!(
-            out,
-            "banyan_client_certificate_end_seconds{{name=\"{name}\"}} {}",
-            validity.ends.0 / 1_000
-        );
+    let mut family = out.gauge("client_certificate_end_seconds", help);
+    for (name, validity) in tls.into_iter().flat_map(transport::Tls::client_validities) {
+        family.sample(&[("name", &name)], validity.ends.0 / 1_000);
     }
 }
 
@@ -752,8 +450,9 @@ mod tests {
         sample.buckets[0] = 3;
         sample.buckets[1] = 2;
         sample.buckets[14] = 1;
-        let mut text = String::new();
-        histogram(&mut text, "x_seconds", "x", &sample);
+        let mut out = Encoder::default();
+        write_times(out.histogram("x_seconds", "x"), &sample);
+        let text = out.finish();
         for line in [
             "_bucket{le=\"0.00005\"} 3\n",
             "_bucket{le=\"0.0001\"} 5\n",

@@ -3,7 +3,6 @@
 //! Each thread has one queue, so it sees messages, outcomes and lost homes in the same order as the main thread. Only
 //! its own thread touches a call.
 
-use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
 use call::{CallId, CallRecord, Input, InviteKey, Outcome};
@@ -16,7 +15,8 @@ use crate::calls::emergency::Settled;
 use crate::calls::thread_shares::ThreadShares;
 use crate::calls::{Calls, Common, NewCall};
 use crate::lock;
-use crate::observe::metrics::{add, header};
+use crate::observe::encoder::Encoder;
+use crate::observe::metrics::add;
 use crate::runtime::mailbox::Lag;
 use crate::sip::outlet::Outlet;
 use crate::sip::transport_layer::TransportLayer;
@@ -260,32 +260,17 @@ impl Dispatcher {
     }
 
     /// Appends the metrics of each thread, in the Prometheus text format.
-    pub(crate) fn write(&self, out: &mut String) {
-        header(
-            out,
-            "thread_calls",
-            "calls that each thread carries; 0 is the main thread",
-            "gauge",
-        );
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        let help = "calls that each thread carries; 0 is the main thread";
+        let mut family = out.gauge("thread_calls", help);
         for (thread, calls) in self.threads().enumerate() {
-            let _ = writeln!(
-                out,
-                "banyan_thread_calls{{thread=\"{thread}\"}} {}",
-                lock(&calls.table).len()
-            );
+            family.sample(&[("thread", &thread)], lock(&calls.table).len());
         }
-        header(
-            out,
-            "thread_busy_seconds_total",
-            "how long each thread has worked",
-            "counter",
-        );
+        let help = "how long each thread has worked";
+        let mut family = out.counter("thread_busy_seconds_total", help);
         for (thread, calls) in self.threads().enumerate() {
             let seconds = calls.thread.busy().as_secs_f64();
-            let _ = writeln!(
-                out,
-                "banyan_thread_busy_seconds_total{{thread=\"{thread}\"}} {seconds:.6}"
-            );
+            family.sample(&[("thread", &thread)], format_args!("{seconds:.6}"));
         }
     }
 

@@ -11,7 +11,7 @@ use trace::{Found, Head, Known};
 use trunk::settings::Trace;
 use trunk::{Name, Party, Resources};
 
-use crate::observe::metrics::{counter, gauge};
+use crate::observe::encoder::{Encoder, encode};
 
 /// Searches the trace files of a directory for the call with one of the given names.
 pub(crate) type Find = fn(&Path, Vec<Vec<u8>>) -> Found;
@@ -111,17 +111,13 @@ impl Archive {
     }
 
     /// Appends the metrics of the trace files.
-    pub(crate) fn write(&self, out: &mut String) {
-        let Stats { bytes, lost } = &*self.stats;
-        let get = |figure: &AtomicU64| figure.load(Ordering::Relaxed);
-        gauge(
-            out,
-            "trace_files_bytes",
-            "disk space used by trace files",
-            get(bytes),
-        );
-        let help = "SIP messages of chosen trunks that could not be written to the disk";
-        counter(out, "trace_messages_lost_total", help, get(lost));
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        encode! { out;
+            /// disk space used by trace files
+            gauge trace_files_bytes = &self.stats.bytes;
+            /// SIP messages of chosen trunks that could not be written to the disk
+            counter trace_messages_lost_total = &self.stats.lost;
+        }
     }
 }
 

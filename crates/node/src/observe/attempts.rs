@@ -1,13 +1,12 @@
 //! Metrics of the attempts at each gateway: ASR, ACD and PDD.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use call::{AttemptResult, Cdr};
 use cluster::State;
 use trunk::{Name, Resources};
 
-use crate::observe::metrics::header;
+use crate::observe::encoder::Encoder;
 use crate::observe::traffic::{DELAYS_MS, DURATIONS_MS, Histogram};
 
 /// The attempts of the calls that ended on this node.
@@ -41,62 +40,41 @@ impl Attempts {
     }
 
     /// Appends the metrics of existing gateways, and drops those of deleted ones.
-    pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
+    pub(crate) fn write(&mut self, out: &mut Encoder, resources: &Resources) {
         self.0
             .retain(|name, _| resources.gateways.contains_key(name));
-        let all: Vec<_> = self
-            .0
-            .iter()
-            .map(|(name, gateway)| (format!("gateway=\"{name}\""), gateway))
-            .collect();
         let help = "attempts at each gateway in calls that have ended, by result and SIP status";
-        header(out, "gateway_attempts_total", help, "counter");
-        for (label, gateway) in &all {
+        let mut family = out.counter("gateway_attempts_total", help);
+        for (name, gateway) in &self.0 {
             for ((result, status), count) in &gateway.counts {
-                let labels = format!("{label},result=\"{}\",status=\"{status}\"", result.word());
-                let _ = writeln!(out, "banyan_gateway_attempts_total{{{labels}}} {count}");
+                let result = result.word();
+                family.sample(
+                    &[("gateway", name), ("result", &result), ("status", status)],
+                    *count,
+                );
             }
         }
-        let name = "gateway_attempt_delay_seconds";
-        header(
-            out,
-            name,
-            "PDD: from the INVITE to a gateway until its first 18x or its answer",
-            "histogram",
-        );
-        for (label, gateway) in &all {
-            gateway.delay.write(out, name, label, &DELAYS_MS);
+        let help = "PDD: from the INVITE to a gateway until its first 18x or its answer";
+        let mut family = out.histogram("gateway_attempt_delay_seconds", help);
+        for (name, OfGateway { delay, .. }) in &self.0 {
+            delay.write(&mut family, &[("gateway", name)], &DELAYS_MS);
         }
-        let name = "gateway_call_duration_seconds";
-        header(
-            out,
-            name,
-            "ACD: from a gateway's answer to the end of the call",
-            "histogram",
-        );
-        for (label, gateway) in &all {
-            gateway.duration.write(out, name, label, &DURATIONS_MS);
+        let help = "ACD: from a gateway's answer to the end of the call";
+        let mut family = out.histogram("gateway_call_duration_seconds", help);
+        for (name, OfGateway { duration, .. }) in &self.0 {
+            duration.write(&mut family, &[("gateway", name)], &DURATIONS_MS);
         }
     }
 }
 
 /// Appends the demotions, which are the same on all nodes.
-pub(crate) fn write_demotions(state: &State, out: &mut String) {
-    header(
-        out,
-        "gateway_demoted",
-        "whether a gateway with limits in `quality` is tried last",
-        "gauge",
-    );
+pub(crate) fn write_demotions(state: &State, out: &mut Encoder) {
+    let help = "whether a gateway with limits in `quality` is tried last";
+    let mut family = out.gauge("gateway_demoted", help);
     for gateway in state.resources().gateways.values() {
-        if !gateway.quality.is_on() {
-            continue;
+        if gateway.quality.is_on() {
+            let name = &gateway.name;
+            family.sample(&[("gateway", name)], state.demotion(name).is_some());
         }
-        let name = &gateway.name;
-        let is_demoted = u8::from(state.demotion(name).is_some());
-        let _ = writeln!(
-            out,
-            "banyan_gateway_demoted{{gateway=\"{name}\"}} {is_demoted}"
-        );
     }
 }

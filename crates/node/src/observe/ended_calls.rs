@@ -1,7 +1,6 @@
 //! A subscription to the calls that end on this node. Publishing never blocks: a slow subscriber misses some.
 
 use std::collections::VecDeque;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -9,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use call::{CallRecord, Cdr};
 
 use crate::lock;
-use crate::observe::metrics::header;
+use crate::observe::encoder::Encoder;
 
 /// A call that has ended.
 #[derive(Clone, Debug)]
@@ -89,22 +88,10 @@ impl EndedCalls {
     }
 
     /// Appends the delivery counters.
-    pub(crate) fn write(&self, out: &mut String) {
-        header(
-            out,
-            "otlp_calls_total",
-            "ended calls for the collector of `trace.otlp`, by outcome",
-            "counter",
-        );
-        for (outcome, count) in [
-            ("delivered", &self.counts.delivered),
-            ("lost", &self.counts.lost),
-        ] {
-            let count = count.load(Ordering::Relaxed);
-            let _ = writeln!(
-                out,
-                "banyan_otlp_calls_total{{outcome=\"{outcome}\"}} {count}"
-            );
-        }
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        let help = "ended calls for the collector of `trace.otlp`, by outcome";
+        let mut family = out.counter("otlp_calls_total", help);
+        family.sample(&[("outcome", &"delivered")], &self.counts.delivered);
+        family.sample(&[("outcome", &"lost")], &self.counts.lost);
     }
 }

@@ -2,26 +2,20 @@
 //! thousands.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
 use cluster::{Activity, Demand, MemberStatus};
 use trunk::{Name, Resources, Scope};
 
-use crate::observe::metrics::header;
+use crate::observe::encoder::Encoder;
 
 /// Appends the metrics of members. `status` reads one at a time, so that a scrape delays no commit.
 pub(crate) fn write_members(
-    out: &mut String,
+    out: &mut Encoder,
     resources: &Resources,
     status: impl Fn(&Name) -> Option<MemberStatus>,
 ) {
     let mut counts: BTreeMap<(&Name, Activity), u64> = BTreeMap::new();
-    header(
-        out,
-        "member_calls",
-        "calls of each member that is no agent",
-        "gauge",
-    );
+    let mut family = out.gauge("member_calls", "calls of each member that is no agent");
     for (name, member) in &resources.members {
         let Some(MemberStatus {
             activity, calls, ..
@@ -34,74 +28,48 @@ pub(crate) fn write_members(
             *counts.entry((group, activity)).or_default() += 1;
         }
         if !member.agent {
-            let _ = writeln!(out, "banyan_member_calls{{member=\"{name}\"}} {calls}");
+            family.sample(&[("member", name)], calls);
         }
     }
-    header(
-        out,
-        "member_calls_limit",
-        "the most calls that such a member gets",
-        "gauge",
-    );
+    let help = "the most calls that such a member gets";
+    let mut family = out.gauge("member_calls_limit", help);
     for (name, member) in &resources.members {
         if !member.agent
             && let Some(limit) = member.limit()
         {
-            let _ = writeln!(
-                out,
-                "banyan_member_calls_limit{{member=\"{name}\"}} {limit}"
-            );
+            family.sample(&[("member", name)], limit);
         }
     }
-    header(
-        out,
-        "group_members",
-        "members of each group, by activity",
-        "gauge",
-    );
+    let mut family = out.gauge("group_members", "members of each group, by activity");
     for group in resources.groups.keys() {
         for activity in Activity::ALL {
-            let count = counts.get(&(group, activity)).unwrap_or(&0);
+            let count = counts.get(&(group, activity)).copied().unwrap_or(0);
             let activity = activity.word();
-            let _ = writeln!(
-                out,
-                "banyan_group_members{{group=\"{group}\",activity=\"{activity}\"}} {count}"
-            );
+            family.sample(&[("group", group), ("activity", &activity)], count);
         }
     }
 }
 
 /// Appends the metrics of the callers who wait for groups.
-pub(crate) fn write_demand(out: &mut String, resources: &Resources, all: &BTreeMap<Scope, Demand>) {
-    header(
-        out,
-        "group_waiting_callers",
-        "callers in queues who wait for each group",
-        "gauge",
-    );
+pub(crate) fn write_demand(
+    out: &mut Encoder,
+    resources: &Resources,
+    all: &BTreeMap<Scope, Demand>,
+) {
+    let help = "callers in queues who wait for each group";
+    let mut family = out.gauge("group_waiting_callers", help);
     for group in resources.groups.keys() {
         let waiting = all
             .get(&Scope::Group(group.clone()))
             .map_or(0, |demand| demand.waiting);
-        let _ = writeln!(
-            out,
-            "banyan_group_waiting_callers{{group=\"{group}\"}} {waiting}"
-        );
+        family.sample(&[("group", group)], waiting);
     }
-    header(
-        out,
-        "unattended_target",
-        "1 while callers wait only for members that are logged out, paused or unreachable",
-        "gauge",
-    );
+    let help = "1 while callers wait only for members that are logged out, paused or unreachable";
+    let mut family = out.gauge("unattended_target", help);
     for (scope, demand) in all {
         if demand.is_unattended {
-            let _ = writeln!(
-                out,
-                "banyan_unattended_target{{target=\"{}:{}\"}} 1",
-                scope.kind(),
-                scope.name()
-            );
+            let target = format!("{}:{}", scope.kind(), scope.name());
+            family.sample(&[("target", &target)], true);
         }
     }
 }

@@ -1,10 +1,10 @@
-//! The node's counters and gauges, and their Prometheus encoding.
+//! The node's counters and gauges.
 
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::lock;
+use crate::observe::encoder::{Encoder, encode};
 use crate::observe::service_metrics::ServiceMetrics;
 use crate::observe::shed_reason::ShedReason;
 use crate::observe::system_resources::SystemResources;
@@ -172,202 +172,93 @@ impl Metrics {
         self.refusals.0.get(usize::from(status)).map_or(0, get)
     }
 
-    /// Appends the node's own metrics in the Prometheus text format.
-    pub fn write(&self, out: &mut String) {
-        let gauges: [(&str, &str, &AtomicU64); 3] = [
-            ("calls", "live calls on this node", &self.calls),
-            ("actors", "live actors", &self.actors),
-            ("media_sessions", "relayed media sessions", &self.media),
-        ];
-        for (name, help, value) in gauges {
-            gauge(out, name, help, get(value));
+    /// Appends the node's own metrics.
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        encode! { out;
+            /// live calls on this node
+            gauge calls = &self.calls;
+            /// live actors
+            gauge actors = &self.actors;
+            /// relayed media sessions
+            gauge media_sessions = &self.media;
+            /// SIP requests received
+            counter requests_received_total = &self.requests_in;
+            /// SIP responses received
+            counter responses_received_total = &self.responses_in;
+            /// INVITEs that began a call
+            counter invites_total = &self.invites;
+            /// calls admitted
+            counter calls_admitted_total = &self.admitted;
+            /// calls answered
+            counter calls_answered_total = &self.answered;
+            /// calls ended
+            counter calls_ended_total = &self.ended;
+            /// calls rebuilt from their records
+            counter calls_restored_total = &self.restored;
+            /// emergency calls that began without a majority
+            counter emergency_calls_alone_total = &self.solo;
+            /// adopted calls whose peers know their new home
+            counter rehomed_calls_total = &self.rehomed;
+            /// peers that did not accept a call's new address
+            counter rehome_failures_total = &self.not_rehomed;
+            /// messages passed on to the node of their call
+            counter messages_forwarded_total = &self.forwarded;
+            /// nodes that were evicted or left, as seen by this node
+            counter evictions_total = &self.evictions;
+            /// homes that came to this node from another
+            counter takeovers_total = &self.takeovers;
+            /// call actors that failed
+            counter call_failures_total = &self.failed;
+            /// messages of peers that broke the protocol
+            counter peer_errors_total = &self.peer_errors;
+            /// digest challenges sent
+            counter challenges_total = &self.challenges;
+            /// digest credentials that were wrong
+            counter wrong_credentials_total = &self.wrong_credentials;
+            /// sources that were banned for wrong credentials
+            counter bans_total = &self.bans;
+            /// digest credentials that were used before
+            counter replayed_credentials_total = &self.replays;
+            /// registrations of trunk accounts taken
+            counter registrations_total = &self.registrations;
+            /// REGISTERs sent to carriers
+            counter carrier_registers_total = &self.carrier_registers;
+            /// times a carrier did not register us
+            counter carrier_register_failures_total = &self.carrier_failures;
+            /// OPTIONS sent to targets
+            counter probes_total = &self.probes;
+            /// OPTIONS to targets that had no answer
+            counter probe_failures_total = &self.probe_failures;
+            /// numbers that a portability service was asked for
+            counter portability_lookups_total = &self.number_lookups;
+            /// portability look-ups without a result in time
+            counter portability_failures_total = &self.number_lookup_failures;
+            /// calls with one silent side
+            counter one_way_audio_total = &self.one_way_audio;
+            /// SRTP packets dropped for a wrong tag
+            counter srtp_forged_total = &self.srtp_forged;
+            /// media ports that could not be bound
+            counter media_failures_total = &self.media_failed;
         }
-        self.write_call_counters(out);
-        self.write_peer_counters(out);
         self.write_rejections(out);
         lock(&self.tally).write(out);
         self.system.write(out);
     }
 
-    fn write_call_counters(&self, out: &mut String) {
-        let counters = [
-            (
-                "requests_received_total",
-                "SIP requests received",
-                &self.requests_in,
-            ),
-            (
-                "responses_received_total",
-                "SIP responses received",
-                &self.responses_in,
-            ),
-            ("invites_total", "INVITEs that began a call", &self.invites),
-            ("calls_admitted_total", "calls admitted", &self.admitted),
-            ("calls_answered_total", "calls answered", &self.answered),
-            ("calls_ended_total", "calls ended", &self.ended),
-            (
-                "calls_restored_total",
-                "calls rebuilt from their records",
-                &self.restored,
-            ),
-            (
-                "emergency_calls_alone_total",
-                "emergency calls that began without a majority",
-                &self.solo,
-            ),
-            (
-                "rehomed_calls_total",
-                "adopted calls whose peers know their new home",
-                &self.rehomed,
-            ),
-            (
-                "rehome_failures_total",
-                "peers that did not accept a call's new address",
-                &self.not_rehomed,
-            ),
-            (
-                "messages_forwarded_total",
-                "messages passed on to the node of their call",
-                &self.forwarded,
-            ),
-            (
-                "evictions_total",
-                "nodes that were evicted or left, as seen by this node",
-                &self.evictions,
-            ),
-            (
-                "takeovers_total",
-                "homes that came to this node from another",
-                &self.takeovers,
-            ),
-            (
-                "call_failures_total",
-                "call actors that failed",
-                &self.failed,
-            ),
-        ];
-        for (name, help, value) in counters {
-            counter(out, name, help, get(value));
+    fn write_rejections(&self, out: &mut Encoder) {
+        let mut family = out.counter("drops_total", "messages dropped without a response");
+        for (why, reason) in Drop::ALL {
+            family.sample(&[("reason", &reason)], self.drops(why));
         }
-    }
-
-    /// The counters about peers: their errors, authentication, registrations, probes, look-ups and media.
-    fn write_peer_counters(&self, out: &mut String) {
-        let counters = [
-            (
-                "peer_errors_total",
-                "messages of peers that broke the protocol",
-                &self.peer_errors,
-            ),
-            (
-                "challenges_total",
-                "digest challenges sent",
-                &self.challenges,
-            ),
-            (
-                "wrong_credentials_total",
-                "digest credentials that were wrong",
-                &self.wrong_credentials,
-            ),
-            (
-                "bans_total",
-                "sources that were banned for wrong credentials",
-                &self.bans,
-            ),
-            (
-                "replayed_credentials_total",
-                "digest credentials that were used before",
-                &self.replays,
-            ),
-            (
-                "registrations_total",
-                "registrations of trunk accounts taken",
-                &self.registrations,
-            ),
-            (
-                "carrier_registers_total",
-                "REGISTERs sent to carriers",
-                &self.carrier_registers,
-            ),
-            (
-                "carrier_register_failures_total",
-                "times a carrier did not register us",
-                &self.carrier_failures,
-            ),
-            ("probes_total", "OPTIONS sent to targets", &self.probes),
-            (
-                "probe_failures_total",
-                "OPTIONS to targets that had no answer",
-                &self.probe_failures,
-            ),
-            (
-                "portability_lookups_total",
-                "numbers that a portability service was asked for",
-                &self.number_lookups,
-            ),
-            (
-                "portability_failures_total",
-                "portability look-ups without a result in time",
-                &self.number_lookup_failures,
-            ),
-            (
-                "one_way_audio_total",
-                "calls with one silent side",
-                &self.one_way_audio,
-            ),
-            (
-                "srtp_forged_total",
-                "SRTP packets dropped for a wrong tag",
-                &self.srtp_forged,
-            ),
-            (
-                "media_failures_total",
-                "media ports that could not be bound",
-                &self.media_failed,
-            ),
-        ];
-        for (name, help, value) in counters {
-            counter(out, name, help, get(value));
+        let help = "INVITEs refused before they cost anything";
+        let mut family = out.counter("invites_shed_total", help);
+        for ((_, reason), count) in ShedReason::ALL.iter().zip(&self.shed) {
+            family.sample(&[("reason", reason)], count);
         }
-    }
-
-    fn write_rejections(&self, out: &mut String) {
-        header(
-            out,
-            "drops_total",
-            "messages dropped without a response",
-            "counter",
-        );
-        for (why, label) in Drop::ALL {
-            let _ = writeln!(
-                out,
-                "banyan_drops_total{{reason=\"{label}\"}} {}",
-                self.drops(why)
-            );
-        }
-        header(
-            out,
-            "invites_shed_total",
-            "INVITEs refused before they cost anything",
-            "counter",
-        );
-        for ((_, label), count) in ShedReason::ALL.iter().zip(&self.shed) {
-            let _ = writeln!(
-                out,
-                "banyan_invites_shed_total{{reason=\"{label}\"}} {}",
-                get(count)
-            );
-        }
-        header(
-            out,
-            "refusals_total",
-            "requests refused, by status",
-            "counter",
-        );
+        let mut family = out.counter("refusals_total", "requests refused, by status");
         for (status, count) in self.refusals.0.iter().enumerate() {
-            let count = get(count);
-            if count > 0 {
-                let _ = writeln!(out, "banyan_refusals_total{{status=\"{status}\"}} {count}");
+            if get(count) > 0 {
+                family.sample(&[("status", &status)], count);
             }
         }
     }
@@ -392,26 +283,6 @@ fn get(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
 }
 
-/// Appends a gauge.
-pub(crate) fn gauge(out: &mut String, name: &str, help: &str, value: u64) {
-    header(out, name, help, "gauge");
-    let _ = writeln!(out, "banyan_{name} {value}");
-}
-
-/// Appends a counter.
-pub(crate) fn counter(out: &mut String, name: &str, help: &str, value: u64) {
-    header(out, name, help, "counter");
-    let _ = writeln!(out, "banyan_{name} {value}");
-}
-
-/// Appends the two lines that introduce a metric.
-pub(crate) fn header(out: &mut String, name: &str, help: &str, kind: &str) {
-    let _ = writeln!(
-        out,
-        "# HELP banyan_{name} {help}\n# TYPE banyan_{name} {kind}"
-    );
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -429,8 +300,9 @@ mod tests {
         }
         metrics.shed(ShedReason::Late);
         metrics.refused(403);
-        let mut text = String::new();
-        metrics.write(&mut text);
+        let mut out = Encoder::default();
+        metrics.write(&mut out);
+        let text = out.finish();
         assert!(text.contains("banyan_drops_total{reason=\"malformed\"} 1\n"));
         assert!(text.contains("banyan_refusals_total{status=\"403\"} 1\n"));
         assert!(text.contains("banyan_invites_shed_total{reason=\"late\"} 1\n"));

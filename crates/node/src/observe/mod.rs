@@ -3,6 +3,7 @@
 pub(crate) mod archive;
 pub(crate) mod attempts;
 pub(crate) mod call_watch;
+pub(crate) mod encoder;
 pub(crate) mod ended_calls;
 pub(crate) mod groups;
 pub(crate) mod metrics;

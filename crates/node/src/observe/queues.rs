@@ -1,12 +1,11 @@
 //! Metrics of queues for Prometheus. They count the visits in the CDRs of the calls that have ended on this node.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use call::{Cdr, QueueId, QueueOutcome, WAIT_BOUNDS_MS};
 use trunk::{Name, Resources};
 
-use crate::observe::metrics::header;
+use crate::observe::encoder::{Encoder, Label};
 use crate::observe::traffic::Histogram;
 
 /// The visits to all queues.
@@ -38,51 +37,36 @@ impl QueueMetrics {
     }
 
     /// Appends the metrics of existing queues, and drops those of deleted trunks and flows.
-    pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
+    pub(crate) fn write(&mut self, out: &mut Encoder, resources: &Resources) {
         self.queues.retain(|(queue, _), _| {
             resources.trunks.contains_key(&queue.trunk) && resources.flows.contains_key(&queue.flow)
         });
-        header(
-            out,
-            "queue_calls_total",
-            "callers that have left each queue, by outcome",
-            "counter",
-        );
-        for ((queue, queue_name), visits) in &self.queues {
-            let labels = labels(queue, queue_name.as_ref());
+        let help = "callers that have left each queue, by outcome";
+        let mut family = out.counter("queue_calls_total", help);
+        for ((queue, name), visits) in &self.queues {
+            let step = queue.step_number();
             for (outcome, count) in QueueOutcome::ALL.iter().zip(visits.outcomes) {
                 let outcome = outcome.word();
-                let _ = writeln!(
-                    out,
-                    "banyan_queue_calls_total{{{labels},outcome=\"{outcome}\"}} {count}"
-                );
+                let mut labels = labels(queue, &step, name.as_ref());
+                labels.push(("outcome", &outcome));
+                family.sample(&labels, count);
             }
         }
-        let name = "queue_wait_seconds";
-        header(
-            out,
-            name,
-            "the wait of each queue's answered callers",
-            "histogram",
-        );
-        for ((queue, queue_name), visits) in &self.queues {
-            visits.answered_after.write(
-                out,
-                name,
-                &labels(queue, queue_name.as_ref()),
-                &WAIT_BOUNDS_MS,
-            );
+        let help = "the wait of each queue's answered callers";
+        let mut family = out.histogram("queue_wait_seconds", help);
+        for ((queue, name), Visits { answered_after, .. }) in &self.queues {
+            let step = queue.step_number();
+            let labels = labels(queue, &step, name.as_ref());
+            answered_after.write(&mut family, &labels, &WAIT_BOUNDS_MS);
         }
     }
 }
 
-/// Names of resources need no escapes.
-fn labels(queue: &QueueId, name: Option<&Name>) -> String {
-    let name = name.map_or_else(String::new, |name| format!(",queue=\"{name}\""));
-    format!(
-        "trunk=\"{}\",flow=\"{}\",step=\"{}\"{name}",
-        queue.trunk,
-        queue.flow,
-        queue.step_number()
-    )
+fn labels<'a>(queue: &'a QueueId, step: &'a u32, name: Option<&'a Name>) -> Vec<Label<'a>> {
+    let QueueId { trunk, flow, .. } = queue;
+    let mut labels: Vec<Label<'a>> = vec![("trunk", trunk), ("flow", flow), ("step", step)];
+    if let Some(name) = name {
+        labels.push(("queue", name));
+    }
+    labels
 }

@@ -1,11 +1,10 @@
 //! The metrics of SIPREC recorders, voice bots, listen-only streams and transcoding.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use env::RelayUsage;
 
-use crate::observe::metrics::{counter, gauge, header};
+use crate::observe::encoder::{Encoder, Family, encode};
 
 /// The failures in this node's calls, counted as they happen.
 #[derive(Debug)]
@@ -18,66 +17,33 @@ pub(crate) struct ServiceMetrics {
 
 impl ServiceMetrics {
     /// Appends them with the relay's gauges.
-    pub(crate) fn write(&self, out: &mut String, usage: RelayUsage) {
-        let RelayUsage {
-            costly,
-            costly_max,
-            recorders,
-            bots,
-            listeners,
-            idle_sockets,
-        } = usage;
-        for (name, help, value) in [
-            (
-                "media_idle_sockets",
-                "media sockets that are open for later calls",
-                idle_sockets,
-            ),
-            (
-                "siprec_sessions",
-                "sessions that SIPREC recorders have accepted",
-                recorders,
-            ),
-            (
-                "bots",
-                "streams to voice bots, with those that are connecting",
-                bots,
-            ),
-            (
-                "listeners",
-                "listen-only streams, with those that are connecting",
-                listeners,
-            ),
-            (
-                "transcoded_calls",
-                "calls that decode or encode G.722 or Opus",
-                costly,
-            ),
-            (
-                "transcoded_calls_limit",
-                "their limit, `media.transcoded_calls`",
-                costly_max,
-            ),
-        ] {
-            gauge(out, name, help, value as u64);
+    pub(crate) fn write(&self, out: &mut Encoder, usage: RelayUsage) {
+        encode! { out;
+            /// media sockets that are open for later calls
+            gauge media_idle_sockets = usage.idle_sockets;
+            /// sessions that SIPREC recorders have accepted
+            gauge siprec_sessions = usage.recorders;
+            /// streams to voice bots, with those that are connecting
+            gauge bots = usage.bots;
+            /// listen-only streams, with those that are connecting
+            gauge listeners = usage.listeners;
+            /// calls that decode or encode G.722 or Opus
+            gauge transcoded_calls = usage.costly;
+            /// their limit, `media.transcoded_calls`
+            gauge transcoded_calls_limit = usage.costly_max;
         }
-        self.recorders.write(
-            out,
-            "siprec_failures_total",
-            "failures of SIPREC recorders, by reason",
-        );
-        self.bots.write(
-            out,
-            "bot_failures_total",
-            "failures of voice bots, by reason",
-        );
-        self.listeners.write(
-            out,
-            "listener_failures_total",
-            "failures of listen-only streams, by reason",
-        );
-        let help = "listen-only streams that did not confirm their audio within 1 s";
-        counter(out, "listener_stalls_total", help, self.listener_stalls);
+        let help = "failures of SIPREC recorders, by reason";
+        self.recorders
+            .write(out.counter("siprec_failures_total", help));
+        let help = "failures of voice bots, by reason";
+        self.bots.write(out.counter("bot_failures_total", help));
+        let help = "failures of listen-only streams, by reason";
+        self.listeners
+            .write(out.counter("listener_failures_total", help));
+        encode! { out;
+            /// listen-only streams that did not confirm their audio within 1 s
+            counter listener_stalls_total = self.listener_stalls;
+        }
     }
 }
 
@@ -110,10 +76,9 @@ impl Failures {
         *self.0.entry(reason).or_default() += 1;
     }
 
-    fn write(&self, out: &mut String, name: &str, help: &str) {
-        header(out, name, help, "counter");
+    fn write(&self, mut family: Family<'_>) {
         for (reason, count) in &self.0 {
-            let _ = writeln!(out, "banyan_{name}{{reason=\"{reason}\"}} {count}");
+            family.sample(&[("reason", reason)], *count);
         }
     }
 }

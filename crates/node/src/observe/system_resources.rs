@@ -1,10 +1,9 @@
 //! The headroom of system resources: disk space, file descriptors and memory. A warning comes long before one runs out.
 //! When one is nearly exhausted, new calls are rejected so that established calls can continue.
 
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-use crate::observe::metrics::{counter, header};
+use crate::observe::encoder::{Encoder, encode};
 use crate::observe::shed_reason::ShedReason;
 
 /// A system resource that can run out.
@@ -139,41 +138,29 @@ impl SystemResources {
     }
 
     /// Appends the metrics of each resource.
-    pub(crate) fn write(&self, out: &mut String) {
-        let mut each = |name: &str, help: &str, value: fn(&Row) -> u64| {
-            header(out, name, help, "gauge");
-            for (resource, row) in SystemResource::ALL.into_iter().zip(&self.rows) {
-                let _ = writeln!(
-                    out,
-                    "banyan_{name}{{of=\"{}\"}} {}",
-                    resource.name(),
-                    value(row)
-                );
-            }
-        };
-        let free = "bytes of disk and memory, and open files, that this node can still take";
-        each("supply_free", free, |row| row.free.load(Ordering::Relaxed));
-        each(
-            "supply_size",
-            "total bytes of disk and memory, and the open file limit",
-            |row| row.size.load(Ordering::Relaxed),
-        );
-        let level = "0: enough is left; 1: little is left; 2: no new calls are taken";
-        each("supply_level", level, |row| row.level() as u64);
-        let stalls = self.stalls.load(Ordering::Relaxed);
-        let jumps = self.clock_jumps.load(Ordering::Relaxed);
-        counter(
-            out,
-            "stood_still_total",
-            "times this process did not run for seconds",
-            stalls,
-        );
-        counter(
-            out,
-            "clock_jumps_total",
-            "times the machine's clock was set by seconds",
-            jumps,
-        );
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        let names = SystemResource::ALL.map(SystemResource::name);
+        let help = "bytes of disk and memory, and open files, that this node can still take";
+        let mut family = out.gauge("supply_free", help);
+        for (name, row) in names.iter().zip(&self.rows) {
+            family.sample(&[("of", name)], &row.free);
+        }
+        let help = "total bytes of disk and memory, and the open file limit";
+        let mut family = out.gauge("supply_size", help);
+        for (name, row) in names.iter().zip(&self.rows) {
+            family.sample(&[("of", name)], &row.size);
+        }
+        let help = "0: enough is left; 1: little is left; 2: no new calls are taken";
+        let mut family = out.gauge("supply_level", help);
+        for (name, row) in names.iter().zip(&self.rows) {
+            family.sample(&[("of", name)], row.level() as u8);
+        }
+        encode! { out;
+            /// times this process did not run for seconds
+            counter stood_still_total = &self.stalls;
+            /// times the machine's clock was set by seconds
+            counter clock_jumps_total = &self.clock_jumps;
+        }
     }
 }
 
@@ -253,8 +240,9 @@ mod tests {
             },
         );
         assert_eq!(system.out(), Some(ShedReason::Files));
-        let mut text = String::new();
-        system.write(&mut text);
+        let mut out = Encoder::default();
+        system.write(&mut out);
+        let text = out.finish();
         assert!(
             text.contains("banyan_supply_level{of=\"files\"} 2\n"),
             "{text}"

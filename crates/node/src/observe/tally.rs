@@ -1,12 +1,11 @@
 //! Sums over the CDRs of ended calls: rejection reasons and audio quality.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use call::{Cdr, HangupBy, LegQuality};
 
 use crate::observe::attempts::Attempts;
-use crate::observe::metrics::{counter, header};
+use crate::observe::encoder::{Encoder, encode};
 use crate::observe::queues::QueueMetrics;
 use crate::observe::traffic::Traffic;
 
@@ -77,70 +76,32 @@ impl Tally {
         }
     }
 
-    /// Appends the sums in Prometheus' text format.
-    pub(crate) fn write(&self, out: &mut String) {
-        header(
-            out,
-            "refused_calls_total",
-            "calls refused by a rule, by its setting",
-            "counter",
-        );
+    /// Appends the sums.
+    pub(crate) fn write(&self, out: &mut Encoder) {
+        let help = "calls refused by a rule, by its setting";
+        let mut family = out.counter("refused_calls_total", help);
         // An alert needs this series from the start: Prometheus sees no increase in one that begins at 1.
         if !self.refused.contains_key(TRANSCODING_RULE) {
-            let _ = writeln!(
-                out,
-                "banyan_refused_calls_total{{reason=\"{TRANSCODING_RULE}\"}} 0"
-            );
+            family.sample(&[("reason", &TRANSCODING_RULE)], 0_u64);
         }
         for (rule, count) in &self.refused {
-            let _ = writeln!(
-                out,
-                "banyan_refused_calls_total{{reason=\"{rule}\"}} {count}"
-            );
+            family.sample(&[("reason", rule)], *count);
         }
-        counter(
-            out,
-            "rtp_packets_total",
-            "RTP packets received in calls that have ended",
-            self.packets,
-        );
-        counter(
-            out,
-            "rtp_packets_lost_total",
-            "RTP packets that were missing in them",
-            self.lost,
-        );
-        let qualities: u64 = self.scores.iter().sum();
-        header(
-            out,
-            "rtp_jitter_seconds",
-            "jitter of each direction of a call (RFC 3550)",
-            "summary",
-        );
-        let _ = writeln!(
-            out,
-            "banyan_rtp_jitter_seconds_sum {}",
-            self.jitter_us as f64 / 1e6
-        );
-        let _ = writeln!(out, "banyan_rtp_jitter_seconds_count {qualities}");
-        header(
-            out,
-            "rtp_mos",
-            "estimated opinion score of each direction of a call, 1 to 5",
-            "histogram",
-        );
-        let mut below = 0;
-        for (bound, count) in SCORES.iter().zip(&self.scores) {
-            below += count;
-            let _ = writeln!(
-                out,
-                "banyan_rtp_mos_bucket{{le=\"{}\"}} {below}",
-                f64::from(*bound) / 100.0
-            );
+        encode! { out;
+            /// RTP packets received in calls that have ended
+            counter rtp_packets_total = self.packets;
+            /// RTP packets that were missing in them
+            counter rtp_packets_lost_total = self.lost;
         }
-        let _ = writeln!(out, "banyan_rtp_mos_bucket{{le=\"+Inf\"}} {qualities}");
-        let _ = writeln!(out, "banyan_rtp_mos_sum {}", self.score_x100 as f64 / 100.0);
-        let _ = writeln!(out, "banyan_rtp_mos_count {qualities}");
+        let scored: u64 = self.scores.iter().sum();
+        let help = "jitter of each direction of a call (RFC 3550)";
+        let mut family = out.summary("rtp_jitter_seconds", help);
+        family.totals(&[], self.jitter_us as f64 / 1e6, scored);
+        let help = "estimated opinion score of each direction of a call, 1 to 5";
+        let mut family = out.histogram("rtp_mos", help);
+        let bounds = SCORES.iter().map(|bound| f64::from(*bound) / 100.0);
+        let sum = self.score_x100 as f64 / 100.0;
+        family.buckets(&[], bounds.zip(self.scores), sum, scored);
     }
 }
 
@@ -184,8 +145,9 @@ mod tests {
                 mos_x100,
             });
         }
-        let mut text = String::new();
-        tally.write(&mut text);
+        let mut out = Encoder::default();
+        tally.write(&mut out);
+        let text = out.finish();
         for line in [
             "banyan_rtp_packets_total 200",
             "banyan_rtp_packets_lost_total 4",

@@ -4,12 +4,11 @@
 //! A party without calls has no series, and a deleted party loses its series, so a thousand idle trunks cost nothing.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use call::{Cdr, HangupBy, LegQuality};
 use trunk::{Direction, Name, Resources};
 
-use crate::observe::metrics::header;
+use crate::observe::encoder::{Encoder, Family, Label};
 
 /// The outcome label of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,28 +77,12 @@ impl<const N: usize> Histogram<N> {
         self.sum_ms += ms;
     }
 
-    /// Appends the lines of one histogram; `label` is `name="value"`.
-    pub(super) fn write(&self, out: &mut String, name: &str, label: &str, bounds: &[u64; N]) {
-        if self.count == 0 {
-            return;
+    /// Appends its series, unless it is empty.
+    pub(super) fn write(&self, family: &mut Family<'_>, labels: &[Label<'_>], bounds: &[u64; N]) {
+        if self.count > 0 {
+            let buckets = bounds.iter().map(|ms| *ms as f64 / 1e3).zip(self.counts);
+            family.buckets(labels, buckets, self.sum_ms as f64 / 1e3, self.count);
         }
-        let mut below = 0;
-        for (bound, count) in bounds.iter().zip(self.counts) {
-            below += count;
-            let le = *bound as f64 / 1e3;
-            let _ = writeln!(out, "banyan_{name}_bucket{{{label},le=\"{le}\"}} {below}");
-        }
-        let _ = writeln!(
-            out,
-            "banyan_{name}_bucket{{{label},le=\"+Inf\"}} {}",
-            self.count
-        );
-        let _ = writeln!(
-            out,
-            "banyan_{name}_sum{{{label}}} {}",
-            self.sum_ms as f64 / 1e3
-        );
-        let _ = writeln!(out, "banyan_{name}_count{{{label}}} {}", self.count);
     }
 }
 
@@ -147,16 +130,11 @@ impl Calls {
         }
     }
 
-    fn write_outcomes(&self, out: &mut String, name: &str, label: &str) {
-        for (outcome, count) in OUTCOMES
-            .iter()
-            .zip(self.outcomes)
-            .filter(|(_, count)| *count > 0)
-        {
-            let _ = writeln!(
-                out,
-                "banyan_{name}{{{label},outcome=\"{outcome}\"}} {count}"
-            );
+    fn write_outcomes(&self, family: &mut Family<'_>, party: Label<'_>) {
+        for (outcome, count) in OUTCOMES.iter().zip(self.outcomes) {
+            if count > 0 {
+                family.sample(&[party, ("outcome", outcome)], count);
+            }
         }
     }
 }
@@ -191,116 +169,58 @@ impl Traffic {
     }
 
     /// Appends the metrics of existing parties, and drops those of deleted ones.
-    pub(crate) fn write(&mut self, out: &mut String, resources: &Resources) {
+    pub(crate) fn write(&mut self, out: &mut Encoder, resources: &Resources) {
         self.trunks
             .retain(|name, _| resources.trunks.contains_key(name));
         self.gateways
             .retain(|name, _| resources.gateways.contains_key(name));
-        // Names of resources need no escapes.
-        let trunks: Vec<_> = self
-            .trunks
-            .iter()
-            .map(|(name, calls)| (format!("trunk=\"{name}\""), calls))
-            .collect();
-        let gateways: Vec<_> = self
-            .gateways
-            .iter()
-            .map(|(name, calls)| (format!("gateway=\"{name}\""), calls))
-            .collect();
-        header(
-            out,
-            "trunk_calls_total",
-            "calls of each trunk that have ended, by outcome",
-            "counter",
-        );
-        for (label, calls) in &trunks {
-            calls.write_outcomes(out, "trunk_calls_total", label);
+        let help = "calls of each trunk that have ended, by outcome";
+        let mut family = out.counter("trunk_calls_total", help);
+        for (name, calls) in &self.trunks {
+            calls.write_outcomes(&mut family, ("trunk", name));
         }
         let help = "calls of each gateway that have ended, by outcome; a call that tried several counts for the last";
-        header(out, "gateway_calls_total", help, "counter");
-        for (label, calls) in &gateways {
-            calls.write_outcomes(out, "gateway_calls_total", label);
+        let mut family = out.counter("gateway_calls_total", help);
+        for (name, calls) in &self.gateways {
+            calls.write_outcomes(&mut family, ("gateway", name));
         }
-        let name = "post_dial_delay_seconds";
-        header(
-            out,
-            name,
-            "from a trunk's INVITE until it rang or was answered",
-            "histogram",
-        );
-        for (label, calls) in &trunks {
-            calls.delay.write(out, name, label, &DELAYS_MS);
+        let help = "from a trunk's INVITE until it rang or was answered";
+        let mut family = out.histogram("post_dial_delay_seconds", help);
+        for (name, Calls { delay, .. }) in &self.trunks {
+            delay.write(&mut family, &[("trunk", name)], &DELAYS_MS);
         }
-        let name = "gateway_post_dial_delay_seconds";
-        header(
-            out,
-            name,
-            "post-dial delay of each gateway's calls",
-            "histogram",
-        );
-        for (label, calls) in &gateways {
-            calls.delay.write(out, name, label, &DELAYS_MS);
+        let help = "post-dial delay of each gateway's calls";
+        let mut family = out.histogram("gateway_post_dial_delay_seconds", help);
+        for (name, Calls { delay, .. }) in &self.gateways {
+            delay.write(&mut family, &[("gateway", name)], &DELAYS_MS);
         }
-        let name = "call_duration_seconds";
-        header(
-            out,
-            name,
-            "from the answer to the end of each trunk's calls",
-            "histogram",
-        );
-        for (label, calls) in &trunks {
-            calls.duration.write(out, name, label, &DURATIONS_MS);
+        let help = "from the answer to the end of each trunk's calls";
+        let mut family = out.histogram("call_duration_seconds", help);
+        for (name, Calls { duration, .. }) in &self.trunks {
+            duration.write(&mut family, &[("trunk", name)], &DURATIONS_MS);
         }
-        write_rtp(out, &gateways);
+        self.write_rtp(out);
     }
-}
 
-fn write_rtp(out: &mut String, gateways: &[(String, &Calls)]) {
-    let rtp = || {
-        gateways
-            .iter()
-            .map(|(label, calls)| (label, &calls.rtp))
-            .filter(|(_, rtp)| rtp.packets > 0)
-    };
-    header(
-        out,
-        "gateway_rtp_packets_total",
-        "RTP packets received from each gateway",
-        "counter",
-    );
-    for (label, rtp) in rtp() {
-        let _ = writeln!(
-            out,
-            "banyan_gateway_rtp_packets_total{{{label}}} {}",
-            rtp.packets
-        );
-    }
-    header(
-        out,
-        "gateway_rtp_packets_lost_total",
-        "RTP packets that were missing among them",
-        "counter",
-    );
-    for (label, rtp) in rtp() {
-        let _ = writeln!(
-            out,
-            "banyan_gateway_rtp_packets_lost_total{{{label}}} {}",
-            rtp.lost
-        );
-    }
-    let help = "estimated opinion score of what each gateway sends, 1 to 5";
-    header(out, "gateway_rtp_mos", help, "summary");
-    for (label, rtp) in rtp().filter(|(_, rtp)| rtp.scored > 0) {
-        let _ = writeln!(
-            out,
-            "banyan_gateway_rtp_mos_sum{{{label}}} {}",
-            rtp.score_x100 as f64 / 100.0
-        );
-        let _ = writeln!(
-            out,
-            "banyan_gateway_rtp_mos_count{{{label}}} {}",
-            rtp.scored
-        );
+    fn write_rtp(&self, out: &mut Encoder) {
+        let all = self.gateways.iter().map(|(name, calls)| (name, &calls.rtp));
+        let with_rtp = all.filter(|(_, rtp)| rtp.packets > 0);
+        let help = "RTP packets received from each gateway";
+        let mut family = out.counter("gateway_rtp_packets_total", help);
+        for (name, rtp) in with_rtp.clone() {
+            family.sample(&[("gateway", name)], rtp.packets);
+        }
+        let help = "RTP packets that were missing among them";
+        let mut family = out.counter("gateway_rtp_packets_lost_total", help);
+        for (name, rtp) in with_rtp.clone() {
+            family.sample(&[("gateway", name)], rtp.lost);
+        }
+        let help = "estimated opinion score of what each gateway sends, 1 to 5";
+        let mut family = out.summary("gateway_rtp_mos", help);
+        for (name, rtp) in with_rtp.filter(|(_, rtp)| rtp.scored > 0) {
+            let sum = rtp.score_x100 as f64 / 100.0;
+            family.totals(&[("gateway", name)], sum, rtp.scored);
+        }
     }
 }
 
@@ -393,9 +313,9 @@ mod tests {
     }
 
     fn text(traffic: &mut Traffic, trunks: &[&str]) -> String {
-        let mut out = String::new();
+        let mut out = Encoder::default();
         traffic.write(&mut out, &resources(trunks));
-        out
+        out.finish()
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The problems of all nodes, the state of their networks, and their endpoints for probes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use machine::Instant;
 
 use crate::lock;
 use crate::messages::health::HealthReport;
-use crate::observe::metrics::header;
+use crate::observe::encoder::{Encoder, encode};
 use crate::site::Site;
 use crate::site::health::{Aspect, OtherNode, Problem};
 use crate::status::reachability::{PROBE_INTERVAL, Reachability, Reported};
@@ -161,33 +160,22 @@ impl HealthReports {
     }
 
     /// Appends this node's metrics.
-    pub(crate) fn write_metrics(&self, out: &mut String) {
+    pub(crate) fn write_metrics(&self, out: &mut Encoder) {
         let problems = self.site.problems();
-        header(
-            out,
-            "health",
-            "0: good; 1: a problem needs attention; 2: the node can't carry calls",
-            "gauge",
-        );
+        let help = "0: good; 1: a problem needs attention; 2: the node can't carry calls";
+        let mut family = out.gauge("health", help);
         for aspect in Aspect::ALL {
             let of_aspect = problems.iter().filter(|problem| problem.aspect == aspect);
             let level = of_aspect
                 .map(|problem| 1 + u8::from(problem.stops_calls()))
                 .max()
                 .unwrap_or(0);
-            let _ = writeln!(out, "banyan_health{{of=\"{}\"}} {level}", aspect.name());
+            family.sample(&[("of", &aspect.name())], level);
         }
-        header(
-            out,
-            "clock_offset_seconds",
-            "how far this node's clock is ahead of the majority's",
-            "gauge",
-        );
-        let _ = writeln!(
-            out,
-            "banyan_clock_offset_seconds {}",
-            self.site.clock_offset_ms() as f64 / 1_000.0
-        );
+        encode! { out;
+            /// how far this node's clock is ahead of the majority's
+            gauge clock_offset_seconds = self.site.clock_offset_ms() as f64 / 1_000.0;
+        }
     }
 }
 

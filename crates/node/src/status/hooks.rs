@@ -1,7 +1,6 @@
 //! The state of the hooks that move floating addresses, on this node and on the others.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use machine::{Instant, WallTime};
 
 use crate::lock;
 use crate::messages::hooks::HookReport;
-use crate::observe::metrics::header;
+use crate::observe::encoder::{Encoder, Family, Value};
 use crate::site::Site;
 
 /// Collects the hook reports of all nodes.
@@ -65,52 +64,31 @@ impl Hooks {
     }
 
     /// Appends this node's metrics.
-    pub(crate) fn write_metrics(&self, out: &mut String) {
+    pub(crate) fn write_metrics(&self, out: &mut Encoder) {
         let states = self.states();
         let now = self.site.now();
-        let mut metric = |name: &str, help: &str, kind: &str, value: &dyn Fn(&HookState) -> f64| {
-            header(out, name, help, kind);
-            for state in &states {
-                let HookState { home, address, .. } = state;
-                // A counter spans both actions.
-                let action = format!(",action=\"{}\"", state.action.word());
-                let action = if kind == "counter" { "" } else { &action };
-                let _ = writeln!(
-                    out,
-                    "banyan_{name}{{home=\"{home}\",address=\"{address}\"{action}}} {}",
-                    value(state)
-                );
-            }
-        };
-        metric(
-            "hook_running",
-            "whether a home's hook runs",
-            "gauge",
-            &|state| f64::from(state.phase == HookPhase::Running),
-        );
-        metric(
-            "hook_seconds",
-            "how long the last run of a home's hook took, or has taken so far",
-            "gauge",
-            &|state| {
-                state
-                    .took
-                    .unwrap_or_else(|| now.since(state.began))
-                    .as_secs_f64()
-            },
-        );
-        metric(
-            "hook_failing",
-            "whether a home's hook has failed and no retry has succeeded",
-            "gauge",
-            &|state| f64::from(state.error.is_some()),
-        );
-        metric(
-            "hook_failures_total",
-            "runs of a home's hook that failed or took too long",
-            "counter",
-            &|state| state.failures as f64,
-        );
+        let mut family = out.gauge("hook_running", "whether a home's hook runs");
+        for state in &states {
+            sample_action(&mut family, state, state.phase == HookPhase::Running);
+        }
+        let help = "how long the last run of a home's hook took, or has taken so far";
+        let mut family = out.gauge("hook_seconds", help);
+        for state in &states {
+            let took = state.took.unwrap_or_else(|| now.since(state.began));
+            sample_action(&mut family, state, took.as_secs_f64());
+        }
+        let help = "whether a home's hook has failed and no retry has succeeded";
+        let mut family = out.gauge("hook_failing", help);
+        for state in &states {
+            sample_action(&mut family, state, state.error.is_some());
+        }
+        // A counter spans both actions.
+        let help = "runs of a home's hook that failed or took too long";
+        let mut family = out.counter("hook_failures_total", help);
+        for state in &states {
+            let HookState { home, address, .. } = state;
+            family.sample(&[("home", home), ("address", address)], state.failures);
+        }
     }
 
     fn states(&self) -> Vec<HookState> {
@@ -121,6 +99,15 @@ impl Hooks {
             .map(|addresses| addresses.hooks())
             .unwrap_or_default()
     }
+}
+
+fn sample_action(family: &mut Family<'_>, state: &HookState, value: impl Value) {
+    let HookState { home, address, .. } = state;
+    let action = state.action.word();
+    family.sample(
+        &[("home", home), ("address", address), ("action", &action)],
+        value,
+    );
 }
 
 /// A node's reports count for this long; it sends them every second.

@@ -3,14 +3,13 @@
 //! The binary checks the keys. A node that has its result sends it beside each status report.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
 use call::NodeId;
 
 use crate::lock;
 use crate::messages::keys::{CertificateExpiry, KeyReport};
-use crate::observe::metrics::{gauge, header};
+use crate::observe::encoder::{Encoder, encode};
 use crate::site::Site;
 
 /// The last key report of each node.
@@ -47,23 +46,21 @@ impl KeyReports {
     }
 
     /// Appends this node's metrics.
-    pub(crate) fn write_metrics(&self, out: &mut String) {
+    pub(crate) fn write_metrics(&self, out: &mut Encoder) {
         let report = self.own().unwrap_or_default();
         let help =
             "when the first certificate in the file of a setting expires, in seconds since 1970";
-        header(out, "certificate_expiry_seconds", help, "gauge");
+        let mut family = out.gauge("certificate_expiry_seconds", help);
         for CertificateExpiry { setting, expires } in &report.certificates {
             let setting = setting.replace(['"', '\\', '\n'], "_");
-            let seconds = expires.0 / 1_000;
-            let _ = writeln!(
-                out,
-                "banyan_certificate_expiry_seconds{{setting=\"{setting}\"}} {seconds}"
-            );
+            family.sample(&[("setting", &setting)], expires.0 / 1_000);
         }
-        let help = "gateways, sinks and ACME keys whose secrets this node can't decrypt";
-        gauge(out, "secrets_unreadable", help, report.unreadable as u64);
-        let help = "nodes whose cluster secret does not fit this one's";
-        gauge(out, "secrets_differing", help, report.mismatches as u64);
+        encode! { out;
+            /// gateways, sinks and ACME keys whose secrets this node can't decrypt
+            gauge secrets_unreadable = report.unreadable;
+            /// nodes whose cluster secret does not fit this one's
+            gauge secrets_differing = report.mismatches;
+        }
     }
 
     pub(crate) fn own(&self) -> Option<KeyReport> {
