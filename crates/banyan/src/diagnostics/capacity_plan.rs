@@ -267,7 +267,7 @@ const USE_SHARDS: &str = "\nSet [cluster] shard_size = 3, so that three nodes ke
 
 /// The number of ports from 10,000 up.
 const PORTS_MAX: u64 = 55_536;
-const TOO_MANY_PORTS: &str = "\nOne address has not so many ports: take fewer cores and more nodes, or give each node several [[home]]s.\n";
+const TOO_MANY_PORTS: &str = "\nThat is more ports than one address has: use fewer cores and more nodes, or give each node several [[home]]s.\n";
 
 /// With calls of five minutes, more seats need over 300 calls a second, which every node must apply on one thread.
 const SEATS_MAX: u64 = 90_000;
