@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use machine::WallTime;
 
-use crate::index::{Entry, Index, Position};
+use crate::index::{Entry, Index, Position, Selection};
 use crate::names::{DAY_MS, day_of};
 use crate::store::Store;
 
@@ -75,10 +75,6 @@ impl Catalog<'_> {
     ) -> io::Result<(Vec<Entry>, Option<Cursor>)> {
         let mut files = Vec::new();
         for (searched, day) in self.days(after)?.into_iter().enumerate() {
-            let folder = match &self.filter.tenant {
-                Some(tenant) => format!("{day}{tenant}/"),
-                None => day.clone(),
-            };
             let mut cursor = match after {
                 Some(after) if after.day == day => after.clone(),
                 _ => Cursor { day, last: None },
@@ -86,12 +82,13 @@ impl Catalog<'_> {
             if searched >= DAYS_MAX {
                 return Ok((files, Some(cursor)));
             }
-            // One more shows whether there is a next page.
-            let wanted = (limit - files.len()).saturating_add(1);
-            for file in self
-                .index
-                .newest(self.store, &folder, cursor.last.as_ref(), wanted)?
-            {
+            let selection = Selection {
+                tenant: self.filter.tenant.as_deref(),
+                before: cursor.last.as_ref(),
+                // One more shows whether there is a next page.
+                limit: (limit - files.len()).saturating_add(1),
+            };
+            for file in self.index.newest(self.store, &cursor.day, selection)? {
                 if files.len() >= limit {
                     return Ok((files, Some(cursor)));
                 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use machine::WallTime;
@@ -92,6 +93,14 @@ impl Playback {
             store: Counted::new(store),
             index: Index::default(),
             readers: Semaphore::new(Playback::READERS_MAX),
+        }
+    }
+
+    /// The same with an index of large days in a local folder.
+    pub(crate) fn with_index(store: Arc<dyn Store>, folder: PathBuf) -> Playback {
+        Playback {
+            index: Index::new(folder),
+            ..Playback::new(store)
         }
     }
 
@@ -222,6 +231,7 @@ impl Playback {
     /// The storage fails, or refuses with `PermissionDenied`.
     pub fn delete(&self, recording: &str) -> io::Result<()> {
         let _reader = self.acquire_reader()?;
+        self.index.announce(recording);
         erasure::erase(&self.store, recording)
     }
 

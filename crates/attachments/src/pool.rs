@@ -1,4 +1,4 @@
-//! The threads that spool and upload all recordings of a node. Their number is fixed, whatever the storage does.
+//! The threads that spool, upload and index all recordings of a node. Their number is fixed, whatever the storage does.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,7 +10,7 @@ use env::Clock;
 use crate::job::Lane;
 use crate::recordings::{Recordings, SendFrame};
 
-/// Starts the threads. Those that assemble and encode files call `lower_priority` first.
+/// Starts the threads. Those that assemble, encode and index files call `lower_priority` first.
 ///
 /// # Errors
 /// A thread can't be created.
@@ -33,6 +33,27 @@ pub fn start_pool(
         loop {
             std::thread::sleep(SYNC_INTERVAL);
             recordings.sync_spool();
+        }
+    })?;
+    spawn("index-days", recordings, move |recordings| {
+        lower_priority();
+        loop {
+            if let Some(store) = recordings.working_store() {
+                recordings.playback().index().refresh(store);
+                if store.is_paid_by_request() {
+                    std::thread::sleep(PAID_INDEX_INTERVAL - INDEX_INTERVAL);
+                }
+            }
+            std::thread::sleep(INDEX_INTERVAL);
+        }
+    })?;
+    // A page may wait for this one, so it keeps its priority.
+    spawn("index-files", recordings, |recordings| {
+        loop {
+            std::thread::sleep(INDEX_INTERVAL);
+            if let Some(store) = recordings.working_store() {
+                recordings.playback().index().follow(store);
+            }
         }
     })?;
     for lane in Lane::ALL {
@@ -79,3 +100,6 @@ fn run_jobs(recordings: &Recordings, lane: Lane, clock: &dyn Clock) {
 const SPOOL_PAUSE: Duration = Duration::from_millis(5);
 /// A power failure loses this much of the spool.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
+const INDEX_INTERVAL: Duration = Duration::from_secs(5);
+/// Each look for new days is a request.
+const PAID_INDEX_INTERVAL: Duration = Duration::from_secs(60);

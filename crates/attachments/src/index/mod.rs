@@ -1,31 +1,37 @@
-//! Keeps large folders of the storage in memory, ordered by time.
+//! Keeps the large days of the storage ordered by time, so that the cost of a page does not depend on their size.
 //!
-//! A storage lists only by name, so a folder's newest file is known only when all have been read. A node does that once.
-//! Afterwards it looks only for the files that it writes, and that other nodes claim. A claim can be lost, and other
-//! programs send none, so everything here expires.
+//! A storage lists only by name, so a day's newest file is known only when all have been read. A node does that in the
+//! background, into a table on its own disk. Afterwards it looks only for the files that it writes, and that other nodes claim.
+//! A claim can be lost, and other programs send none, so days are read again from time to time.
 
-mod folder;
+mod announcements;
+mod changes;
+mod day;
+mod table;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::io;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fs, io};
 
 use machine::Instant;
 
-use crate::names::recording_of;
+use crate::names::{day_of, recording_of};
 use crate::store::{BATCH_OBJECTS, Object, Store};
 use crate::{erasure, lock};
-use folder::Folder;
-pub(crate) use folder::Position;
+use announcements::Announcements;
+use day::Day;
+pub(crate) use table::{Position, Selection};
 
-/// The large folders that have been listed lately.
+/// The days of the storage. No lock here is held during a request to the storage.
 #[derive(Default)]
 pub(crate) struct Index {
-    /// No lock here is held during a request, except that of one folder.
-    folders: Mutex<BTreeMap<String, Slot>>,
+    /// The local folder of the tables. Without one, each page reads its day.
+    folder: Option<PathBuf>,
+    days: Mutex<BTreeMap<String, Arc<Day>>>,
     late_files: Mutex<BTreeMap<String, LateFiles>>,
-    announcements: Mutex<Announcements>,
+    announcements: Arc<Mutex<Announcements>>,
 }
 
 /// A file of a page.
@@ -35,13 +41,6 @@ pub(crate) struct Entry {
     pub is_cached: bool,
 }
 
-struct Slot {
-    created_at: Instant,
-    files: usize,
-    /// `None` until it has been read. Other requests for it wait meanwhile.
-    folder: Arc<Mutex<Option<Folder>>>,
-}
-
 /// The names of the late files in a tenant's folder of a directory.
 struct LateFiles {
     read_at: Instant,
@@ -49,76 +48,67 @@ struct LateFiles {
     names: Vec<String>,
 }
 
-/// The recordings whose files were about to be written, oldest first.
-#[derive(Default)]
-struct Announcements {
-    now: Instant,
-    recent: VecDeque<(Instant, String)>,
-    /// The number of those that have expired.
-    expired: usize,
-}
-
 impl Index {
-    /// A node is about to write a file of this recording.
+    pub fn new(folder: PathBuf) -> Index {
+        let index = Index {
+            folder: Some(folder),
+            ..Index::default()
+        };
+        // A crash can leave a temporary file.
+        index.remove_tables(|name| day_of(name).is_none());
+        index
+    }
+
+    /// A node is about to write or delete a file of this recording.
     pub fn announce(&self, recording: &str) {
-        let mut announcements = lock(&self.announcements);
-        let now = announcements.now;
-        announcements.recent.push_back((now, recording.to_owned()));
+        lock(&self.announcements).add(recording);
     }
 
     /// Sets the time, and frees what is too old.
     pub fn expire(&self, now: Instant) {
-        let is_old = |at: Instant| now.since(at) >= AGE_MAX;
-        lock(&self.folders).retain(|_, slot| !is_old(slot.created_at));
-        lock(&self.late_files).retain(|_, late| !is_old(late.read_at));
-        let mut announcements = lock(&self.announcements);
-        announcements.now = now;
-        while announcements.recent.len() > ANNOUNCEMENTS_MAX
-            || announcements
-                .recent
-                .front()
-                .is_some_and(|(at, _)| is_old(*at))
-        {
-            announcements.recent.pop_front();
-            announcements.expired += 1;
-        }
+        lock(&self.late_files).retain(|_, late| now.since(late.read_at) < AGE_MAX);
+        lock(&self.announcements).expire(now);
     }
 
-    /// At most `limit` files before a position, newest first. `name` is the folder of a day, or of a tenant in it.
+    /// A selection of the files in a day's folder, newest first.
     pub fn newest(
         &self,
         store: &dyn Store,
-        name: &str,
-        before: Option<&Position>,
-        limit: usize,
+        day: &str,
+        selection: Selection<'_>,
     ) -> io::Result<Vec<Entry>> {
-        let now = lock(&self.announcements).now;
-        let slot = Slot {
-            created_at: now,
-            files: 0,
-            folder: Arc::default(),
-        };
-        let shared = lock(&self.folders)
-            .entry(name.to_owned())
-            .or_insert(slot)
-            .folder
-            .clone();
-        let mut cached = lock(&shared);
-        let version = version_of(store, name)?;
-        let expired = lock(&self.announcements).expired;
-        if let Some(folder) = &mut *cached
-            && folder.announcements >= expired
-        {
-            self.pass_announcements(name, folder, Folder::expect_file);
-            if folder.files() >= BATCH_OBJECTS && folder.explains(version) {
-                folder.update(now, store, name, version)?;
-                return Ok(folder.newest(before, limit, true));
+        self.day(day).newest(store, selection)
+    }
+
+    /// Looks for announced files, so that few are left for a page to look for.
+    pub fn follow(&self, store: &dyn Store) {
+        let days: Vec<Arc<Day>> = lock(&self.days).values().cloned().collect();
+        for day in days {
+            if let Err(error) = day.follow(store) {
+                tracing::debug!(%error, "new recordings can't be indexed");
             }
         }
-        let folder = cached.insert(Folder::read(store, name, version)?);
-        self.pass_announcements(name, folder, Folder::expect_if_missing);
-        self.keep(name, folder.files());
-        Ok(folder.newest(before, limit, false))
+    }
+
+    /// Reads the days that are new or due, newest first, and forgets those that are gone. Probes and pages report failures.
+    pub fn refresh(&self, store: &dyn Store) {
+        let Ok(mut names) = store.list("") else {
+            return;
+        };
+        names.retain(|name| day_of(name).is_some());
+        names.sort_unstable();
+        let exists = |day: &str| {
+            names
+                .binary_search_by(|name| name.as_str().cmp(day))
+                .is_ok()
+        };
+        lock(&self.days).retain(|day, _| exists(day));
+        self.remove_tables(|name| !exists(name) && day_of(name).is_some());
+        for (rank, day) in (1..).zip(names.iter().rev()) {
+            if let Err(error) = self.day(day).refresh(store, rank) {
+                tracing::debug!(day, %error, "a day's recordings can't be indexed");
+            }
+        }
     }
 
     /// The files of a recording: the first, and then the late ones in order.
@@ -147,7 +137,7 @@ impl Index {
         let is_large = names.len() >= BATCH_OBJECTS;
         names.retain(|name| name.contains(".late-"));
         if is_large {
-            let read_at = lock(&self.announcements).now;
+            let read_at = lock(&self.announcements).now();
             let late = LateFiles {
                 read_at,
                 version,
@@ -158,59 +148,33 @@ impl Index {
         Ok(names)
     }
 
-    /// Gives a folder those of its announcements that it has not had.
-    fn pass_announcements(
-        &self,
-        name: &str,
-        folder: &mut Folder,
-        take: fn(&mut Folder, Instant, &str),
-    ) {
-        let announcements = lock(&self.announcements);
-        let seen = folder.announcements.saturating_sub(announcements.expired);
-        for (at, recording) in announcements.recent.iter().skip(seen) {
-            if recording.starts_with(name) {
-                take(folder, *at, recording);
-            }
-        }
-        folder.announcements = announcements.expired + announcements.recent.len();
+    fn day(&self, name: &str) -> Arc<Day> {
+        let new = || {
+            let path = self
+                .folder
+                .as_ref()
+                .map(|folder| folder.join(name.trim_end_matches('/')));
+            Arc::new(Day::new(name, path, self.announcements.clone()))
+        };
+        lock(&self.days)
+            .entry(name.to_owned())
+            .or_insert_with(new)
+            .clone()
     }
 
-    /// Keeps a folder that has just been read, unless one request reads it again. The oldest days make room for it.
-    fn keep(&self, name: &str, files: usize) {
-        let mut folders = lock(&self.folders);
-        if let Some(slot) = folders.remove(name)
-            && files >= BATCH_OBJECTS
-        {
-            let mut total = files + folders.values().map(|slot| slot.files).sum::<usize>();
-            while total > FILES_MAX
-                && let Some((_, oldest)) = folders.pop_first()
-            {
-                total -= oldest.files;
+    /// `is_unwanted` gets each local name with a slash, like the name of a day.
+    fn remove_tables(&self, is_unwanted: impl Fn(&str) -> bool) {
+        let Some(Ok(entries)) = self.folder.as_ref().map(fs::read_dir) else {
+            return;
+        };
+        for entry in entries.flatten() {
+            if is_unwanted(&format!("{}/", entry.file_name().display())) {
+                // One that stays only takes space.
+                let _ = fs::remove_file(entry.path());
             }
-            folders.insert(name.to_owned(), Slot { files, ..slot });
         }
     }
 }
 
-/// [`Store::folder_version`]; for a day, that of its tenants' folders too.
-fn version_of(store: &dyn Store, folder: &str) -> io::Result<Option<i64>> {
-    let Some(mut version) = store.folder_version(folder) else {
-        return Ok(None);
-    };
-    if folder.matches('/').count() == 1 {
-        for tenant in store
-            .list(folder)?
-            .iter()
-            .filter(|name| name.ends_with('/'))
-        {
-            version = version.wrapping_add(store.folder_version(tenant).unwrap_or(0));
-        }
-    }
-    Ok(Some(version))
-}
-
+/// How long a day that is in use goes without being read, and how long an announcement is kept.
 const AGE_MAX: Duration = Duration::from_secs(15 * 60);
-/// Each takes about 200 bytes. A single folder may have more.
-const FILES_MAX: usize = 500_000;
-/// A folder that has missed any is read again.
-const ANNOUNCEMENTS_MAX: usize = 50_000;

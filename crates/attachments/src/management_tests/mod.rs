@@ -35,6 +35,8 @@ struct Storage {
     directory: Directory,
     requests: Mutex<Vec<String>>,
     hook: Mutex<Option<Hook>>,
+    /// Whether it hides changes of its folders, like a bucket.
+    lacks_versions: Mutex<bool>,
 }
 
 impl Storage {
@@ -47,6 +49,7 @@ impl Storage {
             directory,
             requests: Mutex::default(),
             hook: Mutex::default(),
+            lacks_versions: Mutex::default(),
         })
     }
 
@@ -158,10 +161,16 @@ impl Store for Storage {
     }
 
     fn find(&self, folder: &str, names: &[String]) -> io::Result<Vec<Object>> {
+        for name in names {
+            lock(&self.requests).push(format!("find {name}"));
+        }
         self.directory.find(folder, names)
     }
 
     fn folder_version(&self, folder: &str) -> Option<i64> {
+        if *lock(&self.lacks_versions) {
+            return None;
+        }
         self.directory.folder_version(folder)
     }
 
@@ -181,6 +190,11 @@ fn settings(node: u64) -> RecordingSettings {
     }
 }
 
+/// A new process of the node.
+fn indexed(storage: &Arc<Storage>) -> Playback {
+    Playback::with_index(storage.clone(), storage.disk.path().join("index"))
+}
+
 /// The names on each page. `between` runs after each.
 fn pages(
     storage: &Arc<Storage>,
@@ -188,7 +202,7 @@ fn pages(
     limit: usize,
     between: impl Fn(),
 ) -> Vec<Vec<String>> {
-    let playback = Playback::new(storage.clone());
+    let playback = indexed(storage);
     let mut pages = Vec::new();
     let mut after = None;
     loop {

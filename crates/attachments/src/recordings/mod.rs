@@ -74,7 +74,8 @@ pub struct RecordingSettings {
     pub boot: u64,
     /// The most that the spool may hold.
     pub spool_bytes_max: u64,
-    /// The directory for an Opus file that is being encoded. Without one, that happens in memory.
+    /// The directory for an Opus file that is being encoded, and for the index of lists. Without one, the file is
+    /// encoded in memory, and there is no index.
     pub scratch: Option<PathBuf>,
     /// After how many days recordings are deleted; 0: never.
     pub keep_days: u32,
@@ -135,7 +136,10 @@ impl Recordings {
             single_copies: 0,
         };
         Ok(Arc::new(Recordings {
-            playback: Playback::new(store.clone()),
+            playback: match &settings.scratch {
+                Some(folder) => Playback::with_index(store.clone(), folder.join("index")),
+                None => Playback::new(store.clone()),
+            },
             store,
             spool,
             settings,
@@ -408,6 +412,14 @@ impl Recordings {
     /// The number of objects and folders that the last [`Recordings::expire`] could not delete or list.
     pub fn retention_failures(&self) -> u64 {
         self.retention_failures.load(Ordering::Relaxed)
+    }
+
+    /// The storage, unless its last probe has failed.
+    pub(crate) fn working_store(&self) -> Option<&dyn Store> {
+        lock(&self.status)
+            .store_failure
+            .is_none()
+            .then_some(&*self.store)
     }
 
     /// Blocks until a lane has a job.

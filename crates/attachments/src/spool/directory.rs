@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -157,15 +157,10 @@ impl Spool for SpoolDirectory {
     }
 
     fn room(&self) -> u64 {
-        let Ok(disk) = rustix::fs::statvfs(&self.path) else {
-            return 0;
-        };
-        // This leaves the log at least twice the space at which a node stops taking calls.
-        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).min(1 << 30);
-        disk.f_bavail
-            .saturating_mul(disk.f_frsize)
-            .saturating_add(self.slots().map_or(0, |slots| slots.removed_bytes()))
-            .saturating_sub(reserve)
+        room_at(
+            &self.path,
+            self.slots().map_or(0, |slots| slots.removed_bytes()),
+        )
     }
 
     fn allow_slots(&self, is_allowed: bool) {
@@ -185,6 +180,19 @@ impl Spool for SpoolDirectory {
         }
         let _ = File::open(&self.path).and_then(|folder| folder.sync_all());
     }
+}
+
+/// The bytes that a folder's disk can spare, with those that are about to be `freed`.
+pub(crate) fn room_at(folder: &Path, freed: u64) -> u64 {
+    let Ok(disk) = rustix::fs::statvfs(folder) else {
+        return 0;
+    };
+    // This leaves the log at least twice the space at which a node stops taking calls.
+    let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).min(1 << 30);
+    disk.f_bavail
+        .saturating_mul(disk.f_frsize)
+        .saturating_add(freed)
+        .saturating_sub(reserve)
 }
 
 const SLOTS: &str = "slots";

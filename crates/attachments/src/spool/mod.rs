@@ -15,6 +15,7 @@ use std::ops::Range;
 use crate::audio::{FRAME_BYTES, FRAMES_MAX};
 use crate::names::call_of;
 pub use directory::SpoolDirectory;
+pub(crate) use directory::room_at;
 
 /// The files of a spool, which hold whole frames and need not be files of the file system. Its methods block.
 pub trait Spool: Send + Sync {

@@ -326,6 +326,7 @@ impl Store for Bucket {
         let offset = (!after.is_empty()).then(|| format!("{}{after}", root.prefix));
         let mut options = PaginatedListOptions {
             offset,
+            max_keys: (limit < BATCH_OBJECTS).then_some(limit),
             ..PaginatedListOptions::default()
         };
         let mut objects = Vec::new();

@@ -54,8 +54,8 @@ pub trait Store: Send + Sync {
         let mut rest = names;
         // Calls of the same time have adjacent names, so one request finds many.
         while let Some(first) = rest.first() {
-            let mut objects = self.scan(folder, stem_of(first), BATCH_OBJECTS)?;
-            let covered = match objects.get(BATCH_OBJECTS - 1) {
+            let mut objects = self.scan(folder, stem_of(first), NEIGHBOURS)?;
+            let covered = match objects.get(NEIGHBOURS - 1) {
                 Some(last) => rest.partition_point(|name| *name <= last.name).max(1),
                 None => rest.len(),
             };
@@ -217,4 +217,6 @@ pub(crate) const fn request_timeout(length: u64) -> Duration {
 const GET_BYTES_MAX: u64 = 16 << 20;
 /// As many as one request to S3 lists or deletes.
 pub(crate) const BATCH_OBJECTS: usize = 1_000;
+/// As many as one request of [`Store::find`] lists.
+const NEIGHBOURS: usize = 100;
 const FAILURES_IN_ROW_MAX: u32 = 3;

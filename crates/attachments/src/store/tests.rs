@@ -336,7 +336,7 @@ fn a_scan_starts_after_a_name_and_follows_pages_up_to_its_limit() {
     assert_eq!(found, [("d/b", 1, 7_000), ("d/c/e", 5, 9_000)]);
     assert_eq!(
         server.requests()[0],
-        "get /calls?list-type=2&prefix=own%2fd%2f&start-after=own%2fd%2fa"
+        "get /calls?list-type=2&prefix=own%2fd%2f&start-after=own%2fd%2fa&max-keys=2"
     );
     assert_eq!(server.requests().len(), 2);
 }
