@@ -10,9 +10,6 @@ mod offer;
 mod orders;
 mod pause;
 mod recorder;
-mod recorder_digest;
-mod recorder_requests;
-mod recorder_targets;
 
 use std::time::Duration;
 
@@ -735,7 +732,7 @@ impl Serving<'_> {
                 || (matches!(error, RecorderError::NoAnswer) && leg.session.is_some() && !leg.contacts.is_empty());
             if leg.contacts.len() > 1 {
                 self.add_next_contact(&leg);
-            } else if recorder_targets::is_last(self.cx, &leg)
+            } else if recorder::is_last(self.cx, &leg)
                 && is_restarting
                 && self.state.recalled.len() < RECALLS_MAX
             {

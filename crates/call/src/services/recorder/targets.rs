@@ -6,8 +6,8 @@ use record::{Flow, RecorderContact, RecorderLeg};
 use sip::{Message, Uri};
 use trunk::{Hop, Party, RecorderUri, SipTarget, Transport};
 
-use super::offer::barred;
 use crate::base::profile::CallProfile;
+use crate::services::offer::barred;
 use crate::wire::next_hop::PeerSource;
 use crate::wire::redirect::offered;
 
@@ -40,7 +40,7 @@ fn place(
 }
 
 /// Whether no recorder follows but those that were put last for their silence.
-pub(super) fn is_last(profile: &CallProfile, leg: &RecorderLeg) -> bool {
+pub(in crate::services) fn is_last(profile: &CallProfile, leg: &RecorderLeg) -> bool {
     leg.contacts.len() <= 1
         && leg
             .fallbacks

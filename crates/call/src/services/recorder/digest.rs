@@ -4,7 +4,7 @@ use record::{Flow, RecorderChallenge, RecorderLeg};
 use sip::{Framing, Message, Method, Writer};
 use trunk::{Account, Party};
 
-use super::recorder_targets::owner;
+use super::targets::owner;
 use crate::base::credentials::end_of_via;
 use crate::base::profile::CallProfile;
 use crate::wire::challenge::{AccountAt, Used, is_stale, lines, topmost};

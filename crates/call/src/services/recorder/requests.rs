@@ -7,12 +7,12 @@ use record::{Flow, RecorderLeg, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
-use super::offer::BOUNDARY;
-use super::recorder_digest::with_credentials;
+use super::digest::with_credentials;
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::{ClientInvite, refusal_ack};
+use crate::services::offer::BOUNDARY;
 use crate::wire::next_hop::PeerSource;
 use crate::wire::route::{self, Branch, Tag};
 
