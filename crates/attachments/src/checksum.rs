@@ -24,10 +24,20 @@ impl Checksum {
 
     /// Reads a whole file of `length` bytes from the storage.
     pub(crate) fn calculate(store: &dyn Store, file: &str, length: u64) -> io::Result<Checksum> {
+        Checksum::of_version(store, file, None, length)
+    }
+
+    /// The same for one of its earlier versions.
+    pub(crate) fn of_version(
+        store: &dyn Store,
+        file: &str,
+        version: Option<&str>,
+        length: u64,
+    ) -> io::Result<Checksum> {
         let mut hash = Context::new(&SHA256);
         for start in (0..length).step_by(PIECE_BYTES as usize) {
             let range = (length > PIECE_BYTES).then_some(start..length.min(start + PIECE_BYTES));
-            hash.update(&store.get(file, range)?);
+            hash.update(&store.get_version(file, version, range)?);
         }
         Ok(Checksum::of(hash))
     }

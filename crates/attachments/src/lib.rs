@@ -47,7 +47,7 @@ pub use recordings::{Membership, RecordingSettings, Recordings, SendFrame};
 pub use spool::{Spool, SpoolDirectory};
 pub use status::Status;
 pub use store::{
-    Bucket, BucketError, BucketSettings, Credentials, Directory, Object, Store, Undeleted,
+    Bucket, BucketError, BucketSettings, Credentials, Directory, Object, Store, Undeleted, Version,
 };
 
 /// The services of a node.

@@ -15,7 +15,7 @@ use crate::checksum::Checksum;
 use crate::erasure;
 use crate::index::{Entry, Index};
 use crate::names::{call_of, day_of};
-use crate::store::{Counted, Object, Store};
+use crate::store::{Counted, Object, Store, Version, is_refusal};
 
 /// Uses the storage on the caller's thread. A storage that hangs holds only a limited number of them.
 pub struct Playback {
@@ -225,6 +225,26 @@ impl Playback {
         Checksum::calculate(&self.store, &file.name, file.length)
     }
 
+    /// Reads the oldest versions that a file has replaced, for their checksums. `None` if the storage does not allow that.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn earlier_checksums(&self, name: &str) -> io::Result<Option<Vec<(Version, Checksum)>>> {
+        let _reader = self.acquire_reader()?;
+        let Some(versions) = self.store.earlier_versions(name)? else {
+            return Ok(None);
+        };
+        let mut checksums = Vec::new();
+        for version in versions.into_iter().rev().take(VERSIONS_MAX) {
+            match Checksum::of_version(&self.store, name, Some(&version.id), version.length) {
+                Ok(checksum) => checksums.push((version, checksum)),
+                Err(error) if is_refusal(&error) => return Ok(None),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(checksums))
+    }
+
     /// Deletes a recording with all its files. Audio that arrives for it later is discarded.
     ///
     /// # Errors
@@ -315,6 +335,8 @@ impl Playback {
     }
 }
 
+/// Each is read whole.
+const VERSIONS_MAX: usize = 10;
 /// Each takes two requests.
 const SEARCHED_FOLDERS_MAX: usize = 200;
 /// The requests to S3 that one page makes at once.

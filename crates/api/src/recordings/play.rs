@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
-use attachments::{Checksum, StoredFile};
+use attachments::{Checksum, StoredFile, Version};
 use axum::body::Body;
 use axum::extract::Path;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
@@ -35,6 +35,28 @@ pub(crate) struct RecordingChecksum {
     stored_sha256: Option<String>,
     /// Whether the two are equal; none without a stored one
     intact: Option<bool>,
+    /// The first ten versions that the file has replaced in a bucket with versioning; none if the bucket does not show them
+    earlier_versions: Option<Vec<RecordingVersion>>,
+}
+
+/// A version of a file that has been replaced.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RecordingVersion {
+    version_id: String,
+    stored_at: String,
+    bytes: u64,
+    sha256: String,
+}
+
+impl From<(Version, Checksum)> for RecordingVersion {
+    fn from((version, checksum): (Version, Checksum)) -> RecordingVersion {
+        RecordingVersion {
+            version_id: version.id,
+            stored_at: version.modified.to_rfc3339(),
+            bytes: version.length,
+            sha256: checksum.to_string(),
+        }
+    }
 }
 
 pub(crate) async fn get(
@@ -74,6 +96,7 @@ pub(crate) async fn checksum(
     let report = storage.run(move |playback| {
         let stored = playback.stored_checksum(&file.name)?;
         let calculated = playback.calculate_checksum(&file)?;
+        let earlier = playback.earlier_checksums(&file.name)?;
         Ok(RecordingChecksum {
             file: file.file_name().to_owned(),
             tenant: file.tenant().map(|id| id.name().to_string()),
@@ -81,6 +104,7 @@ pub(crate) async fn checksum(
             sha256: calculated.to_string(),
             stored_sha256: stored.map(|stored| stored.to_string()),
             intact: stored.map(|stored| stored == calculated),
+            earlier_versions: earlier.map(|all| all.into_iter().map(Into::into).collect()),
         })
     });
     Ok(Json(report.await?))

@@ -21,7 +21,8 @@ use thiserror::Error;
 
 use super::http::BlockingClient;
 use super::root::{Location, Root};
-use super::{BATCH_OBJECTS, Credentials, Object, Store, Undeleted, delete_singly};
+use super::versions::VersionClient;
+use super::{BATCH_OBJECTS, Credentials, Object, Store, Undeleted, Version, delete_singly};
 use crate::names::PROBES;
 
 /// A bucket of an S3-compatible server.
@@ -40,6 +41,7 @@ pub struct Bucket {
     /// For how many more files `If-None-Match` is left out, because the server has rejected it.
     unconditional_writes: AtomicU32,
     progress: Progress,
+    versions: VersionClient,
 }
 
 /// The `s3` keys of `[recording]`.
@@ -96,6 +98,7 @@ impl Bucket {
             ..RetryConfig::default()
         };
         let progress = Progress::default();
+        let http = BlockingClient::new(authorities, progress.clone());
         let locations = Location::all(settings.url).ok_or(BucketError::Url)?;
         let mut builder = locations
             .first()
@@ -104,7 +107,7 @@ impl Bucket {
             .with_region(settings.region)
             .with_allow_http(true)
             .with_retry(retry)
-            .with_http_connector(BlockingClient::new(authorities, progress.clone()));
+            .with_http_connector(http.clone());
         builder = settings.credentials.configure(builder)?;
         builder = match settings.encryption {
             None => builder,
@@ -123,6 +126,7 @@ impl Bucket {
             let folders = location.folder.parts().chain(prefix.parts());
             roots.push(Root {
                 client: location.configure(builder.clone()).build()?,
+                url: location.bucket_url(),
                 prefix: folders
                     .map(|folder| folder.as_ref().to_owned() + "/")
                     .collect(),
@@ -138,6 +142,10 @@ impl Bucket {
             confirmed_root: OnceLock::new(),
             unconditional_writes: AtomicU32::new(0),
             progress,
+            versions: VersionClient {
+                http,
+                region: settings.region.to_owned(),
+            },
         })
     }
 
@@ -307,8 +315,30 @@ impl Store for Bucket {
     }
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        self.get_version(name, None, range)
+    }
+
+    fn earlier_versions(&self, name: &str) -> io::Result<Option<Vec<Version>>> {
+        let root = self.root()?;
+        let key = root.path(name)?;
+        block_on(async {
+            let credential = self.client.credentials().get_credential().await?;
+            Ok(self
+                .versions
+                .earlier(&root.url, key.as_ref(), &credential)
+                .await)
+        })?
+    }
+
+    fn get_version(
+        &self,
+        name: &str,
+        version: Option<&str>,
+        range: Option<Range<u64>>,
+    ) -> io::Result<Vec<u8>> {
         let path = self.path(name)?;
         let options = GetOptions {
+            version: version.map(str::to_owned),
             range: range.map(Into::into),
             ..GetOptions::default()
         };

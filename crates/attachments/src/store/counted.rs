@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Object, Store, Undeleted};
+use super::{Object, Store, Undeleted, Version};
 
 /// A storage with the number of its successful requests.
 pub(crate) struct Counted {
@@ -47,6 +47,19 @@ impl Store for Counted {
 
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
         self.count(self.store.get(name, range))
+    }
+
+    fn earlier_versions(&self, name: &str) -> io::Result<Option<Vec<Version>>> {
+        self.count(self.store.earlier_versions(name))
+    }
+
+    fn get_version(
+        &self,
+        name: &str,
+        version: Option<&str>,
+        range: Option<Range<u64>>,
+    ) -> io::Result<Vec<u8>> {
+        self.count(self.store.get_version(name, version, range))
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {

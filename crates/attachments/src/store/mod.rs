@@ -9,6 +9,7 @@ mod listing;
 mod root;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::io::{self, Read};
 use std::ops::Range;
@@ -37,6 +38,24 @@ pub trait Store: Send + Sync {
 
     /// An object or a range of it, of a few MiB at most. A missing object is `NotFound`.
     fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>>;
+
+    /// The versions that an object has replaced, newest first, as far as the storage keeps them. `None` if it does not tell.
+    fn earlier_versions(&self, _name: &str) -> io::Result<Option<Vec<Version>>> {
+        Ok(Some(Vec::new()))
+    }
+
+    /// [`Store::get`] of one of those versions, or else of the latest.
+    fn get_version(
+        &self,
+        name: &str,
+        version: Option<&str>,
+        range: Option<Range<u64>>,
+    ) -> io::Result<Vec<u8>> {
+        match version {
+            Some(_) => Err(io::ErrorKind::NotFound.into()),
+            None => self.get(name, range),
+        }
+    }
 
     /// The names of the objects and folders in a folder, which is empty or ends with `/`, as do those of folders.
     fn list(&self, folder: &str) -> io::Result<Vec<String>>;
@@ -103,6 +122,17 @@ pub struct Object {
     /// Its size in bytes.
     pub length: u64,
     /// When it was last written, by the storage's clock.
+    pub modified: WallTime,
+}
+
+/// A version of an object that has been replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// The storage's name for it.
+    pub id: String,
+    /// Its size in bytes.
+    pub length: u64,
+    /// When it was written, by the storage's clock.
     pub modified: WallTime,
 }
 

@@ -13,6 +13,8 @@ use ureq::http::Uri;
 /// A possible bucket, and the folder in it that has all objects.
 pub(super) struct Root {
     pub client: AmazonS3,
+    /// That of the bucket.
+    pub url: String,
     /// Empty, or ends with `/`.
     pub prefix: String,
 }
@@ -72,6 +74,15 @@ impl<'a> Location<'a> {
             });
         }
         Some(locations)
+    }
+
+    pub fn bucket_url(&self) -> String {
+        let path = if self.is_in_host {
+            ""
+        } else {
+            self.bucket.as_str()
+        };
+        format!("{}/{path}", self.endpoint)
     }
 
     pub fn configure(&self, builder: AmazonS3Builder) -> AmazonS3Builder {

@@ -506,3 +506,34 @@ fn a_locked_object_does_not_split_a_batch_of_deletions() {
     );
     assert_eq!(server.requests(), ["post /calls?delete"]);
 }
+
+#[test]
+fn the_replaced_versions_of_a_file_are_read_if_the_server_lists_them() {
+    const VERSIONS: &str = "<ListVersionsResult>
+        <Version><Key>own/a</Key><VersionId>v3</VersionId><IsLatest>true</IsLatest>
+            <LastModified>1970-01-01T00:00:09.000Z</LastModified><Size>6</Size></Version>
+        <DeleteMarker><Key>own/a</Key><VersionId>v2</VersionId></DeleteMarker>
+        <Version><Key>own/a</Key><VersionId>v1</VersionId><IsLatest>false</IsLatest>
+            <LastModified>1970-01-01T00:00:07.250Z</LastModified><Size>3</Size></Version>
+        <Version><Key>own/a.txt</Key><VersionId>v0</VersionId><IsLatest>false</IsLatest>
+            <LastModified>1970-01-01T00:00:01.000Z</LastModified><Size>3</Size></Version>
+        </ListVersionsResult>";
+    let server = Server::start(|head| match head {
+        _ if head.starts_with("get /calls?prefix=own%2fa&versions") => (200, VERSIONS),
+        _ if head.starts_with("get /calls/own/a?versionid=v1 ") => (200, "abc"),
+        _ if head.contains("ignored") => (200, "<ListBucketResult></ListBucketResult>"),
+        _ if head.contains("busy") => (503, ""),
+        _ => (403, "<Error><Code>AccessDenied</Code></Error>"),
+    });
+    let playback = crate::Playback::new(Arc::new(server.bucket("own")));
+    let found = playback.earlier_checksums("a").unwrap().unwrap();
+    let [(version, checksum)] = &found[..] else {
+        panic!("{found:?}")
+    };
+    assert_eq!((&*version.id, version.modified.0), ("v1", 7_250));
+    // The first example of FIPS 180-2.
+    assert!(checksum.to_string().starts_with("ba7816bf8f01cfea"));
+    assert_eq!(playback.earlier_checksums("ignored").unwrap(), None);
+    assert_eq!(playback.earlier_checksums("denied").unwrap(), None);
+    assert!(playback.earlier_checksums("busy").is_err());
+}

@@ -107,6 +107,7 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
         }
         RecordingCommand::Verify { id, options } => {
             let response = client.get_long_running(&path(id, "/checksum", options))?;
+            warn_of_versions(&response);
             print_checksum(&response, options.report)
         }
         RecordingCommand::Delete { id, options } => {
@@ -222,6 +223,24 @@ fn print_checksum(result: &Value, report: Report) -> Result {
         None => {
             eprintln!("note: no SHA-256 was stored with this recording, so it can't be compared");
             Ok(())
+        }
+    }
+}
+
+/// Late audio replaces a file too, so another version is no failure.
+fn warn_of_versions(result: &Value) {
+    if result.get("earlier_versions") == Some(&Value::Null) {
+        eprintln!(
+            "note: only the newest version was read; in a bucket with versioning, allow s3:ListBucketVersions and s3:GetObjectVersion"
+        );
+    }
+    for version in result["earlier_versions"].as_array().into_iter().flatten() {
+        if version["sha256"] != result["sha256"] {
+            let [id, at, sha256] = ["version_id", "stored_at", "sha256"]
+                .map(|key| version[key].as_str().unwrap_or_default());
+            eprintln!(
+                "warning: the file has been replaced: its version {id} of {at} has the SHA-256 {sha256}"
+            );
         }
     }
 }
