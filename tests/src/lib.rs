@@ -10,7 +10,7 @@
 //! - [`tone_calls`]: many calls whose audio shows what a recording lacks; [`seaweedfs`]: an S3 server;
 //! - [`postgres`], [`kafka`], [`webhook`]: CDR sinks; [`collector`]: an OTLP collector; [`pages`]: a web server for
 //!   caller lookups; [`pebble`]: an ACME CA;
-//! - [`ladder`]: whole nodes in the simulated world, and scripted peers;
+//! - [`ladder`]: whole nodes in the simulated world, and scripted peers; [`peers`]: those peers on real sockets;
 //! - [`process`], [`console`], [`wait`]: children that never outlive a test, and waiting for a condition;
 //! - [`source`], [`manifest`]: inputs of the architecture test;
 //! - [`torture`]: messages with the verdict that an RFC wants for each.
@@ -44,6 +44,7 @@ pub mod node;
 pub mod operator;
 pub mod pages;
 pub mod pebble;
+pub mod peers;
 pub mod plain_peer;
 pub mod postgres;
 pub mod process;

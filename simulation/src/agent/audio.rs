@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use env::{AudioCodec, Datagrams, Network, Outgoing, SrtpKey, SrtpSuite};
+use env::{AudioCodec, Datagrams, Outgoing, SrtpKey, SrtpSuite};
 use media::{GROWTH_MAX, Receiver, Sender, read_rtp};
 
 use super::formats::{self, Format};
@@ -18,7 +18,8 @@ use super::message::Message;
 pub struct Audio {
     /// The media of its next offer or answer.
     pub profile: Profile,
-    socket: Arc<dyn Datagrams>,
+    local: SocketAddr,
+    pub(super) socket: Option<Arc<dyn Datagrams>>,
     version: u32,
     /// Each payload type that it has described. They keep their meaning (RFC 3264 §8.3.2).
     payload_types: BTreeMap<u8, Format>,
@@ -73,12 +74,15 @@ struct RemoteStream {
 }
 
 impl Audio {
-    pub(super) fn new(network: &dyn Network, local: SocketAddr, profile: Profile) -> Audio {
+    pub(super) fn new(
+        local: SocketAddr,
+        socket: Option<Arc<dyn Datagrams>>,
+        profile: Profile,
+    ) -> Audio {
         Audio {
             profile,
-            socket: network
-                .bind(local)
-                .expect("each dialog has a media port of its own"),
+            local,
+            socket,
             version: 0,
             payload_types: BTreeMap::new(),
             described: Vec::new(),
@@ -92,7 +96,7 @@ impl Audio {
 
     /// Its own address.
     pub fn local(&self) -> SocketAddr {
-        self.socket.local()
+        self.local
     }
 
     /// The address that it sends to.
@@ -274,7 +278,7 @@ impl Audio {
                 .expect("it can be protected");
             packet.truncate(length);
         }
-        self.socket.send(&[Outgoing {
+        self.socket().send(&[Outgoing {
             to,
             bytes: packet.into(),
         }]);
@@ -282,11 +286,15 @@ impl Audio {
 
     /// The packets that have arrived since the last call. Those that fail SRTP's check are left out.
     pub fn receive(&mut self) -> Vec<Packet> {
-        let datagrams = datagrams(self.socket.as_ref());
+        let datagrams = datagrams(self.socket());
         datagrams
             .into_iter()
             .filter_map(|(source, bytes)| self.open(source, bytes))
             .collect()
+    }
+
+    fn socket(&self) -> &dyn Datagrams {
+        self.socket.as_deref().expect("its media port is bound")
     }
 
     fn open(&mut self, source: SocketAddr, mut bytes: Vec<u8>) -> Option<Packet> {

@@ -26,6 +26,8 @@ pub(super) struct Link {
     pub(super) transport: Transport,
     pub(super) at: SocketAddr,
     pub(super) nat: Option<Nat>,
+    /// The number of messages sent and received.
+    pub(super) messages: u64,
     socket: Option<Arc<dyn Datagrams>>,
     listener: Option<Box<dyn Listener>>,
     connections: Vec<Connection>,
@@ -56,6 +58,7 @@ impl Link {
             transport,
             at,
             nat: None,
+            messages: 0,
             socket,
             listener,
             connections: Vec::new(),
@@ -64,6 +67,7 @@ impl Link {
 
     /// Sends a message. Returns the connection that it takes, if any.
     pub(super) fn send(&mut self, hop: Remote, text: &str) -> Option<usize> {
+        self.messages += 1;
         if self.transport == Transport::Udp {
             let datagram = Outgoing {
                 to: hop.address,
@@ -189,6 +193,7 @@ impl Link {
                 ));
             }
         }
+        self.messages += messages.len() as u64;
         // Keep-alives (RFC 5626 §3.5.1).
         messages.retain(|message| !message.text.trim().is_empty());
         messages

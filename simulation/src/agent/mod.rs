@@ -1,4 +1,4 @@
-//! The scriptable SIP user agent of ladders and simulated conversations. It does not use the product's SIP parser.
+//! The scriptable SIP user agent of ladders, scenarios and simulated conversations. It does not use the product's parser.
 //!
 //! By itself it retransmits (RFC 3261 §17), keeps dialog state (§12), and answers challenges (§22) and OPTIONS. Its script
 //! takes all other messages, and decides what is sent.
@@ -14,7 +14,7 @@ mod registrar;
 mod text;
 mod transactions;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -53,6 +53,8 @@ pub struct Agent {
     pub profile: Profile,
     /// The host of their media, if it is not that of its SIP.
     pub media_host: Option<IpAddr>,
+    /// The ports of their media.
+    pub media_ports: MediaPorts,
     /// The last OPTIONS outside a dialog.
     pub last_probe: Option<Message>,
     /// All its dialogs, also those that have ended.
@@ -63,14 +65,28 @@ pub struct Agent {
     pub registrar: Option<Registrar>,
     /// The messages that its NAT has dropped, or that it has refused, because of their source.
     pub not_admitted: Vec<Message>,
+    /// The domain of its own user, and of those that it calls.
+    pub domain: &'static str,
     index: usize,
-    domain: &'static str,
+    by_call_id: BTreeMap<String, usize>,
+    /// The dialogs that may have messages which the script has not taken.
+    unread: BTreeSet<usize>,
     link: Link,
     transactions: Transactions,
     counter: u32,
-    next_port: u16,
     now: Instant,
     log: Vec<String>,
+}
+
+/// How an agent gets the media port of a dialog.
+#[derive(Clone, Copy, Debug)]
+pub enum MediaPorts {
+    /// It binds this one, and then every second one.
+    From(u16),
+    /// It binds any free one.
+    Any,
+    /// It names this one in SDP, and binds none.
+    Unbound(u16),
 }
 
 impl Agent {
@@ -100,7 +116,9 @@ impl Agent {
             transactions: Transactions::default(),
             media_host: None,
             counter: 0,
-            next_port: (41_000 + 1_000 * index) as u16,
+            media_ports: MediaPorts::From((41_000 + 1_000 * index) as u16),
+            by_call_id: BTreeMap::new(),
+            unread: BTreeSet::new(),
             now: Instant::ZERO,
             log: Vec::new(),
         }
@@ -118,6 +136,48 @@ impl Agent {
             }
         }
         std::mem::take(&mut self.log)
+    }
+
+    /// Takes the next message of any dialog, with the index of that.
+    pub fn take(&mut self) -> Option<(usize, Message)> {
+        while let Some(&index) = self.unread.first() {
+            if let Some(message) = self.dialogs[index].take() {
+                return Some((index, message));
+            }
+            self.unread.remove(&index);
+        }
+        None
+    }
+
+    /// Receives a datagram that was recorded earlier.
+    pub fn replay(&mut self, source: SocketAddr, text: String) {
+        let hop = Remote {
+            address: source,
+            connection: None,
+            is_mapped: false,
+        };
+        self.receive(Message { text, hop });
+    }
+
+    /// Frees the media port of a dialog, and ends its retransmissions.
+    pub fn close(&mut self, index: usize) {
+        self.dialogs[index].audio.socket = None;
+        self.transactions.forget(self.dialogs[index].call_id());
+    }
+
+    /// Repeats each request twice a second until its final response, so that no back-off prolongs a measured outage.
+    pub const fn persist(&mut self) {
+        self.transactions.is_persistent = true;
+    }
+
+    /// Its SIP address.
+    pub const fn address(&self) -> SocketAddr {
+        self.link.at
+    }
+
+    /// The number of messages that it has sent and received, with retransmissions.
+    pub const fn messages(&self) -> u64 {
+        self.link.messages
     }
 
     /// Puts its SIP behind a NAT. The router takes its address, and forwards its port to it.
@@ -172,16 +232,25 @@ impl Agent {
             next_hop,
             self.open_audio(),
         );
-        self.dialogs.push(dialog);
-        self.dialogs.len() - 1
+        self.add(dialog)
     }
 
     /// Binds a further media port.
     pub fn open_audio(&mut self) -> Audio {
         let host = self.media_host.unwrap_or(self.link.at.ip());
-        let local = SocketAddr::new(host, self.next_port);
-        self.next_port += 2;
-        Audio::new(self.link.network.as_ref(), local, self.profile.clone())
+        let port = match self.media_ports {
+            MediaPorts::From(port) => {
+                self.media_ports = MediaPorts::From(port + 2);
+                port
+            }
+            MediaPorts::Any => 0,
+            MediaPorts::Unbound(port) => {
+                return Audio::new((host, port).into(), None, self.profile.clone());
+            }
+        };
+        let socket = self.link.network.bind((host, port).into());
+        let socket = socket.expect("each dialog has a media port of its own");
+        Audio::new(socket.local(), Some(socket), self.profile.clone())
     }
 
     /// The next request of a dialog. An INVITE has an offer.
@@ -196,6 +265,12 @@ impl Agent {
             }
         }
         text
+    }
+
+    /// Sends that request unchanged.
+    pub fn send_request(&mut self, index: usize, method: &str) {
+        let request = self.request(index, method);
+        self.send(index, &request);
     }
 
     /// A response to the newest open request of a dialog. A 2xx to an offer has an answer.
@@ -280,6 +355,7 @@ impl Agent {
             None if message.is_response() || kind == "OPTIONS" => return,
             None => self.accept(&message),
         };
+        self.unread.insert(index);
         self.transactions.complete(&mut self.link, &message);
         match message.status() {
             Some(status) => self.receive_response(index, status, message),
@@ -367,15 +443,19 @@ impl Agent {
         let call_id = request.header("Call-ID").to_owned();
         let dialog = Dialog::new(call_id, ends, String::new(), request.hop, self.open_audio());
         self.new.push_back(self.dialogs.len());
+        self.add(dialog)
+    }
+
+    fn add(&mut self, dialog: Dialog) -> usize {
+        let index = self.dialogs.len();
+        let call_id = dialog.call_id().to_owned();
+        self.by_call_id.entry(call_id).or_insert(index);
         self.dialogs.push(dialog);
-        self.dialogs.len() - 1
+        index
     }
 
     fn find(&self, message: &Message) -> Option<usize> {
-        let call_id = message.header("Call-ID");
-        self.dialogs
-            .iter()
-            .position(|dialog| dialog.call_id() == call_id)
+        self.by_call_id.get(message.header("Call-ID")).copied()
     }
 
     fn unique(&mut self) -> String {

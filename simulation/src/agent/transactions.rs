@@ -26,6 +26,7 @@ pub(super) struct Transactions {
     /// The received messages, each with its last reply.
     seen: BTreeMap<String, Option<Message>>,
     pending: Vec<Pending>,
+    pub(super) is_persistent: bool,
 }
 
 /// A request without a final response, or a final response to an INVITE without an ACK.
@@ -61,6 +62,9 @@ impl Transactions {
 
     /// Retransmits what is due. Returns the messages that have timed out.
     pub(super) fn poll(&mut self, now: Instant, link: &mut Link) -> Vec<Message> {
+        if self.is_persistent {
+            self.repeat_requests(now, link);
+        }
         let expired = self
             .pending
             .extract_if(.., |pending| pending.end <= now && !pending.is_proceeding);
@@ -94,6 +98,23 @@ impl Transactions {
             }
         }
         expired
+    }
+
+    /// Repeats each request at intervals of T1, and postpones its timeout.
+    fn repeat_requests(&mut self, now: Instant, link: &mut Link) {
+        for pending in &mut self.pending {
+            if pending.next <= now && !pending.message.is_response() {
+                pending.next = now + T1;
+                pending.end = now + T1 * 64;
+                link.send(pending.message.hop, &pending.message.text);
+            }
+        }
+    }
+
+    /// Ends the retransmissions of a dialog.
+    pub(super) fn forget(&mut self, call_id: &str) {
+        self.pending
+            .retain(|pending| pending.message.header("Call-ID") != call_id);
     }
 
     /// Returns whether a message is a retransmission, and repeats its reply if so.

@@ -7,31 +7,31 @@ use std::time::Duration;
 use env::Law;
 use simulation::agent::{Agent, Dialog, Message, Packet};
 
+use super::Runner;
 use super::draft::Draft;
-use super::{Ladder, PATIENCE};
 
 /// A dialog of a peer, or one of its transactions outside a dialog.
 #[derive(Clone, Copy)]
 pub struct Leg<'a> {
-    ladder: &'a Ladder,
+    runner: Runner<'a>,
     peer: usize,
     dialog: usize,
     patience: Duration,
 }
 
 impl<'a> Leg<'a> {
-    pub(super) const fn new(ladder: &'a Ladder, peer: usize, dialog: usize) -> Leg<'a> {
+    pub(super) const fn new(runner: Runner<'a>, peer: usize, dialog: usize) -> Leg<'a> {
         Leg {
-            ladder,
+            runner,
             peer,
             dialog,
-            patience: PATIENCE,
+            patience: runner.patience(),
         }
     }
 
     pub(super) fn agent<T>(self, act: impl FnOnce(&mut Agent, usize) -> T) -> T {
-        self.ladder
-            .with(|stage| act(&mut stage.agents[self.peer], self.dialog))
+        self.runner
+            .with(|agents| act(&mut agents[self.peer], self.dialog))
     }
 
     pub(super) fn dialog<T>(self, act: impl FnOnce(&mut Dialog) -> T) -> T {
@@ -96,8 +96,19 @@ impl<'a> Leg<'a> {
 
     /// The next message, if one comes in time.
     pub fn next(self) -> Option<Message> {
-        self.ladder.until(self.patience, |stage| {
-            stage.agents[self.peer].dialogs[self.dialog].take()
+        self.runner.until(self.patience, |agents| {
+            agents[self.peer].dialogs[self.dialog].take()
+        })
+    }
+
+    /// The status of its first response, which may be 100, if that comes in time.
+    pub fn first_status(self, limit: Duration) -> Option<u16> {
+        self.runner.until(limit, |agents| {
+            let dialog = &agents[self.peer].dialogs[self.dialog];
+            if dialog.is_trying {
+                return Some(100);
+            }
+            dialog.received.first()?.status()
         })
     }
 
@@ -176,7 +187,7 @@ impl<'a> Leg<'a> {
     pub fn sends_audio(self, payloads: impl IntoIterator<Item = Vec<u8>>) -> Self {
         for payload in payloads {
             self.dialog(|dialog| dialog.audio.send(None, &payload, None));
-            self.ladder.wait(PACKET_TIME);
+            self.runner.wait(PACKET_TIME);
         }
         self
     }
@@ -184,14 +195,14 @@ impl<'a> Leg<'a> {
     /// Lets the next 20 ms of audio get lost in transit.
     pub fn loses_packet(self) -> Self {
         self.dialog(|dialog| dialog.audio.skip_packet());
-        self.ladder.wait(PACKET_TIME);
+        self.runner.wait(PACKET_TIME);
         self
     }
 
     /// Sends one packet of this payload type.
     pub fn sends_packet(self, format: u8, payload: &[u8]) -> Self {
         self.dialog(|dialog| dialog.audio.send(Some(format), payload, None));
-        self.ladder.wait(PACKET_TIME);
+        self.runner.wait(PACKET_TIME);
         self
     }
 
@@ -235,7 +246,7 @@ impl<'a> Leg<'a> {
                     .send(Some(101), &[event, end | 10, high, low], start)
             });
             start.get_or_insert(sequence);
-            self.ladder.wait(PACKET_TIME);
+            self.runner.wait(PACKET_TIME);
         }
         self
     }

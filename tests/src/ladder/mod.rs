@@ -12,6 +12,7 @@ mod panics;
 mod peer;
 mod pki;
 mod resources;
+mod runner;
 mod services;
 mod stage;
 mod tones;
@@ -34,6 +35,7 @@ pub use leg::Leg;
 pub use peer::Peer;
 pub use pki::Ca;
 use resources::Resources;
+pub(crate) use runner::Runner;
 pub use simulation::agent::{Message, Packet};
 use stage::Stage;
 pub use stage::{DOMAIN, HOME, node_media, node_sip};
@@ -178,7 +180,7 @@ impl Ladder {
     /// The same with a certificate for these names. It demands a client certificate of a CA, if one is given.
     pub fn tls_as(&self, at: &str, names: &[&str], demands: Option<Ca>) -> Peer<'_> {
         Peer::of(
-            self,
+            Runner::Simulated(self),
             self.with(|stage| stage.add_certified(address(at), names, demands)),
         )
     }

@@ -1,4 +1,4 @@
-//! A PBX, a carrier or a telephone in a ladder.
+//! A PBX, a carrier or a telephone in a ladder or a scenario.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,13 +8,12 @@ use trunk::Transport;
 
 use super::draft::Draft;
 use super::leg::Leg;
-use super::stage::DOMAIN;
-use super::{Ladder, PATIENCE, address};
+use super::{Ladder, Runner, address};
 
-/// A user agent at one address. By default it sends to the floating home, as `+14155551234`.
+/// A user agent at one address. In a ladder it sends by default to the floating home, as `+14155551234`.
 #[derive(Clone, Copy)]
 pub struct Peer<'a> {
-    ladder: &'a Ladder,
+    runner: Runner<'a>,
     index: usize,
     patience: Duration,
 }
@@ -22,16 +21,16 @@ pub struct Peer<'a> {
 impl<'a> Peer<'a> {
     pub(super) fn new(ladder: &'a Ladder, transport: Transport, at: &str) -> Peer<'a> {
         Peer::of(
-            ladder,
+            Runner::Simulated(ladder),
             ladder.with(|stage| stage.add(transport, address(at))),
         )
     }
 
-    pub(super) const fn of(ladder: &'a Ladder, index: usize) -> Peer<'a> {
+    pub(crate) const fn of(runner: Runner<'a>, index: usize) -> Peer<'a> {
         Peer {
-            ladder,
+            runner,
             index,
-            patience: PATIENCE,
+            patience: runner.patience(),
         }
     }
 
@@ -41,7 +40,7 @@ impl<'a> Peer<'a> {
     }
 
     fn agent<T>(self, act: impl FnOnce(&mut Agent) -> T) -> T {
-        self.ladder.with(|stage| act(&mut stage.agents[self.index]))
+        self.runner.with(|agents| act(&mut agents[self.index]))
     }
 
     fn change(self, act: impl FnOnce(&mut Agent)) -> Self {
@@ -130,7 +129,7 @@ impl<'a> Peer<'a> {
     /// A request outside a dialog, for a user at the cluster's domain.
     pub fn request(self, method: &str, user: &str) -> Draft<'a> {
         Leg::new(
-            self.ladder,
+            self.runner,
             self.index,
             self.agent(|agent| agent.begin(user)),
         )
@@ -149,15 +148,13 @@ impl<'a> Peer<'a> {
 
     /// A REGISTER of its account for this many seconds.
     pub fn register(self, seconds: u32) -> Draft<'a> {
-        let user = self.agent(|agent| {
-            agent
-                .account
-                .clone()
-                .map_or_else(|| agent.user.clone(), |(user, _)| user)
+        let (user, domain) = self.agent(|agent| match &agent.account {
+            Some((user, _)) => (user.clone(), agent.domain),
+            None => (agent.user.clone(), agent.domain),
         });
-        let from = format!("From: <sip:{user}@{DOMAIN}>;tag=r");
+        let from = format!("From: <sip:{user}@{domain}>;tag=r");
         self.request("REGISTER", &user)
-            .uri(&format!("sip:{DOMAIN}"))
+            .uri(&format!("sip:{domain}"))
             .with(&from)
             .with(&format!("Expires: {seconds}"))
     }
@@ -178,20 +175,20 @@ impl<'a> Peer<'a> {
     /// The same, if one comes in time.
     #[track_caller]
     pub fn next_call(self) -> Option<Leg<'a>> {
-        let dialog = self.ladder.until(self.patience, |stage| {
-            stage.agents[self.index].new.pop_front()
-        })?;
-        Some(Leg::new(self.ladder, self.index, dialog).receives("INVITE"))
+        let dialog = self
+            .runner
+            .until(self.patience, |agents| agents[self.index].new.pop_front())?;
+        Some(Leg::new(self.runner, self.index, dialog).receives("INVITE"))
     }
 
     /// Receives a request that belongs to none of its dialogs.
     #[track_caller]
     pub fn receives(self, method: &str) -> Leg<'a> {
-        let dialog = self.ladder.until(self.patience, |stage| {
-            stage.agents[self.index].new.pop_front()
-        });
+        let dialog = self
+            .runner
+            .until(self.patience, |agents| agents[self.index].new.pop_front());
         Leg::new(
-            self.ladder,
+            self.runner,
             self.index,
             dialog.expect("the peer gets a request"),
         )
@@ -207,7 +204,7 @@ impl<'a> Peer<'a> {
     /// Receives no new request for a second.
     #[track_caller]
     pub fn is_not_called(self) {
-        self.ladder.wait(Duration::from_secs(1));
+        self.runner.wait(Duration::from_secs(1));
         let new: Vec<Message> = self.agent(|agent| {
             agent
                 .new
