@@ -24,7 +24,6 @@ pub mod centre;
 pub mod certificate;
 pub mod collector;
 pub mod console;
-pub mod digest;
 pub mod dns;
 pub mod held_calls;
 pub mod home_load;

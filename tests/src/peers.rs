@@ -139,6 +139,17 @@ pub fn refuse(caller: Leg<'_>, callee: Leg<'_>) {
     });
 }
 
+/// Registers an account for this many seconds, after the challenge that it must get.
+#[track_caller]
+pub fn register(local: SocketAddr, node: SocketAddr, account: (&str, &str), seconds: u32) {
+    let peers = Peers::default();
+    let device = peers.at(local).to(node).named(account.0);
+    let challenge = device.register(seconds).send().receives(401).last();
+    let credentials = challenge.credentials(account, "REGISTER", "sip:banyan.test");
+    let request = device.register(seconds).with(&credentials);
+    request.send().receives(200);
+}
+
 /// The text of an OPTIONS, for a test whose subject is the socket itself: its marks, its errors, or that it is not read.
 pub fn options(transport: &str, from: impl Display, to: impl Display) -> String {
     let id = unique();

@@ -1,18 +1,16 @@
 //! A trunk with two accounts, of which one is dead in any of four ways: each call reaches the other one in the same
 //! attempt of its caller. With both dead, or the trunk full, it reaches the failover target.
 
-use std::cell::Cell;
 use std::net::{SocketAddr, UdpSocket};
 
 use peer::load::{LoadArgs, Report};
 use serde_json::{Value, json};
-use tests::digest::Device;
 use tests::held_calls::HeldCalls;
 use tests::operator::Load;
 use tests::record::Record;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::trio::{Setup, Trio, items};
-use tests::{length, wait};
+use tests::{length, peers, wait};
 
 const LINE: &str = "+31201110001";
 const RECEPTION: &str = "+31207654321";
@@ -40,17 +38,12 @@ enum Callee {
 
 struct House {
     trio: Trio,
-    /// Number of registrations so far; each is a new dialog.
-    registered: Cell<u32>,
 }
 
 impl House {
     fn start() -> House {
         let trio = Trio::start(&Setup::default(), |trio| resources(trio, 10_000, true));
-        House {
-            trio,
-            registered: Cell::new(0),
-        }
+        House { trio }
     }
 
     fn account(&self, number: u8) -> SocketAddr {
@@ -63,29 +56,13 @@ impl House {
 
     /// Registers an account for `expires` seconds; 0 unregisters it.
     fn register(&self, number: u8, expires: u32) {
-        let device = Device::new(self.account(number), &format!("line-{number}"), PASSWORD);
-        let lines = format!("Expires: {expires}\r\n");
-        self.registered.set(self.registered.get() + 1);
-        let call = format!("reg-{}", self.registered.get());
-        device.send(
+        let user = format!("line-{number}");
+        peers::register(
+            self.account(number),
             self.trio.home(1),
-            "REGISTER",
-            &format!("line-{number}"),
-            &call,
-            1,
-            &lines,
+            (&user, PASSWORD),
+            expires,
         );
-        let challenge = device.expect("SIP/2.0 401");
-        let answer = device.answer(&challenge, "REGISTER", 1) + &lines;
-        device.send(
-            self.trio.home(1),
-            "REGISTER",
-            &format!("line-{number}"),
-            &call,
-            2,
-            &answer,
-        );
-        device.expect("SIP/2.0 200");
         wait::until("every node knows of it", || {
             let bound = |id: u8| {
                 let all = items(self.trio.node(id), "registrations");

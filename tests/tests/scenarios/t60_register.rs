@@ -1,13 +1,14 @@
 //! Three nodes and one device: any node accepts its digest and its REGISTER, a nonce use is valid once across the
 //! cluster, and a registration outlives the node that received it.
 
-use std::time::Duration;
+use std::net::SocketAddr;
 
-use tests::digest::Device;
 use tests::node::Node;
+use tests::peers::{Peers, register, ring};
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 
+const ACCOUNT: (&str, &str) = ("desk-1", "canary-1");
 const NUMBER: &str = "+31201110001";
 
 fn resources(trio: &Trio) -> String {
@@ -30,34 +31,25 @@ fn resources(trio: &Trio) -> String {
 #[test]
 fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
     let mut trio = Trio::start(&Setup::default(), resources);
-    let desk = Device::new(trio.peer(20), "desk-1", "canary-1");
-    let office = Device::new(trio.peer(21), "office", "");
+    let peers = Peers::default();
+    let contact = format!("sip:desk-1@{}", trio.peer(20));
+    let desk = peers.at(trio.peer(20)).named("desk-1");
+    let office = peers.at(trio.peer(21)).named("office");
     let homes = [trio.home(1), trio.home(2), trio.home(3)];
     let registrar = trio.holder(trio.node(1), 1).expect("home 1 has a holder");
 
     // Challenged by one node, taken by another.
-    desk.send(homes[1], "REGISTER", "desk-1", "reg", 1, "");
-    let challenge = desk.expect("SIP/2.0 401");
-    desk.send(
-        homes[0],
-        "REGISTER",
-        "desk-1",
-        "reg",
-        2,
-        &desk.answer(&challenge, "REGISTER", 1),
-    );
-    let answer = desk.expect("SIP/2.0 200");
-    assert!(
-        answer.contains(&format!("Contact: <sip:desk-1@{}>;expires=3600", desk.at())),
-        "{answer}"
-    );
+    let request = |home: usize| desk.to(homes[home]).register(0).without("Expires");
+    let challenge = request(1).send().receives(401).last();
+    let credentials = challenge.credentials(ACCOUNT, "REGISTER", "sip:banyan.test");
+    let answer = |home| request(home).with(&credentials).send();
+    answer(0)
+        .receives(200)
+        .with(&format!("Contact: <{contact}>;expires=3600"));
 
     // The same use again, on the third and on the first: stale.
-    for (name, home) in [("replay-3", homes[2]), ("replay-1", homes[0])] {
-        let line = desk.answer(&challenge, "REGISTER", 1);
-        desk.send(home, "REGISTER", "desk-1", name, 3, &line);
-        let answer = desk.expect("SIP/2.0 401");
-        assert!(answer.contains("stale=true"), "{answer}");
+    for home in [2, 0] {
+        answer(home).receives(401).with("stale=true");
     }
     for id in 1..=3 {
         wait::until("each node knows of it", || {
@@ -74,27 +66,10 @@ fn kw29_a_registration_and_the_uses_of_nonces_outlive_a_node() {
             .is_some_and(|holder| holder != registrar)
     });
     // A call, and no REGISTER since.
-    wait::until("the desk rings", || {
-        office.send(homes[0], "INVITE", NUMBER, "call", 1, "");
-        desk.receive("INVITE ", Duration::from_millis(500))
-            .is_ok_and(|rings| {
-                assert!(
-                    rings.starts_with(&format!("INVITE sip:desk-1@{} SIP/2.0", desk.at())),
-                    "{rings}"
-                );
-                true
-            })
-    });
+    let (_, called) = ring(office.to(homes[0]), NUMBER, desk);
+    assert_eq!(called.first().start(), format!("INVITE {contact} SIP/2.0"));
     // The nonce's use is still known.
-    desk.send(
-        homes[0],
-        "REGISTER",
-        "desk-1",
-        "replay-x",
-        4,
-        &desk.answer(&challenge, "REGISTER", 1),
-    );
-    assert!(desk.expect("SIP/2.0 401").contains("stale=true"));
+    answer(0).receives(401).with("stale=true");
     trio.assert_no_panic();
 }
 
@@ -107,24 +82,9 @@ fn each_binding_of_an_account_is_listed_restored_and_deleted_by_itself() {
     });
     node.apply("[[trunk]]\nname = 'desk'\naccount = [{ username = 'desk-1', password = 'canary-1' }]\naccess.bindings = 3\n");
     let sources = [20, 21, 22].map(|host| {
-        let desk = Device::new(
-            (node.loopback().address(host), 5060).into(),
-            "desk-1",
-            "canary-1",
-        );
-        let name = format!("reg-{host}");
-        desk.send(node.sip(), "REGISTER", "desk-1", &name, 1, "");
-        let challenge = desk.expect("SIP/2.0 401");
-        desk.send(
-            node.sip(),
-            "REGISTER",
-            "desk-1",
-            &name,
-            2,
-            &desk.answer(&challenge, "REGISTER", 1),
-        );
-        desk.expect("SIP/2.0 200");
-        desk.at().to_string()
+        let desk = SocketAddr::from((node.loopback().address(host), 5060));
+        register(desk, node.sip(), ACCOUNT, 3_600);
+        desk.to_string()
     });
     let listed = |node: &Node| {
         let rows = node.get("registrations", &[]).into_iter();
