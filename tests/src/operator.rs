@@ -1,16 +1,16 @@
 //! Operator commands (`banyan node …`) for a cluster, and call load to run them under.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use peer::load::LoadArgs;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::held_calls::HeldCalls;
+use crate::ladder::{Message, Peer};
+use crate::node;
 use crate::trio::{Trio, items};
-use crate::{node, wait};
 
 impl Trio {
     /// Runs `banyan node …` against a node; returns the exit code and the output.
@@ -77,48 +77,12 @@ pub fn office_at(pbx: SocketAddr) -> String {
     )
 }
 
-/// Sends an INVITE for a number from a PBX's socket, and gives what was sent.
-///
-/// # Panics
-/// When the socket can't be used.
-pub fn invite(pbx: &UdpSocket, to: SocketAddr, number: &str) -> String {
-    let from = pbx.local_addr().expect("it is bound");
-    let sdp = format!(
-        "v=0\r\no=- 1 1 IN IP4 {0}\r\ns=-\r\nc=IN IP4 {0}\r\nt=0 0\r\nm=audio 40000 RTP/AVP 8\r\n",
-        from.ip()
-    );
-    // A call of its own each time.
-    let name = format!("{:?}", wait::now()).replace(|c: char| !c.is_ascii_digit(), "");
-    let invite = format!(
-        "INVITE sip:{number}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{name}\r\nMax-Forwards: 70\r\n\
-         From: <sip:{NUMBER}@{from}>;tag=t{name}\r\nTo: <sip:{number}@{to}>\r\nCall-ID: {name}@{from}\r\n\
-         CSeq: 1 INVITE\r\nContact: <sip:{from}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{sdp}",
-        sdp.len()
-    );
-    pbx.send_to(invite.as_bytes(), to)
-        .expect("loopback takes it");
-    invite
-}
-
-/// The first response to an INVITE, which is retransmitted as in RFC 3261 §17.1.1.2. Empty if there is none.
-///
-/// # Panics
-/// When its socket can't be used.
-pub fn first_response_to_invite(pbx: &UdpSocket, to: SocketAddr) -> String {
-    let invite = invite(pbx, to, NUMBER);
-    pbx.set_read_timeout(Some(Duration::from_millis(500)))
-        .expect("a timeout");
-    let mut buffer = [0; 4096];
-    let received = wait::for_some(|| {
-        let received = pbx.recv_from(&mut buffer).ok();
-        if received.is_none() {
-            pbx.send_to(invite.as_bytes(), to)
-                .expect("loopback takes it");
-        }
-        let (len, _) = received?;
-        Some(String::from_utf8_lossy(&buffer[..len]).into_owned())
-    });
-    received.unwrap_or_default()
+/// Asserts that the first response to a call of the PBX in [`office`] is a 503 with Retry-After, and returns that.
+#[track_caller]
+pub fn unavailable(pbx: Peer<'_>) -> Message {
+    let call = pbx.named(NUMBER).calls(NUMBER).receives(503);
+    assert!(!call.is_trying(), "a 100 has come first");
+    call.with("\r\nRetry-After: ").last()
 }
 
 /// Calls of the PBX in [`office`] to itself, all answered. They stay up until the test hangs up.

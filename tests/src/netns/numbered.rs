@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::AsFd as _;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use super::Net;
+use crate::peers::{self, Peers};
 use crate::wait;
 
 /// The calls and both their ends.
-#[derive(Debug)]
 pub struct NumberedCalls {
+    /// Their SIP ports stay open.
+    _peers: Peers,
     /// The caller's and the callee's.
-    sip: [UdpSocket; 2],
     rtp: [UdpSocket; 2],
     /// For each call, the relay's ports towards the two.
     ports: Vec<[SocketAddr; 2]>,
@@ -25,7 +25,7 @@ pub struct NumberedCalls {
 
 impl NumberedCalls {
     /// The port of all callers and all callees.
-    pub const RTP_PORT: u16 = 6_000;
+    pub const RTP_PORT: u16 = peers::RTP_PORT;
 
     /// The resources that these calls need. `trunk` has further keys for the caller's trunk.
     pub fn resources(net: &Net, trunk: &str) -> String {
@@ -42,82 +42,35 @@ impl NumberedCalls {
     /// # Panics
     /// When one is not answered.
     pub fn place(net: &Net, node: SocketAddr, count: usize) -> NumberedCalls {
-        let bind = |port| {
-            ["pbx", "carrier"].map(|host| {
-                let socket = net
-                    .on(host, || UdpSocket::bind((net.address(host), port)))
-                    .expect("the port is free");
-                syscall::set_receive_buffer(socket.as_fd(), 32 << 20).expect("a buffer");
-                socket
-                    .set_read_timeout(Some(wait::DEADLINE))
-                    .expect("it is open");
-                socket
-                    .set_nonblocking(port == Self::RTP_PORT)
-                    .expect("it is open");
-                socket
-            })
-        };
-        let mut calls = NumberedCalls {
-            sip: bind(5060),
-            rtp: bind(Self::RTP_PORT),
-            ports: Vec::new(),
+        let rtp = ["pbx", "carrier"].map(|host| {
+            let socket = net
+                .on(host, || {
+                    UdpSocket::bind((net.address(host), Self::RTP_PORT))
+                })
+                .expect("the port is free");
+            syscall::set_receive_buffer(socket.as_fd(), 32 << 20).expect("a buffer");
+            socket.set_nonblocking(true).expect("it is open");
+            socket
+        });
+        let peers = Peers::default();
+        let [pbx, carrier] = ["pbx", "carrier"]
+            .map(|host| peers.add(net.on(host, || peers::agent((net.address(host), 5060).into()))));
+        let pbx = pbx.to(node).named("+12025550100");
+        // The calls of an earlier set may still be ending.
+        carrier.answers_by_itself(&["OPTIONS", "OPTIONS in a dialog", "BYE"]);
+        let mut ports = Vec::new();
+        for _ in 0..count {
+            let caller = pbx.calls("+12025550111");
+            let legs = [caller, carrier.answers(caller)];
+            ports.push(legs.map(|leg| SocketAddr::new(node.ip(), leg.first().media().port())));
+        }
+        NumberedCalls {
+            _peers: peers,
+            rtp,
+            ports,
             round: 0,
             arrived: BTreeMap::new(),
-        };
-        calls.ports = (0..count).map(|number| calls.call(node, number)).collect();
-        calls
-    }
-
-    fn call(&self, node: SocketAddr, number: usize) -> [SocketAddr; 2] {
-        let [caller, callee] = &self.sip;
-        let at = caller.local_addr().expect("it is bound");
-        let id = format!("{}-{number}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let request = |method: &str, uri: &str, to: &str| {
-            format!(
-                "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{method}{id}\r\nMax-Forwards: 70\r\n\
-                 From: <sip:+12025550100@{at}>;tag={number}\r\nTo: {to}\r\nCall-ID: {id}\r\nCSeq: 1 {method}\r\n"
-            )
-        };
-        let uri = format!("sip:+12025550111@{node}");
-        send(
-            caller,
-            node,
-            &request("INVITE", &uri, &format!("<{uri}>")),
-            true,
-        );
-        let invite = receive(callee, |message| message.starts_with("INVITE"));
-        let copied = ["Via", "From", "Call-ID", "CSeq"]
-            .map(|name| format!("{name}: {}\r\n", field(&invite, name)))
-            .concat();
-        send(
-            callee,
-            node,
-            &format!(
-                "SIP/2.0 200 OK\r\n{copied}To: {};tag=callee\r\n",
-                field(&invite, "To")
-            ),
-            true,
-        );
-        let ok = receive(caller, |message| {
-            message.starts_with("SIP/2.0 200") && field(message, "Call-ID") == id
-        });
-        send(
-            caller,
-            node,
-            &request(
-                "ACK",
-                field(&ok, "Contact").trim_matches(['<', '>']),
-                field(&ok, "To"),
-            ),
-            false,
-        );
-        receive(callee, |message| message.starts_with("ACK"));
-        [ok, invite].map(|message| {
-            let port = message
-                .split_once("m=audio ")
-                .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
-            SocketAddr::new(node.ip(), port.expect("an audio stream"))
-        })
+        }
     }
 
     /// For each call, the relay's ports towards the caller and the callee.
@@ -202,44 +155,3 @@ impl NumberedCalls {
             .collect()
     }
 }
-
-fn send(socket: &UdpSocket, to: SocketAddr, head: &str, has_sdp: bool) {
-    let ip = socket.local_addr().expect("it is bound").ip();
-    let sdp = format!(
-        "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {} RTP/AVP 8\r\n",
-        NumberedCalls::RTP_PORT
-    );
-    let (kind, body) = if has_sdp {
-        ("Content-Type: application/sdp\r\n", sdp.as_str())
-    } else {
-        ("", "")
-    };
-    let message = format!(
-        "{head}Contact: <sip:{ip}>\r\n{kind}Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    socket
-        .send_to(message.as_bytes(), to)
-        .expect("there is a route");
-}
-
-fn receive(socket: &UdpSocket, is_wanted: impl Fn(&str) -> bool) -> String {
-    let mut buffer = [0; 4_096];
-    let mut next = || {
-        socket
-            .recv(&mut buffer)
-            .map(|length| String::from_utf8_lossy(&buffer[..length]).into_owned())
-    };
-    std::iter::repeat_with(|| next().expect("the node sends a message"))
-        .find(|message| is_wanted(message))
-        .unwrap_or_default()
-}
-
-fn field<'a>(message: &'a str, name: &str) -> &'a str {
-    message
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
-        .unwrap_or_default()
-}
-
-static NEXT: AtomicU32 = AtomicU32::new(0);

@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use tests::certificate::Authority;
 use tests::netns::{Counter, NumberedCalls};
-use tests::wait;
+use tests::{peers, wait};
 
 use super::t20_kernel::{CAPABILITIES, Lone};
 
@@ -121,13 +121,7 @@ fn t20_sip_has_its_dscp_over_udp_tcp_and_tls() {
 
 /// Sends OPTIONS over UDP and TCP, and makes a TLS handshake.
 fn send_requests(node: &Lone, ip: IpAddr) -> TcpStream {
-    let options = |transport: &str| {
-        format!(
-            "OPTIONS sip:example.net SIP/2.0\r\nVia: SIP/2.0/{transport} pbx.invalid;rport;branch=z9hG4bK{transport}\r\n\
-             Max-Forwards: 70\r\nFrom: <sip:pbx.invalid>;tag=1\r\nTo: <sip:example.net>\r\nCall-ID: {transport}\r\n\
-             CSeq: 1 OPTIONS\r\nContent-Length: 0\r\n\r\n"
-        )
-    };
+    let options = |transport| peers::options(transport, "pbx.invalid", "example.net");
     let tls = std::net::SocketAddr::new(ip, 5061).to_string();
     let mut openssl = node.net.command("pbx", "openssl");
     openssl

@@ -1,12 +1,13 @@
 //! A node without a quorum: its own address responds 503 to new calls, a floating one does not respond, and its calls
 //! are muted or continue according to `on_quorum_loss`. Service resumes when the other nodes return.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use peer::load::{LoadArgs, Report};
 use tests::held_calls::HeldCalls;
-use tests::operator::{NUMBER, office};
+use tests::operator::{NUMBER, office, unavailable};
+use tests::peers::Peers;
 use tests::trio::{Setup, Trio};
 use tests::{lane, wait};
 
@@ -53,18 +54,13 @@ fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
     // New calls are refused after the time that is allowed for an election.
     wait::pass(detect * 5);
     assert!(!trio.node(alone).ready());
-    let answer = wait::for_some(|| first_answer(stranger, own, "cut-own"))
-        .expect("its own address responds");
-    assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
-    let retry = answer
-        .lines()
-        .find_map(|line| line.strip_prefix("Retry-After: "));
-    let retry: u32 = retry
-        .and_then(|text| text.trim().parse().ok())
-        .expect("Retry-After");
-    assert!((2..=10).contains(&retry), "{answer}");
+    let peers = Peers::default();
+    let answer = unavailable(peers.at(stranger).to(own));
+    let retry: u32 = answer.header("Retry-After").parse().expect("seconds");
+    assert!((2..=10).contains(&retry), "{answer:?}");
+    let unanswered = peers.at(stranger).to(floating).calls(NUMBER);
     assert_eq!(
-        first_answer(stranger, floating, "cut-floating"),
+        unanswered.first_status(Duration::from_millis(1_500)),
         None,
         "a floating home may be another's by now"
     );
@@ -84,25 +80,6 @@ fn one_call_through_a_cut(keeps: bool, detect: Duration) -> Report {
     );
     trio.assert_no_panic();
     report
-}
-
-/// The first response to an INVITE within a second and a half.
-fn first_answer(from: SocketAddr, to: SocketAddr, name: &str) -> Option<String> {
-    let socket = UdpSocket::bind(from).expect("a free address");
-    socket
-        .set_read_timeout(Some(Duration::from_millis(1_500)))
-        .expect("a socket takes a timeout");
-    let invite = format!(
-        "INVITE sip:{NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{name}\r\nMax-Forwards: 70\r\n\
-         From: <sip:{NUMBER}@{from}>;tag={name}\r\nTo: <sip:{NUMBER}@{to}>\r\nCall-ID: {name}@{from}\r\n\
-         CSeq: 1 INVITE\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
-    );
-    socket
-        .send_to(invite.as_bytes(), to)
-        .expect("a datagram leaves");
-    let mut buffer = [0; 4_096];
-    let length = socket.recv(&mut buffer).ok()?;
-    Some(String::from_utf8_lossy(buffer.get(..length)?).into_owned())
 }
 
 /// The subject is the longest gap in the audio.

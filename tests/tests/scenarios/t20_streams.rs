@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use tests::certificate::Authority;
 use tests::console::Console;
 use tests::netns::{Hosts, Net};
-use tests::{lane, process, stack, wait};
+use tests::{lane, peers, process, stack, wait};
 
 use crate::scenarios::t30_tls;
 
@@ -524,11 +524,7 @@ fn idle_connection(net: &Net, host: &str, home: SocketAddr) -> JoinHandle<Instan
         .set_read_timeout(Some(wait::DEADLINE))
         .expect("a timeout");
     let own = stream.local_addr().expect("it is connected");
-    let options = format!(
-        "OPTIONS sip:{home} SIP/2.0\r\nVia: SIP/2.0/TCP {own};branch=z9hG4bK{host}\r\nMax-Forwards: 70\r\n\
-         From: <sip:idle@{own}>;tag=1\r\nTo: <sip:{home}>\r\nCall-ID: {host}\r\nCSeq: 1 OPTIONS\r\n\
-         Content-Length: 0\r\n\r\n"
-    );
+    let options = peers::options("TCP", own, home);
     stream.write_all(options.as_bytes()).expect("it is sent");
     let mut status = [0; 11];
     stream.read_exact(&mut status).expect("a response");

@@ -1,12 +1,12 @@
 //! Member failures and their remedies: no majority, a lost voter, a foreign node, an id in use.
 
 use std::fs;
-use std::net::UdpSocket;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use tests::operator::{Load, first_response_to_invite, held_office_calls, office};
+use tests::operator::{Load, held_office_calls, office, unavailable};
+use tests::peers::Peers;
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -28,11 +28,8 @@ fn t21_status_reports_a_lost_majority_and_new_calls_get_503() {
         code == 1 && words.contains("no quorum: node 1 reaches 1 of 3 voters and 2 are needed")
     });
     // No other node can serve its own address, so new calls there get 503 with Retry-After.
-    let pbx = UdpSocket::bind((cluster.pbx().ip(), 5090)).expect("the PBX has more than one port");
-    let answer = first_response_to_invite(&pbx, cluster.node(1).sip());
-    assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
-    assert!(answer.contains("\r\nRetry-After: "), "{answer}");
-    drop(pbx);
+    let pbx = (cluster.pbx().ip(), 5090);
+    unavailable(Peers::default().at(pbx).to(cluster.node(1).sip()));
     let ready = tests::http::get(cluster.node(1).http(), "/readyz").expect("it answers");
     assert_eq!(
         (ready.status, ready.body.contains("no majority")),

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 use tests::bot::EchoBot;
 use tests::node::Node;
+use tests::peers::Peers;
 use tests::record::Record;
 use tests::sipp::Transport;
 use tests::stack::{Stack, Telephone};
@@ -15,7 +16,6 @@ use tests::{baresip, http, netns, source, speech, tone, wait};
 use crate::scenarios::t30_flow::{
     AGENT_HERTZ, CALLER_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio, put_prompt_as,
 };
-use crate::scenarios::t30_identity::{bind, receive};
 
 fn json(node: &Node, path: &str) -> Value {
     serde_json::from_str(
@@ -282,23 +282,10 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     wait::until("the old recording is deleted", || !old.exists());
     assert!(kept.exists());
 
-    let from = bind(pbx);
-    let to = bind(carrier);
-    let call = |id: &str, number: &str| {
-        let sdp = format!(
-            "v=0\r\no=- 1 1 IN IP4 {0}\r\ns=-\r\nc=IN IP4 {0}\r\nt=0 0\r\nm=audio 4000 RTP/AVP 9\r\n",
-            pbx.ip()
-        );
-        let invite = format!(
-            "INVITE sip:{number}@{} SIP/2.0\r\nVia: SIP/2.0/UDP {pbx};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
-             From: <sip:+12025550100@{pbx}>;tag={id}\r\nTo: <sip:{number}@banyan.test>\r\nCall-ID: {id}\r\nCSeq: 1 INVITE\r\n\
-             Contact: <sip:{pbx}>\r\nContent-Type: application/sdp\r\nContent-Length: {}\r\n\r\n{sdp}",
-            node.sip(),
-            sdp.len()
-        );
-        from.send_to(invite.as_bytes(), node.sip())
-            .expect("it is sent");
-    };
+    let peers = Peers::default();
+    let pbx = peers.at(pbx).to(node.sip()).named("+12025550100");
+    let carrier = peers.at(carrier);
+    let call = |number: &str| pbx.invite(number).audio("9").send();
     let figures = || {
         let refusals = "banyan_refused_calls_total{reason=\"media.transcoded_calls\"}";
         [
@@ -309,23 +296,17 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
         .map(|name| node.metric(name))
     };
     assert_eq!(figures(), [0.0, 1.0, 0.0].map(Some));
-    call("first", "+12025550111");
-    assert!(receive(&to, "INVITE", || {}).0.contains("RTP/AVP 8"));
-    call("second", "+12025550111");
-    assert!(
-        receive(&from, "SIP/2.0 503", || {})
-            .0
-            .contains("Call-ID: second")
-    );
+    call("+12025550111");
+    carrier.is_called().with("RTP/AVP 8");
+    call("+12025550111").receives(503);
     wait::until("the call and the refusal are counted", || {
         figures() == [Some(1.0); 3]
     });
-    call("emergency", "911");
-    assert!(
-        receive(&to, "INVITE sip:911@", || {})
-            .0
-            .contains("RTP/AVP 8")
-    );
+    call("911");
+    carrier
+        .is_called()
+        .with("INVITE sip:911@")
+        .with("RTP/AVP 8");
 
     assert_rights(&node, allowed, other);
 }

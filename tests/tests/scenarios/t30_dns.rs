@@ -1,12 +1,13 @@
 //! Carriers given by name, served by Debian's Knot: NAPTR, SRV and address records, and a node's behaviour when they
 //! change, when a host is down, and when the DNS server is down.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tests::bot::EchoBot;
 use tests::dns::NameServer;
 use tests::node::Node;
+use tests::peers::Peers;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::wait;
 
@@ -174,24 +175,12 @@ fn ex15_a_trunk_that_is_known_by_name_moves_with_it() {
     let mut carrier =
         Sipp::callee(node.dir(), "uas", peer(&node, HOSTS[0]), Transport::Udp).start();
     let answers = |number: u8| {
-        let from = peer(&node, number);
-        let at = node.sip();
-        let socket = UdpSocket::bind(from).expect("the peer's port is free");
-        socket
-            .set_read_timeout(Some(Duration::from_millis(300)))
-            .expect("a socket has a timeout");
-        let request = format!(
-            "OPTIONS sip:{at} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-{number}\r\nMax-Forwards: 70\r\n\
-             From: <sip:a@{from}>;tag=1\r\nTo: <sip:{at}>\r\nCall-ID: {number}\r\nCSeq: 1 OPTIONS\r\n\
-             Content-Length: 0\r\n\r\n"
-        );
-        socket
-            .send_to(request.as_bytes(), at)
-            .expect("loopback takes a datagram");
-        let mut buffer = [0; 2_048];
-        socket
-            .recv(&mut buffer)
-            .is_ok_and(|length| buffer[..length].starts_with(b"SIP/2.0 200"))
+        let peers = Peers::default();
+        let pbx = peers.at(peer(&node, number)).to(node.sip());
+        let probe = pbx
+            .request("OPTIONS", "node")
+            .uri(&format!("sip:{}", node.sip()));
+        probe.send().first_status(Duration::from_millis(300)) == Some(200)
     };
     wait::until("the name is followed", || answers(CALLER));
     call(&node, 1, "+4930001");

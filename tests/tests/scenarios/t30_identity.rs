@@ -2,12 +2,14 @@
 //! caller's name, and passes both results to a PBX.
 
 use std::fs;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tests::certificate::Authority;
+use tests::ladder::{Draft, Message};
 use tests::node::Node;
 use tests::pages::{Page, Pages};
+use tests::peers::{Peers, refuse};
 use tests::record::Record;
 use tests::resources::{callee, caller};
 use tests::wait;
@@ -26,8 +28,7 @@ struct Chain {
     pages: Pages,
     /// The number of requests by which the carrier has checked the expiry of its own certificate.
     own_requests: usize,
-    office: UdpSocket,
-    pbx: UdpSocket,
+    peers: Peers,
 }
 
 impl Chain {
@@ -66,8 +67,6 @@ impl Chain {
         node.write_node_file(&(node.default_node_file() + &stir));
         node.start();
         node.apply(&of_node(&node, &carrier, at));
-        let office = bind(caller(&carrier));
-        let pbx = bind(callee(&node));
         wait::until("the key is there", || {
             carrier.log().contains("calls to carriers are signed")
         });
@@ -82,8 +81,7 @@ impl Chain {
             node,
             own_requests: pages.requested_paths().len(),
             pages,
-            office,
-            pbx,
+            peers: Peers::default(),
         }
     }
 
@@ -93,20 +91,24 @@ impl Chain {
     }
 
     /// A call through both nodes, which the PBX refuses: the INVITE that it got.
-    fn call(&self, from: &str, number: &str, id: &str) -> String {
-        Call {
-            office: &self.office,
-            node: self.carrier.sip(),
-            from,
-            number,
-            id,
-        }
-        .place("", &self.pbx)
+    fn call(&self, from: &str, number: &str) -> Message {
+        let office = self.peers.at(caller(&self.carrier)).to(self.carrier.sip());
+        self.place(from, office.invite(number))
     }
 
-    /// A socket at the address of another gateway of the node.
-    fn other(&self) -> UdpSocket {
-        bind((self.node.loopback().address(4), 5080).into())
+    /// The same from another gateway of the node, with a further header field.
+    fn call_from_other_gateway(&self, field: &str) -> Message {
+        let gateway = self.peers.at((self.node.loopback().address(4), 5080));
+        self.place(OWN, gateway.to(self.node.sip()).invite(UNNAMED).with(field))
+    }
+
+    fn place(&self, from: &str, invite: Draft<'_>) -> Message {
+        let pbx = self.peers.at(callee(&self.node));
+        let from = format!("From: \"Somebody Else\" <sip:{from}@caller.test>;tag=1");
+        let call = invite.with(&from).audio("0").send();
+        let called = pbx.is_called();
+        refuse(call, called);
+        called.first()
     }
 }
 
@@ -157,126 +159,6 @@ fn of_node(node: &Node, carrier: &Node, pages: SocketAddr) -> String {
     )
 }
 
-/// One call of a caller that repeats itself, as callers over UDP do.
-pub(crate) struct Call<'a> {
-    pub(crate) office: &'a UdpSocket,
-    pub(crate) node: SocketAddr,
-    pub(crate) from: &'a str,
-    pub(crate) number: &'a str,
-    pub(crate) id: &'a str,
-}
-
-impl Call<'_> {
-    fn request(&self, method: &str, to_tag: &str, more: &str) -> String {
-        let Call {
-            node,
-            from,
-            number,
-            id,
-            ..
-        } = self;
-        let at = self.office.local_addr().expect("it is bound");
-        format!(
-            "{method} sip:{number}@{node} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{id}\r\nMax-Forwards: 70\r\n\
-             From: \"Somebody Else\" <sip:{from}@{at}>;tag={id}\r\nTo: <sip:{number}@{node}>{to_tag}\r\n\
-             Call-ID: {id}\r\nCSeq: 1 {method}\r\nContact: <sip:{at}>\r\n{more}"
-        )
-    }
-
-    pub(crate) fn invite(&self, more: &str) {
-        let at = self.office.local_addr().expect("it is bound").ip();
-        let sdp = format!(
-            "v=0\r\no=- 1 1 IN IP4 {at}\r\ns=-\r\nc=IN IP4 {at}\r\nt=0 0\r\nm=audio 40000 RTP/AVP 0\r\n"
-        );
-        let length = sdp.len();
-        let body =
-            format!("{more}Content-Type: application/sdp\r\nContent-Length: {length}\r\n\r\n{sdp}");
-        self.send(&self.request("INVITE", "", &body));
-    }
-
-    fn send(&self, text: &str) {
-        self.office
-            .send_to(text.as_bytes(), self.node)
-            .expect("loopback takes a datagram");
-    }
-
-    /// The PBX is busy. Returns the INVITE that it got.
-    pub(crate) fn place(&self, more: &str, pbx: &UdpSocket) -> String {
-        self.invite(more);
-        let (invite, node) = receive(pbx, "INVITE", || self.invite(more));
-        let is_copied = |line: &&str| {
-            ["Via:", "From:", "To:", "Call-ID:", "CSeq:"]
-                .iter()
-                .any(|prefix| line.starts_with(prefix))
-        };
-        let tagged = |line: &str| {
-            if line.starts_with("To:") {
-                ";tag=pbx\r\n"
-            } else {
-                "\r\n"
-            }
-        };
-        let copied: String = invite
-            .lines()
-            .filter(is_copied)
-            .flat_map(|line| [line, tagged(line)])
-            .collect();
-        let busy = format!("SIP/2.0 486 Busy Here\r\n{copied}Content-Length: 0\r\n\r\n");
-        let refuse = || {
-            pbx.send_to(busy.as_bytes(), node)
-                .expect("loopback takes a datagram");
-        };
-        refuse();
-        receive(pbx, "ACK", refuse);
-        self.acknowledge("SIP/2.0 486");
-        invite
-    }
-
-    /// Takes the final answer that begins so.
-    fn acknowledge(&self, answer: &str) {
-        let (refusal, _) = receive(self.office, answer, || {});
-        let tag = line(&refusal, "To:")
-            .split_once('>')
-            .map(|(_, tag)| tag)
-            .unwrap_or_default()
-            .to_owned();
-        self.send(&self.request("ACK", &tag, "Content-Length: 0\r\n\r\n"));
-    }
-}
-
-/// A socket whose reads time out after T1, for retransmission (RFC 3261 §17.1.1.1).
-pub(crate) fn bind(at: SocketAddr) -> UdpSocket {
-    let socket = UdpSocket::bind(at).expect("the peer's port is free");
-    socket
-        .set_read_timeout(Some(Duration::from_millis(500)))
-        .expect("a socket has a timeout");
-    socket
-}
-
-/// The next message that starts with `begins`, and its source. `again` is called while none arrives.
-pub(crate) fn receive(socket: &UdpSocket, begins: &str, again: impl Fn()) -> (String, SocketAddr) {
-    let mut buffer = [0; 8_192];
-    let begun = wait::now();
-    loop {
-        assert!(begun.elapsed() < wait::DEADLINE, "no {begins}");
-        let Ok((length, from)) = socket.recv_from(&mut buffer) else {
-            again();
-            continue;
-        };
-        let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        if text.starts_with(begins) {
-            return (text, from);
-        }
-    }
-}
-
-pub(crate) fn line<'a>(message: &'a str, name: &str) -> &'a str {
-    message
-        .lines()
-        .find(|line| line.starts_with(name))
-        .unwrap_or_default()
-}
-
 /// The record of a call by its number among those of a node.
 fn record(node: &Node, number: usize) -> Record {
     node.settle(number + 1)
@@ -289,10 +171,12 @@ fn record(node: &Node, number: usize) -> Record {
 #[test]
 fn t30_a_caller_can_not_send_the_node_to_a_private_address() {
     let chain = Chain::with_scheme("https", "/signer.pem", |_| String::new());
-    let invite = chain.call(OWN, UNNAMED, "one");
+    let invite = chain.call(OWN, UNNAMED);
     assert!(
-        line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
-        "{invite}"
+        invite
+            .header("P-Asserted-Identity")
+            .contains(";verstat=No-TN-Validation@"),
+        "{invite:?}"
     );
     assert!(chain.requested_paths().is_empty());
     let record = record(&chain.node, 0);
@@ -312,19 +196,14 @@ mod timed {
     #[test]
     fn fr13_a_signed_caller_is_checked_and_named_by_the_next_node() {
         let chain = Chain::start("/signer.pem", |at| format!("hosts = [\"{}\"]", at.ip()));
-        let invite = chain.call(OWN, NAMED, "one");
+        let invite = chain.call(OWN, NAMED);
         // By hand: the quotes of the name are escaped, its second line is text, and nothing of the caller's own name is left.
         let name = "\"JANE \\\"JD\\\" DOE, INC. X-Evil: 1\"";
-        let from = format!("From: {name} <sip:{OWN}@banyan.test>;tag=");
-        assert!(line(&invite, "From:").starts_with(&from), "{invite}");
-        let asserted = format!(
-            "P-Asserted-Identity: {name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>"
-        );
-        assert_eq!(line(&invite, "P-Asserted-Identity:"), asserted, "{invite}");
-        assert!(
-            !invite.contains("Somebody") && !invite.contains("\nX-Evil"),
-            "{invite}"
-        );
+        let from = format!("{name} <sip:{OWN}@banyan.test>;tag=");
+        assert!(invite.header("From").starts_with(&from), "{invite:?}");
+        let asserted = format!("{name} <sip:{OWN};verstat=TN-Validation-Passed@banyan.test>");
+        assert_eq!(invite.header("P-Asserted-Identity"), asserted, "{invite:?}");
+        invite.lacks("Somebody").lacks("\nX-Evil");
         let signed = record(&chain.carrier, 0);
         let checked = record(&chain.node, 0);
         assert_eq!(
@@ -338,10 +217,12 @@ mod timed {
         assert_eq!(checked.text("cnam"), "JANE \"JD\" DOE, INC. X-Evil: 1");
 
         // Control: no name is looked up, and this trunk does not get the carrier's. The number is not the office's.
-        let invite = chain.call(FOREIGN, UNNAMED, "two");
+        let invite = chain.call(FOREIGN, UNNAMED);
         assert!(
-            line(&invite, "From:").starts_with(&format!("From: <sip:{FOREIGN}@")),
-            "{invite}"
+            invite
+                .header("From")
+                .starts_with(&format!("<sip:{FOREIGN}@")),
+            "{invite:?}"
         );
         assert_eq!(record(&chain.node, 1).text("attestation"), "B");
         let mut asked = chain.requested_paths();
@@ -349,32 +230,22 @@ mod timed {
         assert_eq!(asked, ["/names/%2B12065550100", "/signer.pem"], "each once");
 
         // Another gateway replays the signature with a different number, then calls without a signature.
-        let thief = chain.other();
-        let stolen = format!("{}\r\n", line(&invite, "Identity:"));
-        let place = |id: &str, more: &str| {
-            Call {
-                office: &thief,
-                node: chain.node.sip(),
-                from: OWN,
-                number: UNNAMED,
-                id,
-            }
-            .place(more, &chain.pbx)
-        };
-        let invite = place("three", &stolen);
+        let stolen = format!("Identity: {}", invite.header("Identity"));
+        let invite = chain.call_from_other_gateway(&stolen);
         assert!(
-            line(&invite, "P-Asserted-Identity:").contains(";verstat=TN-Validation-Failed@"),
-            "{invite}"
+            invite
+                .header("P-Asserted-Identity")
+                .contains(";verstat=TN-Validation-Failed@"),
+            "{invite:?}"
         );
         // FR22: line information (`isup-oli`, `jip`) is forwarded and recorded; the other calls have none.
-        let line_of =
-            format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>\r\n");
-        let invite = place("four", &line_of);
+        let line_of = format!("P-Asserted-Identity: <sip:{OWN};jip=206641@127.0.0.1;isup-oli=62>");
+        let invite = chain.call_from_other_gateway(&line_of);
         let asserted =
             format!("<sip:{OWN};verstat=No-TN-Validation@banyan.test;isup-oli=62;jip=206641>");
         assert!(
-            line(&invite, "P-Asserted-Identity:").ends_with(&asserted),
-            "{invite}"
+            invite.header("P-Asserted-Identity").ends_with(&asserted),
+            "{invite:?}"
         );
         let line_information = [3, 2].map(|number| {
             let record = record(&chain.node, number);
@@ -407,15 +278,17 @@ mod timed {
         ] {
             let chain = Chain::start(page, |at| format!("hosts = [\"{}\"]", at.ip()));
             let asked = wait::now();
-            let invite = chain.call(OWN, UNNAMED, "one");
+            let invite = chain.call(OWN, UNNAMED);
             assert!(
                 asked.elapsed() < Duration::from_secs(4),
                 "{:?}",
                 asked.elapsed()
             );
             assert!(
-                line(&invite, "P-Asserted-Identity:").contains(";verstat=No-TN-Validation@"),
-                "{invite}"
+                invite
+                    .header("P-Asserted-Identity")
+                    .contains(";verstat=No-TN-Validation@"),
+                "{invite:?}"
             );
             assert_eq!(chain.requested_paths(), [page]);
             let record = record(&chain.node, 0);

@@ -10,6 +10,7 @@ use env::Law;
 use serde_json::{Value, json};
 use tests::bot::{Stream, StreamServer};
 use tests::node::Node;
+use tests::peers::Peers;
 use tests::record::Record;
 use tests::stack::{Stack, Telephone};
 use tests::{http, small_disk, tone, wait};
@@ -17,7 +18,6 @@ use tests::{http, small_disk, tone, wait};
 use crate::scenarios::t30_flow::{
     AGENT_HERTZ, CALLER_HERTZ, FIRST_HERTZ, SECOND_HERTZ, assert_tone, assert_two_way_audio,
 };
-use crate::scenarios::t30_identity::{bind, receive};
 
 const NUMBER: &str = "+12025550100";
 
@@ -349,7 +349,8 @@ fn answer_lookup(server: &StreamServer, body: &str) -> (String, String) {
 fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
     let node = started();
     let server = StreamServer::bind(at(&node, 4));
-    let routed = bind(at(&node, 5));
+    let peers = Peers::default();
+    let routed = peers.at(at(&node, 5));
     let targets = ["silent", "nonsense", "flood", "good"]
         .map(|path| format!("lookup:http://{}/{path}", at(&node, 4)));
     let mut desk = Desk::new(node, "delivery.lookup_timeout = '5s'", &targets);
@@ -365,12 +366,11 @@ fn t30_a_lookup_is_signed_and_gives_targets_headers_or_a_refusal() {
         "headers": { "X-Customer": "4711", "X-Split": "a\r\nRoute: <sip:b>", "From": "<sip:c@d>" },
     });
     let (signature, body) = answer_lookup(&server, &answer.to_string());
-    let (invite, _) = receive(&routed, "INVITE sip:vip@", || {});
-    assert!(
-        invite.contains("\r\nX-Customer: 4711\r\n")
-            && !invite.contains("sip:b>")
-            && !invite.contains("c@d")
-    );
+    let invite = routed.is_called().with("INVITE sip:vip@").first();
+    invite
+        .has("\r\nX-Customer: 4711\r\n")
+        .lacks("sip:b>")
+        .lacks("c@d");
     let facts: Value = serde_json::from_str(&body).expect("JSON");
     assert_eq!(
         [&facts["from"], &facts["to"], &facts["trunk"]],

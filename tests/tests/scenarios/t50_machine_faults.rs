@@ -1,14 +1,16 @@
 //! A machine that fails its node: the table of docs/operate/overload.md#machine-faults, row by row.
 
 use std::io::{ErrorKind, Write};
-use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use rustix::net::{self, AddressFamily, SocketType};
 use rustix::process::Signal;
+use tests::ladder::Peer;
 use tests::machine_faults::{self, Clock};
 use tests::node::Node;
-use tests::operator::{Load, first_response_to_invite, held_office_calls, invite, office_at};
+use tests::operator::{Load, NUMBER, held_office_calls, office_at, unavailable};
+use tests::peers::{Peers, options};
 use tests::{http, small_disk, wait};
 
 /// The size of the node's file system. A log segment takes 16 MiB, and the next is made in advance.
@@ -26,16 +28,11 @@ fn readiness(node: &Node) -> (u16, String) {
 }
 
 /// Asserts that `/readyz` reports `ready` and that new calls are refused with `reason`.
-fn assert_refuses(node: &Node, pbx: &UdpSocket, ready: &str, reason: &str) {
+fn assert_refuses(node: &Node, pbx: Peer<'_>, ready: &str, reason: &str) {
     wait::until(ready, || {
         readiness(node) == (503, format!("not ready: {ready}\n"))
     });
-    let answer = first_response_to_invite(pbx, node.sip());
-    assert!(answer.starts_with("SIP/2.0 503 "), "{answer}");
-    assert!(
-        answer.contains(reason) && answer.contains("\r\nRetry-After: "),
-        "{answer}"
-    );
+    unavailable(pbx).has(reason);
 }
 
 /// The level of a system resource, from the metrics.
@@ -52,7 +49,8 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
     node.wait_ready();
     let pbx = SocketAddr::from((node.loopback().address(202), 5080));
     node.apply(&office_at(pbx));
-    let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
+    let peers = Peers::default();
+    let caller = peers.at((pbx.ip(), 5090)).to(node.sip()).named(NUMBER);
     let placed = wait::now();
     let calls = held_office_calls(node.sip(), pbx, 5);
     let answered = wait::now();
@@ -66,14 +64,14 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
         node.log_tail()
     );
     small_disk::fill(&node);
-    assert_refuses(&node, &caller, NOT_WRITABLE, NOT_WRITABLE);
+    assert_refuses(&node, caller, NOT_WRITABLE, NOT_WRITABLE);
     small_disk::empty(&node);
     node.wait_ready();
 
     let few = machine_faults::files(&node, 24);
     assert_refuses(
         &node,
-        &caller,
+        caller,
         "near the open file limit",
         "near the open file limit",
     );
@@ -83,7 +81,7 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
     let little = machine_faults::memory(&node, 8 << 20);
     assert_refuses(
         &node,
-        &caller,
+        caller,
         "near the memory limit",
         "near the memory limit",
     );
@@ -128,14 +126,13 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
     node.wait_ready();
     let pbx = SocketAddr::from((node.loopback().address(202), 5080));
     node.apply(&office_at(pbx));
-    let caller = UdpSocket::bind((pbx.ip(), 5090)).expect("the PBX has more than one port");
-    // A separate socket, because its responses arrive late.
-    let other = UdpSocket::bind((pbx.ip(), 5091)).expect("and another");
+    let peers = Peers::default();
+    let caller = peers.at((pbx.ip(), 5090)).to(node.sip()).named(NUMBER);
     let calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::freeze(&node, true);
     // The stall is detected only once a write is attempted.
-    invite(&other, node.sip(), UNROUTABLE);
-    assert_refuses(&node, &caller, "the disk does not answer", NOT_WRITABLE);
+    caller.calls(UNROUTABLE);
+    assert_refuses(&node, caller, "the disk does not answer", NOT_WRITABLE);
     small_disk::freeze(&node, false);
     node.wait_ready();
     let report = calls.hang_up();
@@ -143,8 +140,8 @@ fn t50_a_disk_that_hangs_or_becomes_read_only_ends_no_call() {
 
     let _calls = held_office_calls(node.sip(), pbx, 5);
     small_disk::damage(&node);
-    invite(&other, node.sip(), UNROUTABLE);
-    assert_refuses(&node, &caller, "the disk is read-only", NOT_WRITABLE);
+    caller.calls(UNROUTABLE);
+    assert_refuses(&node, caller, "the disk is read-only", NOT_WRITABLE);
     assert!(
         node.calls().is_some_and(|calls| calls.len() >= 5),
         "they go on: {}",
@@ -208,12 +205,7 @@ mod timed {
             .set_nonblocking(true)
             .expect("the kernel can do that");
         let from = client.local_addr().expect("it is bound");
-        let to = node.sip();
-        let question = format!(
-            "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/TCP {from};branch=z9hG4bKhangs\r\nMax-Forwards: 70\r\n\
-             From: <sip:pbx@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: hangs@{from}\r\nCSeq: 1 OPTIONS\r\n\
-             Content-Length: 0\r\n\r\n"
-        );
+        let question = options("TCP", from, node.sip());
         let load = Load::start(node.sip(), pbx, (20, 2), 1.0);
         ask_until_it_ends(&mut client, &question);
         let figures = load.figures();

@@ -1,12 +1,13 @@
 //! The calls in the data directories of releases 0.4 and 0.5 (`tests/data`) continue where their node was killed.
 
-use std::net::UdpSocket;
-use std::sync::mpsc::{self, Receiver};
-use std::thread;
+use std::collections::VecDeque;
+use std::iter;
 
 use serde_json::{Value, json};
+use simulation::agent::{Agent, Message};
 use tests::loopback::LoopbackBlock;
 use tests::node::Node;
+use tests::peers::{self, Running};
 use tests::{http, netns, wait};
 
 use super::t50_older_data::{Sample, compare, get_json};
@@ -116,13 +117,13 @@ fn t50_queued_callers_of_the_fourth_release_are_served_in_their_order() {
     let mut served = SERVED;
     for (call, caller) in QUEUED {
         hang_up(node, served);
-        let invite = desks.receive("INVITE sip:desk@", &[]);
+        let (dialog, invite) = desks.receive("INVITE sip:desk@", &[]);
         assert!(
-            header(&invite, "From").contains(caller),
-            "{caller} is next:\n{invite}"
+            invite.header("From").contains(caller),
+            "{caller} is next:\n{invite:?}"
         );
-        desks.answer(&invite, &format!("{};tag=desk", header(&invite, "To")));
-        desks.receive("ACK ", &[header(&invite, "Call-ID")]);
+        desks.0.lock().agent.respond(dialog, 200);
+        desks.receive("ACK ", &[invite.header("Call-ID")]);
         served = call;
     }
 }
@@ -186,76 +187,53 @@ fn await_cdr(node: &Node, call: &str) -> Value {
 }
 
 /// A party to the stored calls. It accepts every request inside a dialog by itself.
-struct Peer {
-    socket: UdpSocket,
-    received: Receiver<String>,
+struct Peer(Running<Script>);
+
+struct Script {
+    agent: Agent,
+    /// Each with its dialog.
+    received: VecDeque<(usize, Message)>,
 }
 
 impl Peer {
     fn bind(address: &str) -> Peer {
-        let socket = UdpSocket::bind(address).expect("the test has a network of its own");
-        let reader = socket.try_clone().expect("it is open");
-        let (sender, received) = mpsc::channel();
-        thread::spawn(move || {
-            let mut buffer = [0; 4096];
-            while let Ok(length) = reader.recv(&mut buffer) {
-                let message = String::from_utf8_lossy(&buffer[..length]).into_owned();
-                let to = header(&message, "To");
-                if !message.starts_with("SIP/")
-                    && !message.starts_with("ACK ")
-                    && to.contains(";tag=")
-                {
-                    accept(&reader, &message, to);
+        let script = Script {
+            agent: peers::agent(address.parse().expect("an address")),
+            received: VecDeque::new(),
+        };
+        Peer(Running::start(script, |Script { agent, received }| {
+            peers::poll(agent);
+            while let Some((dialog, request)) = agent.take() {
+                if request.name() != "ACK" && request.has_to_tag() {
+                    agent.respond(dialog, 200);
                 }
-                if sender.send(message).is_err() {
-                    break;
-                }
+                received.push_back((dialog, request));
             }
-        });
-        Peer { socket, received }
+        }))
     }
 
     /// Skips messages until one has this start and contains these texts.
     #[track_caller]
-    fn receive(&self, start: &str, texts: &[&str]) -> String {
-        let matches = |message: &String| {
+    fn receive(&self, start: &str, texts: &[&str]) -> (usize, Message) {
+        let matches = |message: &str| {
             message.starts_with(start) && texts.iter().all(|text| message.contains(text))
         };
-        let found = wait::for_some(|| self.received.try_iter().find(matches));
+        let next = || self.0.lock().received.pop_front();
+        let found =
+            wait::for_some(|| iter::from_fn(next).find(|(_, message)| matches(message.text())));
         assert!(found.is_some(), "no {start} with {texts:?} has arrived");
         found.expect("it was checked")
     }
 
-    /// Answers the INVITE of a new dialog. `to` is the To header with its tag.
+    /// Answers an INVITE that the older release has sent. `to` is the To header with its tag.
     fn answer(&self, invite: &str, to: &str) {
-        accept(&self.socket, invite, to);
+        let node = NODE.parse().expect("an address");
+        self.0.lock().agent.replay(node, invite.to_owned());
+        let via = invite.lines().find(|line| line.starts_with("Via: "));
+        let (dialog, _) = self.receive("INVITE ", &[via.expect("a Via")]);
+        let mut script = self.0.lock();
+        let mut response = script.agent.response(dialog, 200);
+        response.set(&format!("To: {to}"));
+        script.agent.send(dialog, &response);
     }
-}
-
-/// Sends 200 to a request, with an SDP answer for an INVITE.
-fn accept(socket: &UdpSocket, request: &str, to: &str) {
-    let address = socket.local_addr().expect("it is bound");
-    let mut response = format!("SIP/2.0 200 OK\r\nTo: {to}\r\nContact: <sip:{address}>\r\n");
-    for name in ["Via", "From", "Call-ID", "CSeq"] {
-        response += &format!("{name}: {}\r\n", header(request, name));
-    }
-    let mut body = String::new();
-    if request.starts_with("INVITE ") {
-        let ip = address.ip();
-        response += "Content-Type: application/sdp\r\n";
-        body = format!(
-            "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio 6000 RTP/AVP 8\r\n"
-        );
-    }
-    response += &format!("Content-Length: {}\r\n\r\n{body}", body.len());
-    socket
-        .send_to(response.as_bytes(), NODE)
-        .expect("there is a route");
-}
-
-fn header<'a>(message: &'a str, name: &str) -> &'a str {
-    let value = message
-        .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
-    value.expect("the message has this header")
 }

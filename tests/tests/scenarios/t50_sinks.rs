@@ -1,7 +1,7 @@
 //! Sinks that reject CDRs: the error suggests a fix, and afterwards no record is lost or duplicated.
 
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use peer::load::{LoadArgs, Report, run};
 use serde_json::Value;
 use tests::certificate::Authority;
 use tests::node::{Node, binary};
+use tests::peers::Peers;
 use tests::postgres::Database;
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
@@ -70,36 +71,12 @@ fn t50_a_partitioned_table_in_a_latin1_database_gets_each_record_once() {
         assert!(node.banyan(["delete", "sink", "billing"]).status.success());
     };
     // ISO 8859-1 has é and lacks ę.
-    let socket = UdpSocket::bind(caller(&node)).expect("the port is free");
-    let to = node.sip();
-    let from = caller(&node);
-    let invite = format!(
-        "INVITE sip:{FAR_NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK1\r\nMax-Forwards: 70\r\n\
-         From: <sip:+31201234567@{from}>;tag=1\r\nTo: <sip:{FAR_NUMBER}@{to}>\r\nCall-ID: 1\r\nCSeq: 1 INVITE\r\n\
-         Contact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
-    );
-    let carrier = UdpSocket::bind(callee(&node)).expect("the port is free");
-    carrier
-        .set_read_timeout(Some(wait::DEADLINE))
-        .expect("a timeout");
-    socket.send_to(invite.as_bytes(), to).expect("sent");
-    let mut buffer = [0; 4_096];
-    let fields = loop {
-        let length = carrier.recv(&mut buffer).expect("a request");
-        let request = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        if let Some((_, fields)) = request
-            .split_once("\r\n")
-            .filter(|(line, _)| line.starts_with("INVITE"))
-        {
-            break fields.to_owned();
-        }
-    };
-    carrier
-        .send_to(
-            format!("SIP/2.0 486 occupé, zajęty\r\n{fields}").as_bytes(),
-            to,
-        )
-        .expect("sent");
+    let peers = Peers::default();
+    let carrier = peers.at(callee(&node));
+    let call = peers.at(caller(&node)).to(node.sip()).calls(FAR_NUMBER);
+    let busy = carrier.is_called().response(486);
+    busy.replace("486 Status", "486 occupé, zajęty").send();
+    call.receives(486);
     deliver_all("model");
     ask(
         "CREATE TABLE parts (LIKE model, PRIMARY KEY (seq, ended_at)) PARTITION BY RANGE (ended_at)",

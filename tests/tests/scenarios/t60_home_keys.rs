@@ -10,12 +10,13 @@ use tests::certificate::Authority;
 use tests::loopback::LoopbackBlock;
 use tests::node::Node;
 use tests::operator::office;
+use tests::peers::{Peers, refuse, ring};
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::trio::{Setup, Trio, items};
 use tests::wait;
 
-use crate::scenarios::t30_identity::{Call, bind, line, receive};
+use crate::scenarios::t60_keys::id_in;
 
 /// Two lone nodes, whose files differ in each key of their homes.
 #[test]
@@ -94,23 +95,11 @@ fn t60_each_key_of_a_home_has_an_effect() {
         ] {
             assert!(UdpSocket::bind(silent).is_ok(), "{silent} is nobody's");
         }
-        let office = bind(caller(node));
-        let carrier = bind(callee(node));
-        let call = Call {
-            office: &office,
-            node: own,
-            from: "+31201234567",
-            number: FAR_NUMBER,
-            id: "one",
-        };
-        call.invite("");
-        let (invite, _) = receive(&carrier, "INVITE", || call.invite(""));
-        let port = line(&invite, "m=audio ")
-            .split(' ')
-            .nth(1)
-            .unwrap_or_default();
-        assert_eq!(port.get(..2), Some(ports), "{invite}");
-        call.place("", &carrier);
+        let peers = Peers::default();
+        let office = peers.at(caller(node)).to(own);
+        let (call, called) = ring(office, FAR_NUMBER, peers.at(callee(node)));
+        called.with(&format!("\nm=audio {ports}"));
+        refuse(call, called);
     }
     let ladder = |node: &Node| {
         let record = node.settle(1).remove(0);
@@ -151,13 +140,11 @@ fn t60_nodes_authenticate_each_other_by_certificates() {
         detect: Duration::from_secs(10),
         ..Setup::default()
     };
-    let id = |file: &str| {
-        line(file, "id = ")
-            .trim_start_matches("id = ")
-            .parse()
-            .expect("a number")
-    };
-    let mut trio = Trio::start_with(&setup, |_, file| by(&ours, &ours, id(&file), file), office);
+    let mut trio = Trio::start_with(
+        &setup,
+        |_, file| by(&ours, &ours, id_in(&file), file),
+        office,
+    );
     trio.await_leader();
 
     let at = trio.link(4);

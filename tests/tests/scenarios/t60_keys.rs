@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
 use peer::load::LoadArgs;
@@ -11,12 +11,11 @@ use tests::certificate::Authority;
 use tests::held_calls::HeldCalls;
 use tests::node::Node;
 use tests::operator::{NUMBER, office};
+use tests::peers::{Peers, refuse, ring};
 use tests::resources::FAR_NUMBER;
 use tests::trio::{Setup, Trio};
 use tests::webhook::{Behaviour, Webhook};
 use tests::{http, wait};
-
-use super::t30_identity::{Call, bind, line, receive};
 
 /// `[cluster]` before the replacement, and in each of its rounds.
 const SECRETS: [&str; 4] = [
@@ -277,16 +276,18 @@ fn resources(trio: &Trio) -> String {
 
 /// A carrier that challenges each INVITE, and a telephone in the office that calls it.
 struct Carrier {
-    socket: UdpSocket,
-    office: UdpSocket,
+    peers: Peers,
+    address: SocketAddr,
+    office: SocketAddr,
     challenges: usize,
 }
 
 impl Carrier {
     fn new(trio: &Trio) -> Carrier {
         Carrier {
-            socket: bind(trio.peer(21)),
-            office: bind((trio.pbx().ip(), 5090).into()),
+            peers: Peers::default(),
+            address: trio.peer(21),
+            office: (trio.pbx().ip(), 5090).into(),
             challenges: 0,
         }
     }
@@ -298,34 +299,17 @@ impl Carrier {
     }
 
     /// Places a call, verifies the response to its challenge, and rejects the call.
-    fn challenge(&mut self, node: std::net::SocketAddr) {
+    fn challenge(&mut self, node: SocketAddr) {
         self.challenges += 1;
         let id = format!("call{}", self.challenges);
         let number = format!("{FAR_NUMBER}{:02}", self.challenges);
-        let call = Call {
-            office: &self.office,
-            node,
-            from: NUMBER,
-            number: &number,
-            id: &id,
-        };
-        let start = format!("INVITE sip:{number}@");
-        let challenge = format!("Digest realm=\"carrier\", nonce=\"{id}\"");
-        call.invite("");
-        let (invite, from) = loop {
-            let (invite, from) = receive(&self.socket, &start, || call.invite(""));
-            if invite.contains("Proxy-Authorization: ") {
-                break (invite, from);
-            }
-            let response = respond(
-                &invite,
-                &format!("407 Authenticate\r\nProxy-Authenticate: {challenge}"),
-            );
-            self.socket
-                .send_to(response.as_bytes(), from)
-                .expect("loopback takes a datagram");
-        };
-        let uri = invite.split(' ').nth(1).expect("a request line");
+        let office = self.peers.at(self.office).to(node).named(NUMBER);
+        let (caller, callee) = ring(office, &number, self.peers.at(self.address));
+        let challenge = format!("Proxy-Authenticate: Digest realm=\"carrier\", nonce=\"{id}\"");
+        callee.response(407).with(&challenge).send();
+        let invite = callee.receives("INVITE").last();
+        assert_eq!(invite.user(), number);
+        let uri = invite.uri();
         let offered = auth::Offered {
             realm: b"carrier",
             nonce: id.as_bytes(),
@@ -340,24 +324,9 @@ impl Carrier {
             "response=\"{}\"",
             String::from_utf8_lossy(&expected.response)
         );
-        assert!(invite.contains(&response), "{invite}");
-        self.socket
-            .send_to(respond(&invite, "486 Busy Here").as_bytes(), from)
-            .expect("loopback takes a datagram");
-        // Earlier calls are not acknowledged, so their 486 may be retransmitted.
-        while line(&receive(&self.office, "SIP/2.0 486", || {}).0, "Call-ID:")
-            != format!("Call-ID: {id}")
-        {}
+        invite.has("Proxy-Authorization: ").has(&response);
+        refuse(caller, callee);
     }
-}
-
-/// A final response. `status` may continue with header fields.
-fn respond(request: &str, status: &str) -> String {
-    let [via, from, to, call_id, cseq] =
-        ["Via:", "From:", "To:", "Call-ID:", "CSeq:"].map(|name| line(request, name));
-    format!(
-        "SIP/2.0 {status}\r\n{via}\r\n{from}\r\n{to};tag=carrier\r\n{call_id}\r\n{cseq}\r\nContent-Length: 0\r\n\r\n"
-    )
 }
 
 fn certificate_keys(own: &Path, ca: &Path) -> String {
@@ -375,7 +344,13 @@ fn key_rows(node: &Node) -> Vec<Value> {
         .expect("a list")
 }
 
-fn id_in(node_file: &str) -> u8 {
+fn line<'a>(text: &'a str, start: &str) -> &'a str {
+    text.lines()
+        .find(|line| line.starts_with(start))
+        .unwrap_or_default()
+}
+
+pub(super) fn id_in(node_file: &str) -> u8 {
     line(node_file, "id = ")
         .trim_start_matches("id = ")
         .parse()

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::Key;
+use tests::ladder::Message;
 use tests::loopback::LoopbackBlock;
 use tests::node::Node;
+use tests::peers::{Peers, options, refuse};
 use tests::resources::{FAR_NUMBER, callee, caller, office_and_carrier};
 use tests::sipp::Transport;
 use tests::trio::items;
 use tests::{http, wait};
-
-use crate::scenarios::t30_identity::{Call, bind, line, receive};
 
 /// Keys whose two values another test has, by its name.
 const ELSEWHERE: &[(&str, &[&str], &str)] = &[
@@ -405,34 +405,20 @@ fn memory() -> String {
 }
 
 /// A call of the office's, refused by its carrier: the INVITE that the carrier got, and at which address its audio was awaited.
-fn refused(node: &Node) -> (String, String) {
-    let office = bind(caller(node));
-    let carrier = bind(callee(node));
-    let call = Call {
-        office: &office,
-        node: node.sip(),
-        from: "+31201234567",
-        number: FAR_NUMBER,
-        id: "one",
-    };
-    call.invite("");
-    let (invite, _) = receive(&carrier, "INVITE", || call.invite(""));
-    let port: u16 = media_port(&invite).parse().expect("a port");
+fn refused(node: &Node) -> (Message, String) {
+    let peers = Peers::default();
+    let carrier = peers.at(callee(node));
+    let call = peers.at(caller(node)).to(node.sip()).calls(FAR_NUMBER);
+    let called = carrier.is_called();
+    let invite = called.first();
+    let port = invite.media().port();
     let is_taken = |last: &u8| UdpSocket::bind((node.loopback().address(*last), port)).is_err();
     let taken = [61, 62]
         .into_iter()
         .find(is_taken)
         .map_or("nowhere".to_owned(), |last| last.to_string());
-    call.place("", &carrier);
+    refuse(call, called);
     (invite, taken)
-}
-
-fn media_port(invite: &str) -> String {
-    line(invite, "m=audio ")
-        .split(' ')
-        .nth(1)
-        .unwrap_or_default()
-        .to_owned()
 }
 
 fn part(text: &str, after: &str, until: &[char]) -> String {
@@ -452,12 +438,8 @@ fn second_port(node: &Node) -> String {
     let from = socket.local_addr().expect("it is bound");
     let to = SocketAddr::new(node.sip().ip(), 5062);
     socket.connect(to).expect("loopback leads there");
-    let request = format!(
-        "OPTIONS sip:{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK-port\r\nMax-Forwards: 70\r\n\
-         From: <sip:a@{from}>;tag=1\r\nTo: <sip:{to}>\r\nCall-ID: port\r\nCSeq: 1 OPTIONS\r\nContent-Length: 0\r\n\r\n"
-    );
     socket
-        .send(request.as_bytes())
+        .send(options("UDP", from, to).as_bytes())
         .expect("loopback takes a datagram");
     // A closed port causes an ICMP error.
     if socket.recv(&mut [0; 2_048]).is_ok() {
@@ -470,19 +452,12 @@ fn second_port(node: &Node) -> String {
 
 /// The response to an INVITE from a source that matches no trunk.
 fn stranger(node: &Node) -> String {
-    let socket = bind((node.loopback().address(9), 5080).into());
-    Call {
-        office: &socket,
-        node: node.sip(),
-        from: "+1",
-        number: FAR_NUMBER,
-        id: "stranger",
-    }
-    .invite("");
-    let mut buffer = [0; 2_048];
-    let outcome = wait::for_some(|| match socket.recv(&mut buffer) {
-        Ok(length) => Some(String::from_utf8_lossy(&buffer[8..length.min(11)]).into_owned()),
-        Err(_) => (node.metric("banyan_drops_total") > Some(0.0)).then(|| "nothing".to_owned()),
+    let peers = Peers::default();
+    let stranger = peers.at((node.loopback().address(9), 5080));
+    let call = stranger.to(node.sip()).calls(FAR_NUMBER);
+    let outcome = wait::for_some(|| match call.first_status(Duration::from_millis(500)) {
+        Some(status) => Some(status.to_string()),
+        None => (node.metric("banyan_drops_total") > Some(0.0)).then(|| "nothing".to_owned()),
     });
     outcome.expect("it is answered or counted")
 }
@@ -638,26 +613,27 @@ fn of_calls(seen: &mut Seen, both: [&Node; 2]) {
         ("[sip]", "advertise"),
         both,
         ["one.example", "two.example"],
-        |node| part(&invite(node), "Via: SIP/2.0/UDP ", &[':', ';']),
+        |node| part(invite(node).text(), "Via: SIP/2.0/UDP ", &[':', ';']),
     );
     seen.differs(
         ("[sip]", "domain"),
         both,
         ["one.test", "two.test"],
-        |node| part(line(&invite(node), "From:"), "@", &['>', ';']),
+        |node| part(invite(node).header("From"), "@", &['>', ';']),
     );
     seen.differs(("[media]", "address"), both, ["61", "62"], |node| {
         asked[place(node)].1.clone()
     });
     seen.differs(("[media]", "advertise"), both, ["71", "72"], |node| {
-        line(&invite(node), "c=IN IP4")
+        invite(node)
+            .sdp_line("c=IN IP4")
             .rsplit('.')
             .next()
             .unwrap_or_default()
             .to_owned()
     });
     seen.differs(("[media]", "ports"), both, ["21", "22"], |node| {
-        media_port(&invite(node))[..2].to_owned()
+        invite(node).sdp_line("m=audio ")[..2].to_owned()
     });
     seen.differs(("[media]", "prompts"), both, ["found", "missing"], prompt);
 }

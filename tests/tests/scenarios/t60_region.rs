@@ -1,11 +1,10 @@
 //! A trunk with a region is called from the region's published addresses, even if its calls arrive at others, and also
 //! after a node failure. If no node holds such an address, its calls are refused.
 
-use std::net::UdpSocket;
-
 use peer::load::LoadArgs;
 use tests::held_calls::HeldCalls;
-use tests::operator::{NUMBER, invite};
+use tests::operator::NUMBER;
+use tests::peers::{Peers, refuse};
 use tests::trio::{Setup, Trio};
 use tests::wait;
 
@@ -36,41 +35,6 @@ const CARRIER: u8 = 21;
 const PBX: u8 = 22;
 const UNHELD: u8 = 23;
 
-/// The source and text of the next datagram on a socket.
-fn receive(socket: &UdpSocket) -> (String, String) {
-    socket
-        .set_read_timeout(Some(wait::DEADLINE))
-        .expect("a timeout");
-    let mut buffer = [0; 4096];
-    let (length, from) = socket.recv_from(&mut buffer).expect("a datagram arrives");
-    (
-        from.to_string(),
-        String::from_utf8_lossy(&buffer[..length]).into_owned(),
-    )
-}
-
-/// A busy response to this INVITE.
-fn busy(invite: &str) -> String {
-    let copied = ["Via:", "From:", "To:", "Call-ID:", "CSeq:"];
-    let lines = invite
-        .lines()
-        .filter(|line| copied.iter().any(|name| line.starts_with(name)));
-    let lines = lines.map(|line| {
-        format!(
-            "{line}{}\r\n",
-            if line.starts_with("To:") {
-                ";tag=busy"
-            } else {
-                ""
-            }
-        )
-    });
-    format!(
-        "SIP/2.0 486 Busy Here\r\n{}Content-Length: 0\r\n\r\n",
-        lines.collect::<Vec<_>>().concat()
-    )
-}
-
 #[test]
 fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
     let setup = Setup {
@@ -86,34 +50,23 @@ fn t60_fl17_fl18_calls_of_a_region_come_from_its_addresses_or_not_at_all() {
     let own = trio.node(holder).sip();
     let home = trio.home(1);
     {
-        let [carrier, pbx] =
-            [CARRIER, PBX].map(|peer| UdpSocket::bind(trio.peer(peer)).expect("it is free"));
-        invite(&carrier, own, NUMBER);
-        let (from, text) = receive(&pbx);
-        assert_eq!(from, home.to_string(), "{text}");
-        let ours = [
-            format!("Contact: <sip:{home}>"),
-            format!("c=IN IP4 {}\r\n", home.ip()),
-        ];
-        assert!(ours.iter().all(|line| text.contains(line)), "{text}");
+        let peers = Peers::default();
+        let [carrier, pbx] = [CARRIER, PBX].map(|peer| peers.at(trio.peer(peer)));
+        let caller = carrier.to(own).named(NUMBER).calls(NUMBER);
+        let callee = pbx.is_called();
+        assert_eq!(callee.first().source(), home);
+        callee
+            .with(&format!("Contact: <sip:{home}>"))
+            .with(&format!("c=IN IP4 {}\r\n", home.ip()));
         // A call that is left open would be repeated to a closed port, and the PBX be spared for a while.
-        pbx.send_to(busy(&text).as_bytes(), home)
-            .expect("loopback takes it");
-        wait::until("the refusal is acknowledged", || {
-            receive(&pbx).1.starts_with("ACK ")
-        });
+        refuse(caller, callee);
         // The carrier is answered from where it called.
-        assert_eq!(receive(&carrier).0, own.to_string());
+        assert_eq!(caller.first().source(), own);
 
-        invite(&carrier, own, FAR);
-        let refusal = wait::for_some(|| {
-            Some(receive(&carrier).1).filter(|response| response.contains(" 503 "))
-        });
-        let refusal = refusal.expect("a call that no address can serve is refused");
-        assert!(
-            refusal.contains("trunk.region: no signalling address of region us is held here"),
-            "{refusal}"
-        );
+        carrier
+            .calls(FAR)
+            .receives(503)
+            .with("trunk.region: no signalling address of region us is held here");
     }
     // Calls continue when their node dies.
     let calls = HeldCalls::answered(LoadArgs {

@@ -1,15 +1,15 @@
 //! LCR: calls use the cheapest carrier, and the next one if it fails. `banyan route` predicts the order.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use peer::Mix;
 use peer::load::{LoadArgs, Report, run};
 use serde_json::{Value, json};
 use tests::node::Node;
-use tests::operator::{NUMBER, invite};
+use tests::operator::NUMBER;
+use tests::peers::Peers;
 use tests::resources::{FAR_NUMBER, caller};
-use tests::wait;
 
 fn carrier(node: &Node, last: u8) -> SocketAddr {
     (node.loopback().address(last), 5070).into()
@@ -176,20 +176,9 @@ fn t60_a_routing_loop_through_two_nodes_ends() {
     };
     one.apply(&to(&other, &format!(", \"{}/32\"", office.ip())));
     other.apply(&to(&one, ""));
-    let office = UdpSocket::bind(office).expect("the address is free");
-    office
-        .set_read_timeout(Some(wait::DEADLINE))
-        .expect("a timeout");
-    invite(&office, one.sip(), FAR_NUMBER);
-    let mut buffer = [0; 4096];
-    let answer = loop {
-        let (length, _) = office.recv_from(&mut buffer).expect("an answer");
-        let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-        if !text.starts_with("SIP/2.0 1") {
-            break text;
-        }
-    };
-    assert!(answer.starts_with("SIP/2.0 483 "), "{answer}");
+    let peers = Peers::default();
+    let office = peers.at(office).to(one.sip()).named(NUMBER);
+    office.calls(FAR_NUMBER).receives(483);
     // 70 hops, every other one here.
     assert_eq!(one.settle(35).len(), 35);
 }

@@ -1,7 +1,7 @@
 //! `on_quorum_loss = "keep-floating"` on three hosts in network namespaces: the last holder of a home carries its calls
 //! without a majority, and stops when another host announces the address.
 
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use peer::Mix;
 use peer::load::{LoadArgs, Progress, Report, run, run_with};
 use tests::netns::{Capture, Hosts, Net};
+use tests::peers::Peers;
 use tests::record::Record;
 use tests::wait;
 
@@ -301,22 +302,11 @@ fn kept(hosts: &Hosts, node: u8) -> u32 {
 fn ask(hosts: &Hosts, home: u8, method: &str, to_tag: &str) -> Option<u16> {
     let from = SocketAddr::from((hosts.net.address("pbx"), 5999));
     let to = Hosts::home(home);
-    let request = format!(
-        "{method} sip:{NUMBER}@{to} SIP/2.0\r\nVia: SIP/2.0/UDP {from};branch=z9hG4bK{method}\r\nMax-Forwards: 70\r\n\
-         From: <sip:{OFFICE}@{from}>;tag=1\r\nTo: <sip:{NUMBER}@{to}>{to_tag}\r\nCall-ID: {method}@{from}\r\n\
-         CSeq: 1 {method}\r\nContact: <sip:{from}>\r\nContent-Length: 0\r\n\r\n"
-    );
     hosts.net.on("pbx", || {
-        let socket = UdpSocket::bind(from).expect("a free port");
-        let mut buffer = [0; 4_096];
-        socket
-            .set_read_timeout(Some(Duration::from_millis(500)))
-            .expect("a socket takes a timeout");
-        socket
-            .send_to(request.as_bytes(), to)
-            .expect("a datagram leaves");
-        socket.recv(&mut buffer).ok()?;
-        String::from_utf8_lossy(buffer.get(8..11)?).parse().ok()
+        let peers = Peers::default();
+        let request = peers.at(from).to(to).named(OFFICE).request(method, NUMBER);
+        let request = request.with(&format!("To: <sip:{NUMBER}@{to}>{to_tag}"));
+        request.send().first_status(Duration::from_millis(500))
     })
 }
 
