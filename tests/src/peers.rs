@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use env::{AudioCodec, Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
-use simulation::agent::{Agent, MediaPorts};
+use simulation::agent::{Agent, MediaPorts, Message};
 use trunk::Transport;
 
 use crate::ladder::{Leg, Peer, Runner};
@@ -112,6 +112,15 @@ pub fn agent(local: SocketAddr) -> Agent {
 pub fn poll(agent: &mut Agent) {
     static BEGAN: LazyLock<Instant> = LazyLock::new(wait::now);
     agent.poll(machine::Instant::ZERO + BEGAN.elapsed());
+}
+
+/// Answers a request that was just taken with 200, or acknowledges the 200 to an INVITE.
+pub fn accept(agent: &mut Agent, dialog: usize, message: &Message) {
+    match (message.status(), message.cseq().1) {
+        (Some(200), "INVITE") => agent.send_request(dialog, "ACK"),
+        (Some(_), _) | (None, "ACK") => {}
+        (None, _) => agent.respond(dialog, 200),
+    }
 }
 
 /// Calls through a home that may not be served yet, and again after each 503. Returns the caller's and the callee's leg.

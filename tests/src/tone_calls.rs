@@ -1,20 +1,20 @@
 //! Many calls with RTP, both ends on one thread. Each party sends another tone each second, so a recording shows what it lacks.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use codec::{Encoder, Rate};
 use env::AudioCodec;
+use simulation::agent::{Agent, MediaPorts, Message};
 
-use crate::plain_peer::{after, bind};
+use crate::peers::{self, Running};
 use crate::record::Record;
 use crate::{tone, wait};
 
 /// The callers and the callees. Their thread ends when this is dropped.
-pub struct ToneCalls(Arc<Mutex<Parties>>);
+pub struct ToneCalls(Running<Parties>);
 
 /// The SIP addresses of the calls.
 #[derive(Clone, Copy, Debug)]
@@ -71,9 +71,7 @@ impl ToneCalls {
             starts_at: now + times.start,
             length: times.end - times.start,
             state: State::Planned,
-            media: Vec::new(),
-            to: format!("<sip:{}@{}>", number(index), addresses.target),
-            uri: format!("sip:{}@{}", number(index), addresses.target),
+            dialogs: [None; 2],
         });
         let packet = |tone| {
             let rate = Rate::of(codec, None);
@@ -82,28 +80,31 @@ impl ToneCalls {
             Encoder::new(codec, rate).encode(&samples, &mut payload);
             payload
         };
-        let parties = Arc::new(Mutex::new(Parties {
-            sip: Sip {
-                addresses,
-                codec,
-                sockets: [addresses.caller, addresses.callee].map(bind),
-            },
-            payloads: (0..TONES).map(packet).collect(),
-            calls: calls.collect(),
-        }));
-        let running = Arc::downgrade(&parties);
-        thread::spawn(move || {
-            while let Some(parties) = running.upgrade() {
-                lock(&parties).step(wait::now());
-                wait::pass(STEP);
-            }
+        let agents = [addresses.caller, addresses.callee].map(|local| {
+            let mut agent = peers::agent(local);
+            agent.server = addresses.target;
+            CALLER_ID.clone_into(&mut agent.user);
+            agent.profile.codecs = vec![codec];
+            agent.media_ports = MediaPorts::Any;
+            agent.persist();
+            agent
         });
-        ToneCalls(parties)
+        let parties = Parties {
+            ends: Ends {
+                agents,
+                calls: Default::default(),
+                codec,
+                payloads: (0..TONES).map(packet).collect(),
+            },
+            calls: calls.collect(),
+        };
+        ToneCalls(Running::start(parties, Parties::step))
     }
 
     /// The number of calls that are answered and have not ended.
     pub fn talking(&self) -> usize {
-        lock(&self.0)
+        self.0
+            .lock()
             .calls
             .iter()
             .filter(|call| matches!(call.state, State::Talking { .. }))
@@ -112,7 +113,7 @@ impl ToneCalls {
 
     /// The number of RTP packets that the callers have received.
     pub fn received_by_callers(&self) -> usize {
-        let parties = lock(&self.0);
+        let parties = self.0.lock();
         parties
             .calls
             .iter()
@@ -122,7 +123,7 @@ impl ToneCalls {
 
     /// Ends these calls before their time.
     pub fn hang_up(&self, indices: Range<usize>) {
-        for call in &mut lock(&self.0).calls[indices] {
+        for call in &mut self.0.lock().calls[indices] {
             call.length = Duration::ZERO;
         }
     }
@@ -133,11 +134,12 @@ impl ToneCalls {
     /// When they do not end.
     pub fn await_end(&self, indices: Range<usize>) -> Vec<Outcome> {
         wait::until("the calls have ended", || {
-            lock(&self.0).calls[indices.clone()]
+            self.0.lock().calls[indices.clone()]
                 .iter()
                 .all(|call| matches!(call.state, State::Ended))
         });
-        lock(&self.0)
+        self.0
+            .lock()
             .calls
             .iter()
             .map(|call| call.outcome.clone())
@@ -200,10 +202,18 @@ impl Outcome {
 }
 
 struct Parties {
-    sip: Sip,
+    ends: Ends,
+    calls: Vec<Call>,
+}
+
+/// The callers and the callees.
+struct Ends {
+    agents: [Agent; 2],
+    /// The call of each of their dialogs.
+    calls: [BTreeMap<usize, usize>; 2],
+    codec: AudioCodec,
     /// A packet of each tone. Each has whole periods.
     payloads: Vec<Vec<u8>>,
-    calls: Vec<Call>,
 }
 
 struct Call {
@@ -212,283 +222,128 @@ struct Call {
     length: Duration,
     state: State,
     /// The caller's and the callee's, while the call lasts.
-    media: Vec<Media>,
-    /// The To and the Request-URI of the caller's requests.
-    to: String,
-    uri: String,
+    dialogs: [Option<usize>; 2],
 }
 
 #[derive(Clone, Copy)]
 enum State {
     Planned,
-    Inviting {
-        repeats_at: Instant,
-    },
-    Talking {
-        since: Instant,
-        frame: u32,
-        sequence: u16,
-    },
-    HangingUp {
-        repeats_at: Instant,
-    },
+    Inviting,
+    Talking { since: Instant, frame: u32 },
+    HangingUp,
     Ended,
 }
 
-struct Media {
-    socket: UdpSocket,
-    remote: Option<SocketAddr>,
-}
-
-/// The SIP sockets of the callers and of the callees.
-struct Sip {
-    addresses: Addresses,
-    codec: AudioCodec,
-    sockets: [UdpSocket; 2],
-}
-
 impl Parties {
-    fn step(&mut self, now: Instant) {
-        let mut buffer = [0; 4_096];
+    fn step(&mut self) {
+        let now = wait::now();
+        let Parties { ends, calls } = self;
         for party in [CALLER, CALLEE] {
-            while let Ok((length, source)) = self.sip.sockets[party].recv_from(&mut buffer) {
-                let message = String::from_utf8_lossy(&buffer[..length]);
-                let mut call =
-                    index_in(party, &message).and_then(|index| self.calls.get_mut(index));
-                if let Some(call) = &mut call {
-                    call.receive(now, &self.sip, party, &message);
+            peers::poll(&mut ends.agents[party]);
+            while let Some((dialog, message)) = ends.agents[party].take() {
+                peers::accept(&mut ends.agents[party], dialog, &message);
+                if message.name() == "INVITE"
+                    && !message.has_to_tag()
+                    && let Some(call) = index_in(&message).and_then(|index| calls.get_mut(index))
+                {
+                    call.attach(ends, party, dialog);
                 }
-                if !message.starts_with("SIP/") && !message.starts_with("ACK") {
-                    self.sip.accept(
-                        party,
-                        &message,
-                        call.and_then(|call| call.media.get(party)),
-                        source,
-                    );
+                if let Some(&index) = ends.calls[party].get(&dialog) {
+                    calls[index].receive(now, ends, &message);
                 }
             }
         }
-        for call in &mut self.calls {
-            call.advance(now, &self.sip, &self.payloads);
+        for call in calls {
+            call.advance(now, ends);
         }
     }
 }
 
 impl Call {
-    fn advance(&mut self, now: Instant, sip: &Sip, payloads: &[Vec<u8>]) {
+    fn attach(&mut self, ends: &mut Ends, party: usize, dialog: usize) {
+        self.dialogs[party] = Some(dialog);
+        ends.calls[party].insert(dialog, self.outcome.index);
+    }
+
+    fn advance(&mut self, now: Instant, ends: &mut Ends) {
         match self.state {
             State::Planned if now >= self.starts_at => {
-                let open = |at: SocketAddr| Media {
-                    socket: bind((at.ip(), 0).into()),
-                    remote: None,
-                };
-                self.media = vec![open(sip.addresses.caller), open(sip.addresses.callee)];
+                let dialog = ends.agents[CALLER].begin(&number(self.outcome.index));
+                ends.agents[CALLER].send_request(dialog, "INVITE");
+                self.attach(ends, CALLER, dialog);
                 self.starts_at = now;
-                self.state = State::Inviting { repeats_at: now };
-                self.advance(now, sip, payloads);
-            }
-            State::Inviting { repeats_at } if now >= repeats_at => {
-                sip.request(self, "INVITE");
-                self.state = State::Inviting {
-                    repeats_at: now + T1,
-                };
+                self.state = State::Inviting;
             }
             State::Talking { since, .. } if now - since >= self.length => {
+                let dialog = self.dialogs[CALLER].expect("the call was placed");
+                ends.agents[CALLER].send_request(dialog, "BYE");
                 self.outcome.duration = now - since;
-                self.state = State::HangingUp { repeats_at: now };
+                self.state = State::HangingUp;
             }
-            State::Talking {
-                since,
-                frame,
-                sequence,
-            } if now >= since + PACKET_TIME * frame => {
+            State::Talking { since, frame } if now >= since + PACKET_TIME * frame => {
                 // After a stall of this thread, the audio that is long overdue is skipped and does not count as sent.
                 let present = ((now - since).as_millis() / PACKET_TIME.as_millis()) as u32;
                 let frame = frame.max(present.saturating_sub(4));
-                self.send_audio(sip.codec, frame, sequence, payloads);
+                self.send_audio(ends, frame);
                 self.state = State::Talking {
                     since,
                     frame: frame + 1,
-                    sequence: sequence.wrapping_add(1),
-                };
-            }
-            State::HangingUp { repeats_at } if now >= repeats_at => {
-                sip.request(self, "BYE");
-                self.state = State::HangingUp {
-                    repeats_at: now + T1,
                 };
             }
             _ => {} // Nothing is due.
         }
     }
 
-    fn send_audio(&mut self, codec: AudioCodec, frame: u32, sequence: u16, payloads: &[Vec<u8>]) {
+    fn send_audio(&mut self, ends: &mut Ends, frame: u32) {
         let second = frame as usize / 50;
         self.outcome.sent.resize(second + 1, 0);
         self.outcome.sent[second] += 1;
-        for (party, media) in self.media.iter().enumerate() {
-            let payload = &payloads[tone_of(self.outcome.index, party, second)];
-            let ssrc = [0, 0, 1, party as u8];
-            let packet = [
-                &[0x80, format_of(codec).0],
-                &sequence.to_be_bytes()[..],
-                &(frame * (codec.clock_rate() / 50)).to_be_bytes(),
-                &ssrc,
+        for (party, dialog) in self.dialogs.into_iter().enumerate() {
+            let Some(dialog) = dialog else { continue };
+            let audio = &mut ends.agents[party].dialogs[dialog].audio;
+            let (payload_type, _) = audio.common_formats().next().expect("a codec is agreed");
+            let payload = &ends.payloads[tone_of(self.outcome.index, party, second)];
+            audio.send_packet(
+                payload_type,
+                frame * (ends.codec.clock_rate() / 50),
                 payload,
-            ]
-            .concat();
-            if let Some(remote) = media.remote {
-                media
-                    .socket
-                    .send_to(&packet, remote)
-                    .expect("there is a route");
-            }
-        }
-        if sequence.is_multiple_of(10) {
-            self.count_relayed();
-        }
-    }
-
-    fn count_relayed(&mut self) {
-        for (party, media) in self.media.iter().enumerate() {
-            while media.socket.recv(&mut [0; 256]).is_ok() {
-                self.outcome.relayed[1 - party] += 1;
+            );
+            if self.outcome.sent[second] % 10 == 1 {
+                self.outcome.relayed[1 - party] += audio.receive().len();
             }
         }
     }
 
-    fn receive(&mut self, now: Instant, sip: &Sip, party: usize, message: &str) {
-        let address = after(message, "\nc=IN IP4 ")
-            .parse::<std::net::IpAddr>()
-            .ok();
-        let port = after(message, "\nm=audio ")
-            .split(' ')
-            .next()
-            .and_then(|port| port.parse::<u16>().ok());
-        if let (Some(media), Some(remote)) = (self.media.get_mut(party), address.zip(port)) {
-            media.remote = Some(remote.into());
-        }
-        let first_line = message.lines().next().unwrap_or_default();
-        let is_ok = first_line.starts_with("SIP/2.0 200");
-        let is_final = first_line.starts_with("SIP/2.0 ") && !first_line.starts_with("SIP/2.0 1");
-        let is_of_invite = after(message, "\nCSeq: ").ends_with("INVITE");
-        match self.state {
-            State::Inviting { .. } if is_ok => {
-                after(message, "\nTo: ").clone_into(&mut self.to);
-                after(message, "\nContact: <")
-                    .split('>')
-                    .next()
-                    .unwrap_or_default()
-                    .clone_into(&mut self.uri);
+    fn receive(&mut self, now: Instant, ends: &mut Ends, message: &Message) {
+        match (self.state, message.status(), message.cseq().1) {
+            (State::Inviting, Some(200), _) => {
                 self.outcome.setup = Some(now - self.starts_at);
                 self.state = State::Talking {
                     since: now,
                     frame: 0,
-                    sequence: 0,
                 };
             }
-            State::Inviting { .. } if is_final => self.end(Some(first_line)),
-            State::Talking { since, .. } if first_line.starts_with("BYE") => {
-                self.end(Some(&format!(
-                    "BYE after {:?}: {}",
-                    now - since,
-                    after(message, "\nReason: ")
-                )));
+            (State::HangingUp, Some(200), "BYE") => self.end(ends, None),
+            (State::Inviting, Some(201..), _) | (State::HangingUp, Some(201..), "BYE") => {
+                self.end(ends, Some(message.start().to_owned()));
             }
-            State::HangingUp { .. } if is_final && !is_of_invite => {
-                self.end((!is_ok).then_some(first_line))
+            (State::Talking { since, .. }, None, "BYE") => {
+                let reason = message.header("Reason");
+                self.end(ends, Some(format!("BYE after {:?}: {reason}", now - since)));
             }
-            _ => {} // A provisional response, a repetition, or a request that is simply accepted.
-        }
-        if is_ok && is_of_invite {
-            sip.request(self, "ACK");
+            _ => {} // A provisional response, or a request that is simply accepted.
         }
     }
 
-    fn end(&mut self, failure: Option<&str>) {
-        self.count_relayed();
-        self.media.clear();
-        self.outcome.failure = failure.map(str::to_owned);
+    fn end(&mut self, ends: &mut Ends, failure: Option<String>) {
+        for (party, agent) in ends.agents.iter_mut().enumerate() {
+            if let Some(dialog) = self.dialogs[party].take() {
+                self.outcome.relayed[1 - party] += agent.dialogs[dialog].audio.receive().len();
+                agent.close(dialog);
+            }
+        }
+        self.outcome.failure = failure;
         self.state = State::Ended;
-    }
-}
-
-impl Sip {
-    fn request(&self, call: &Call, method: &str) {
-        let Call {
-            to,
-            uri,
-            outcome: Outcome { index, .. },
-            ..
-        } = call;
-        let at = self.addresses.caller;
-        let cseq = if method == "BYE" { 2 } else { 1 };
-        let head = format!(
-            "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP {at};branch=z9hG4bK{index}{method}\r\nMax-Forwards: 70\r\n\
-             From: <sip:{CALLER_ID}@{at}>;tag=caller\r\nTo: {to}\r\nCall-ID: tone-{index}\r\nCSeq: {cseq} {method}\r\n"
-        );
-        let media = if method == "INVITE" {
-            call.media.first()
-        } else {
-            None
-        };
-        self.send(CALLER, &head, media, self.addresses.target);
-    }
-
-    /// Answers any request with 200.
-    fn accept(&self, party: usize, request: &str, media: Option<&Media>, source: SocketAddr) {
-        let to = after(request, "\nTo: ");
-        let tag = if to.contains(";tag=") {
-            ""
-        } else {
-            ";tag=callee"
-        };
-        let copy = |name: &str| format!("{name}: {}\r\n", after(request, &format!("\n{name}: ")));
-        let copied = ["Via", "From", "Call-ID", "CSeq"].map(copy).concat();
-        let media = if request.starts_with("INVITE") {
-            media
-        } else {
-            None
-        };
-        self.send(
-            party,
-            &format!("SIP/2.0 200 OK\r\n{copied}To: {to}{tag}\r\n"),
-            media,
-            source,
-        );
-    }
-
-    fn send(&self, party: usize, head: &str, media: Option<&Media>, to: SocketAddr) {
-        let at = [self.addresses.caller, self.addresses.callee][party];
-        let (content_type, body) = match media {
-            Some(media) => {
-                let ip = at.ip();
-                let port = media.socket.local_addr().expect("it is bound").port();
-                let (payload, attributes) = format_of(self.codec);
-                let sdp = format!(
-                    "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio {port} RTP/AVP {payload}\r\n{attributes}"
-                );
-                ("Content-Type: application/sdp\r\n", sdp)
-            }
-            None => ("", String::new()),
-        };
-        let message = format!(
-            "{head}Contact: <sip:tone@{at}>\r\n{content_type}Content-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        self.sockets[party]
-            .send_to(message.as_bytes(), to)
-            .expect("there is a route");
-    }
-}
-
-/// The payload type of a codec, and the attributes that it needs in SDP.
-const fn format_of(codec: AudioCodec) -> (u8, &'static str) {
-    match codec {
-        AudioCodec::Pcmu => (0, ""),
-        AudioCodec::Pcma => (8, ""),
-        AudioCodec::G722 => (9, ""),
-        AudioCodec::Opus => (111, "a=rtpmap:111 opus/48000/2\r\n"),
     }
 }
 
@@ -497,12 +352,9 @@ fn number(index: usize) -> String {
     format!("+4930123{index:04}")
 }
 
-/// The index of the call that a message belongs to.
-fn index_in(party: usize, message: &str) -> Option<usize> {
-    if party == CALLER {
-        return after(message, "\nCall-ID: tone-").parse().ok();
-    }
-    let (user, _) = after(message, "\nTo: ").split_once('@')?;
+/// The index of the call that an INVITE belongs to.
+fn index_in(invite: &Message) -> Option<usize> {
+    let user = invite.user_in("To");
     user.get(user.len().checked_sub(4)?..)?.parse().ok()
 }
 
@@ -515,18 +367,11 @@ fn hertz(tone: usize) -> f64 {
     400.0 + 100.0 * tone as f64
 }
 
-fn lock(parties: &Mutex<Parties>) -> MutexGuard<'_, Parties> {
-    parties.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 const CALLER: usize = 0;
 const CALLEE: usize = 1;
 const CALLER_ID: &str = "+31201234567";
 const TONES: usize = 27;
 const PACKET_TIME: Duration = Duration::from_millis(20);
-const STEP: Duration = Duration::from_millis(2);
-/// The interval between repetitions of a request.
-const T1: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {
