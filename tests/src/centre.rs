@@ -3,22 +3,18 @@
 //! A caller is answered by a menu, presses 1, and waits in a queue. An agent answers at once, talks, and hangs up or transfers the
 //! caller to a colleague.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crate::plain_peer::{after, bind};
+use simulation::agent::{Agent, Message, Text};
+
+use crate::peers::{self, Running};
 use crate::wait;
 
 /// The centre's number.
 pub const NUMBER: &str = "+31205550100";
 const COLLEAGUE: &str = "+31205550199";
-const STEP: Duration = Duration::from_millis(2);
-/// The interval between repetitions of a request.
-const T1: Duration = Duration::from_millis(500);
 
 /// The addresses of a centre, and the behaviour of its agents.
 #[derive(Clone, Debug)]
@@ -83,7 +79,7 @@ pub struct Counts {
 }
 
 /// The callers and the agents. Their thread ends when this is dropped.
-pub struct Centre(Arc<Mutex<Parties>>);
+pub struct Centre(Running<Parties>);
 
 impl Centre {
     /// Starts the agents.
@@ -91,32 +87,29 @@ impl Centre {
     /// # Panics
     /// When a port is taken.
     pub fn start(layout: Layout) -> Centre {
-        let parties = Arc::new(Mutex::new(Parties {
-            sockets: [layout.carrier, layout.pbx].map(bind),
+        let peers = [layout.carrier, layout.pbx].map(|local| {
+            let mut peer = peers::agent(local);
+            peer.persist();
+            peer
+        });
+        let parties = Parties {
+            peers,
             layout,
-            dialogs: BTreeMap::new(),
+            calls: BTreeMap::new(),
             timers: BTreeMap::new(),
             timers_set: 0,
             planned: 0,
             are_agents_held: false,
             counts: Counts::default(),
-            messages: Cell::new(0),
             agent_waits: AgentWaits::default(),
-        }));
-        let running = Arc::downgrade(&parties);
-        thread::spawn(move || {
-            while let Some(parties) = running.upgrade() {
-                lock(&parties).step(wait::now());
-                wait::pass(STEP);
-            }
-        });
-        Centre(parties)
+        };
+        Centre(Running::start(parties, Parties::step))
     }
 
     /// Places calls from now on, this many a second. A caller with `patience` hangs up that long after the menu's answer.
     pub fn place(&self, calls: u32, rate: f64, patience: Option<Duration>) {
         let now = wait::now();
-        let mut parties = lock(&self.0);
+        let mut parties = self.0.lock();
         for call in 0..calls {
             parties.planned += 1;
             let timer = Timer::Place {
@@ -129,41 +122,41 @@ impl Centre {
 
     /// Sets whether the agents stay in their calls.
     pub fn hold_agents(&self, are_held: bool) {
-        lock(&self.0).are_agents_held = are_held;
+        self.0.lock().are_agents_held = are_held;
     }
 
     /// The call counts so far.
     pub fn counts(&self) -> Counts {
-        lock(&self.0).counts
+        self.0.lock().counts
     }
 
     /// Sets the homes that are called from now on.
     pub fn set_homes(&self, homes: Vec<SocketAddr>) {
-        lock(&self.0).layout.homes = homes;
+        self.0.lock().layout.homes = homes;
     }
 
     /// The number of SIP messages sent and received so far.
     pub fn messages(&self) -> u64 {
-        lock(&self.0).messages.get()
+        self.0.lock().peers.iter().map(Agent::messages).sum()
     }
 
     /// Takes the times from the end of an agent's call to its next INVITE, where a caller was waiting for it.
     /// They are right only if no caller gives up.
     pub fn take_agent_waits(&self) -> Vec<Duration> {
-        std::mem::take(&mut lock(&self.0).agent_waits.measured)
+        std::mem::take(&mut self.0.lock().agent_waits.measured)
     }
 
     /// Waits until all callers have been refused or have ended, for at most `limit`.
     pub fn await_end(&self, limit: Duration) -> Counts {
         wait::within(limit, || {
-            let parties = lock(&self.0);
+            let parties = self.0.lock();
             (parties.counts.refused + parties.counts.ended == parties.planned).then_some(())
         });
         self.counts()
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Side {
     Carrier,
     Pbx,
@@ -172,16 +165,15 @@ enum Side {
 struct Parties {
     layout: Layout,
     /// Those of the two sides.
-    sockets: [UdpSocket; 2],
-    /// By Call-ID.
-    dialogs: BTreeMap<String, Dialog>,
+    peers: [Agent; 2],
+    /// Those that have not ended.
+    calls: BTreeMap<Leg, Call>,
     timers: BTreeMap<(Instant, u64), Timer>,
     timers_set: u64,
     /// The number of callers, with those that have yet to call.
     planned: u64,
     are_agents_held: bool,
     counts: Counts,
-    messages: Cell<u64>,
     agent_waits: AgentWaits,
 }
 
@@ -197,17 +189,13 @@ struct AgentWaits {
     measured: Vec<Duration>,
 }
 
-struct Dialog {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Leg {
     side: Side,
-    /// The home, and the Request-URI, From and To of our requests.
-    home: SocketAddr,
-    uri: String,
-    local: String,
-    remote: String,
-    cseq: u32,
-    /// Our last request, until it has a final response.
-    pending: Option<String>,
-    is_answered: bool,
+    dialog: usize,
+}
+
+struct Call {
     occupies_agent: bool,
     patience: Option<Duration>,
 }
@@ -217,25 +205,20 @@ enum Timer {
         number: u64,
         patience: Option<Duration>,
     },
-    Repeat {
-        call_id: String,
-        cseq: u32,
-    },
-    HangUp(String),
-    Transfer(String),
+    HangUp(Leg),
+    Transfer(Leg),
 }
 
 impl Parties {
-    fn step(&mut self, now: Instant) {
-        let mut buffer = [0; 4_096];
+    fn step(&mut self) {
+        let now = wait::now();
         for side in [Side::Carrier, Side::Pbx] {
-            while let Ok((length, source)) = self.sockets[side as usize].recv_from(&mut buffer) {
-                self.messages.set(self.messages.get() + 1);
-                let message = String::from_utf8_lossy(&buffer[..length]);
-                if message.starts_with("SIP/2.0 ") {
-                    self.receive_response(now, &message);
-                } else {
-                    self.receive_request(now, side, &message, source);
+            peers::poll(&mut self.peers[side as usize]);
+            while let Some((dialog, message)) = self.peers[side as usize].take() {
+                let leg = Leg { side, dialog };
+                match message.status() {
+                    Some(status) => self.receive_response(now, leg, status, message.cseq().1),
+                    None => self.receive_request(now, leg, &message),
                 }
             }
         }
@@ -256,165 +239,105 @@ impl Parties {
 
     fn expire(&mut self, now: Instant, timer: Timer) {
         match timer {
-            Timer::Place { number, patience } => self.place(now, number, patience),
-            Timer::Repeat { call_id, cseq } => {
-                if let Some(dialog) = self
-                    .dialogs
-                    .get(&call_id)
-                    .filter(|dialog| dialog.cseq == cseq)
-                    && let Some(request) = &dialog.pending
-                {
-                    self.send(dialog.side, request, dialog.home);
-                    self.set_timer(now + T1, Timer::Repeat { call_id, cseq });
-                }
-            }
-            Timer::HangUp(ref call_id) | Timer::Transfer(ref call_id) if self.is_held(call_id) => {
+            Timer::Place { number, patience } => self.place(number, patience),
+            Timer::HangUp(leg) | Timer::Transfer(leg) if !self.calls.contains_key(&leg) => {}
+            Timer::HangUp(leg) | Timer::Transfer(leg)
+                if self.are_agents_held && leg.side == Side::Pbx =>
+            {
                 self.set_timer(now + self.layout.talk, timer);
             }
-            Timer::HangUp(call_id) => {
-                self.free_agent(now, &call_id);
-                self.request(now, &call_id, "BYE", "Content-Length: 0\r\n\r\n")
+            Timer::HangUp(leg) => {
+                self.free_agent(now, leg);
+                self.peers[leg.side as usize].send_request(leg.dialog, "BYE");
             }
-            Timer::Transfer(call_id) => {
-                let rest =
-                    format!("Refer-To: <sip:{COLLEAGUE}@banyan.test>\r\nContent-Length: 0\r\n\r\n");
-                self.request(now, &call_id, "REFER", &rest);
+            Timer::Transfer(Leg { side, dialog }) => {
+                let pbx = &mut self.peers[side as usize];
+                let mut refer = pbx.request(dialog, "REFER");
+                refer.set(&format!("Refer-To: <sip:{COLLEAGUE}@banyan.test>"));
+                pbx.send(dialog, &refer);
             }
         }
     }
 
-    fn is_held(&self, call_id: &str) -> bool {
-        self.are_agents_held
-            && self
-                .dialogs
-                .get(call_id)
-                .is_some_and(|dialog| dialog.side == Side::Pbx)
-    }
-
-    fn place(&mut self, now: Instant, number: u64, patience: Option<Duration>) {
-        let home = self.layout.homes[number as usize % self.layout.homes.len()];
-        let call_id = format!("caller-{number}");
-        let dialog = Dialog {
-            side: Side::Carrier,
-            home,
-            uri: format!("sip:{NUMBER}@{home}"),
-            local: format!("<sip:+4930{number:07}@{}>;tag=caller", self.layout.carrier),
-            remote: format!("<sip:{NUMBER}@{home}>"),
-            cseq: 0,
-            pending: None,
-            is_answered: false,
+    fn place(&mut self, number: u64, patience: Option<Duration>) {
+        let side = Side::Carrier;
+        let carrier = &mut self.peers[side as usize];
+        carrier.server = self.layout.homes[number as usize % self.layout.homes.len()];
+        carrier.user = format!("+4930{number:07}");
+        let dialog = carrier.begin(NUMBER);
+        // The Contact of a dialog must not change with later callers.
+        "peer".clone_into(&mut carrier.user);
+        let invite = carrier.request(dialog, "INVITE");
+        send_inactive(carrier, dialog, invite);
+        let call = Call {
             occupies_agent: false,
             patience,
         };
-        self.dialogs.insert(call_id.clone(), dialog);
+        self.calls.insert(Leg { side, dialog }, call);
         self.counts.placed += 1;
-        self.request(now, &call_id, "INVITE", &self.sdp(Side::Carrier));
     }
 
-    fn receive_response(&mut self, now: Instant, response: &str) {
-        let call_id = after(response, "\nCall-ID: ");
-        let status: u16 = response
-            .get(8..11)
-            .and_then(|status| status.parse().ok())
-            .unwrap_or_default();
-        let (cseq, method) = after(response, "\nCSeq: ")
-            .split_once(' ')
-            .unwrap_or_default();
-        if status < 200 {
-            return;
-        }
-        let Some(dialog) = self.dialogs.get_mut(call_id) else {
+    fn receive_response(&mut self, now: Instant, leg: Leg, status: u16, method: &str) {
+        let Some(&Call { patience, .. }) = self.calls.get(&leg) else {
             return;
         };
-        if cseq.parse() == Ok(dialog.cseq) {
-            dialog.pending = None;
-        }
-        match method {
-            "INVITE" if status < 300 => {
-                after(response, "\nTo: ").clone_into(&mut dialog.remote);
-                contact(response).clone_into(&mut dialog.uri);
-                let is_first = !std::mem::replace(&mut dialog.is_answered, true);
-                let patience = dialog.patience;
-                let dialog = &self.dialogs[call_id];
-                let ack = self.head(call_id, dialog, "ACK", 1) + "Content-Length: 0\r\n\r\n";
-                self.send(dialog.side, &ack, dialog.home);
-                if is_first {
-                    self.agent_waits.queued += 1;
-                    let digit = body("application/dtmf-relay", "Signal=1\r\nDuration=160\r\n");
-                    self.request(now, call_id, "INFO", &digit);
-                    if let Some(patience) = patience {
-                        self.set_timer(now + patience, Timer::HangUp(call_id.to_owned()));
-                    }
+        match (method, status) {
+            ("INVITE", 200..300) => {
+                let carrier = &mut self.peers[leg.side as usize];
+                carrier.send_request(leg.dialog, "ACK");
+                let mut digit = carrier.request(leg.dialog, "INFO");
+                digit.set_body("Signal=1\r\nDuration=160\r\n");
+                digit.set("Content-Type: application/dtmf-relay");
+                carrier.send(leg.dialog, &digit);
+                self.agent_waits.queued += 1;
+                if let Some(patience) = patience {
+                    self.set_timer(now + patience, Timer::HangUp(leg));
                 }
             }
-            "INVITE" => {
-                self.dialogs.remove(call_id);
+            ("INVITE", 300..) => {
+                self.calls.remove(&leg);
                 self.counts.refused += 1;
             }
-            "REFER" if status >= 300 => self.set_timer(now, Timer::HangUp(call_id.to_owned())),
-            "BYE" => self.end(now, call_id),
-            _ => {} // The response to a digit, or the 202 of a transfer.
+            ("REFER", 300..) => self.set_timer(now, Timer::HangUp(leg)),
+            ("BYE", 200..) => self.end(now, leg),
+            _ => {} // A provisional response, that to a digit, or the 202 of a transfer.
         }
     }
 
     /// Accepts any request.
-    fn receive_request(&mut self, now: Instant, side: Side, request: &str, source: SocketAddr) {
-        let (method, _) = request.split_once(' ').unwrap_or_default();
-        if method == "ACK" {
-            return;
+    fn receive_request(&mut self, now: Instant, leg: Leg, request: &Message) {
+        let peer = &mut self.peers[leg.side as usize];
+        if request.name() == "INVITE" {
+            let response = peer.response(leg.dialog, 200);
+            send_inactive(peer, leg.dialog, response);
+        } else {
+            peers::accept(peer, leg.dialog, request);
         }
-        let call_id = after(request, "\nCall-ID: ");
-        let to = after(request, "\nTo: ");
-        let is_new = !to.contains(";tag=");
-        let to = if is_new {
-            format!("{to};tag=agent")
-        } else {
-            to.to_owned()
-        };
-        let copy = |name: &str| format!("{name}: {}\r\n", after(request, &format!("\n{name}: ")));
-        let copied = ["Via", "From", "Call-ID", "CSeq"].map(copy).concat();
-        let rest = if method == "INVITE" {
-            self.sdp(side)
-        } else {
-            "Content-Length: 0\r\n\r\n".to_owned()
-        };
-        let address = self.address(side);
-        let response = format!(
-            "SIP/2.0 200 OK\r\n{copied}To: {to}\r\nContact: <sip:peer@{address}>\r\n{rest}"
-        );
-        self.send(side, &response, source);
-
-        match method {
-            "INVITE" if is_new && !self.dialogs.contains_key(call_id) => {
-                self.answer(now, request, to, source)
+        match request.name() {
+            "INVITE" if !request.has_to_tag() && !self.calls.contains_key(&leg) => {
+                self.answer(now, leg, request.user() == "colleague");
             }
-            "BYE" => self.end(now, call_id),
+            "BYE" => self.end(now, leg),
             // The transferor hangs up once it knows the result (RFC 5589 §6.1).
-            "NOTIFY" if after(request, "\nSubscription-State: ").starts_with("terminated") => {
-                self.set_timer(now, Timer::HangUp(call_id.to_owned()));
+            "NOTIFY"
+                if request
+                    .header("Subscription-State")
+                    .starts_with("terminated") =>
+            {
+                self.set_timer(now, Timer::HangUp(leg));
             }
-            _ => {} // A probe, a re-INVITE, or a repetition.
+            _ => {} // An ACK or a re-INVITE.
         }
     }
 
     /// An agent or a colleague has answered.
-    fn answer(&mut self, now: Instant, invite: &str, local: String, home: SocketAddr) {
-        let is_colleague = invite.starts_with("INVITE sip:colleague@");
-        let call_id = after(invite, "\nCall-ID: ").to_owned();
-        let dialog = Dialog {
-            side: Side::Pbx,
-            home,
-            uri: contact(invite).to_owned(),
-            local,
-            remote: after(invite, "\nFrom: ").to_owned(),
-            cseq: 0,
-            pending: None,
-            is_answered: true,
+    fn answer(&mut self, now: Instant, leg: Leg, is_colleague: bool) {
+        let call = Call {
             occupies_agent: !is_colleague,
             patience: None,
         };
-        self.dialogs.insert(call_id.clone(), dialog);
-        let mut timer = Timer::HangUp(call_id.clone());
+        self.calls.insert(leg, call);
+        let mut timer = Timer::HangUp(leg);
         if is_colleague {
             self.counts.transferred += 1;
         } else {
@@ -427,15 +350,15 @@ impl Parties {
                 .connected
                 .is_multiple_of(self.layout.transfer_every)
             {
-                timer = Timer::Transfer(call_id);
+                timer = Timer::Transfer(leg);
             }
         }
         self.set_timer(now + self.layout.talk, timer);
     }
 
-    fn free_agent(&mut self, now: Instant, call_id: &str) {
-        if let Some(dialog) = self.dialogs.get_mut(call_id)
-            && std::mem::take(&mut dialog.occupies_agent)
+    fn free_agent(&mut self, now: Instant, leg: Leg) {
+        if let Some(call) = self.calls.get_mut(&leg)
+            && std::mem::take(&mut call.occupies_agent)
         {
             let waits = &mut self.agent_waits;
             waits.freed += 1;
@@ -446,88 +369,18 @@ impl Parties {
         }
     }
 
-    fn end(&mut self, now: Instant, call_id: &str) {
-        self.free_agent(now, call_id);
-        if self
-            .dialogs
-            .remove(call_id)
-            .is_some_and(|dialog| dialog.side == Side::Carrier)
-        {
+    fn end(&mut self, now: Instant, leg: Leg) {
+        self.free_agent(now, leg);
+        self.peers[leg.side as usize].close(leg.dialog);
+        if self.calls.remove(&leg).is_some() && leg.side == Side::Carrier {
             self.counts.ended += 1;
         }
     }
-
-    /// Sends a request until it has a final response. `rest` has its last header fields and its body.
-    fn request(&mut self, now: Instant, call_id: &str, method: &str, rest: &str) {
-        let Some(dialog) = self.dialogs.get(call_id) else {
-            return;
-        };
-        let cseq = dialog.cseq + 1;
-        let request = self.head(call_id, dialog, method, cseq) + rest;
-        self.send(dialog.side, &request, dialog.home);
-        let dialog = self.dialogs.get_mut(call_id).expect("it was just found");
-        dialog.cseq = cseq;
-        dialog.pending = Some(request);
-        self.set_timer(
-            now + T1,
-            Timer::Repeat {
-                call_id: call_id.to_owned(),
-                cseq,
-            },
-        );
-    }
-
-    fn head(&self, call_id: &str, dialog: &Dialog, method: &str, cseq: u32) -> String {
-        let Dialog {
-            uri, local, remote, ..
-        } = dialog;
-        let address = self.address(dialog.side);
-        format!(
-            "{method} {uri} SIP/2.0\r\nVia: SIP/2.0/UDP {address};branch=z9hG4bK{call_id}-{cseq}{method}\r\n\
-             Max-Forwards: 70\r\nFrom: {local}\r\nTo: {remote}\r\nCall-ID: {call_id}\r\nCSeq: {cseq} {method}\r\n\
-             Contact: <sip:peer@{address}>\r\n"
-        )
-    }
-
-    /// The stream is inactive, so that no RTP is sent.
-    fn sdp(&self, side: Side) -> String {
-        let ip = self.address(side).ip();
-        let lines = format!(
-            "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\nm=audio 6000 RTP/AVP 8\r\na=inactive\r\n"
-        );
-        body("application/sdp", &lines)
-    }
-
-    fn address(&self, side: Side) -> SocketAddr {
-        if side == Side::Carrier {
-            self.layout.carrier
-        } else {
-            self.layout.pbx
-        }
-    }
-
-    fn send(&self, side: Side, message: &str, to: SocketAddr) {
-        self.messages.set(self.messages.get() + 1);
-        self.sockets[side as usize]
-            .send_to(message.as_bytes(), to)
-            .expect("there is a route");
-    }
 }
 
-fn body(content_type: &str, text: &str) -> String {
-    format!(
-        "Content-Type: {content_type}\r\nContent-Length: {}\r\n\r\n{text}",
-        text.len()
-    )
-}
-
-fn contact(message: &str) -> &str {
-    after(after(message, "\nContact: "), "<")
-        .split('>')
-        .next()
-        .unwrap_or_default()
-}
-
-fn lock(parties: &Mutex<Parties>) -> MutexGuard<'_, Parties> {
-    parties.lock().unwrap_or_else(PoisonError::into_inner)
+/// Sends a message whose stream is inactive, so that no RTP is sent.
+fn send_inactive(peer: &mut Agent, dialog: usize, mut text: Text) {
+    let audio = &mut peer.dialogs[dialog].audio;
+    text.set_body(&audio.session("m=audio PORT RTP/AVP 8\na=inactive"));
+    peer.send(dialog, &text);
 }

@@ -2,79 +2,57 @@
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
-use std::time::Duration;
 
-use tests::wait;
+use simulation::agent::Agent;
+use tests::peers::{self, Running};
 
 /// The recorder. Its thread ends when this is dropped.
-pub(super) struct Recorder {
-    packets: Arc<AtomicU64>,
+pub(super) struct Recorder(Running<Script>);
+
+struct Script {
+    agent: Agent,
+    rtp: UdpSocket,
+    packets: u64,
 }
 
 impl Recorder {
     pub(super) fn start(at: SocketAddr) -> io::Result<Recorder> {
-        let sip = UdpSocket::bind(at)?;
-        let rtp = UdpSocket::bind((at.ip(), 0))?;
-        sip.set_nonblocking(true)?;
+        let rtp = UdpSocket::bind((at.ip(), peers::RTP_PORT))?;
         rtp.set_nonblocking(true)?;
-        let media = rtp.local_addr()?;
-        let packets = Arc::new(AtomicU64::new(0));
-        let counter = Arc::downgrade(&packets);
-        thread::spawn(move || {
-            let mut buffer = vec![0; 65_536];
-            while let Some(counter) = counter.upgrade() {
-                while let Ok((length, source)) = sip.recv_from(&mut buffer) {
-                    let request = String::from_utf8_lossy(&buffer[..length]);
-                    if !request.starts_with("ACK") {
-                        // The node repeats a request whose response is lost.
-                        let _ = sip.send_to(accept(&request, at, media).as_bytes(), source);
-                    }
-                }
-                while rtp.recv(&mut buffer).is_ok() {
-                    counter.fetch_add(1, Ordering::Relaxed);
-                }
-                wait::pass(Duration::from_millis(2));
-            }
-        });
-        Ok(Recorder { packets })
+        let script = Script {
+            agent: peers::agent(at),
+            rtp,
+            packets: 0,
+        };
+        Ok(Recorder(Running::start(script, Script::step)))
     }
 
     /// The number of RTP packets received.
     pub(super) fn packets(&self) -> u64 {
-        self.packets.load(Ordering::Relaxed)
+        self.0.lock().packets
     }
 }
 
-/// The 200 for a request. That for an INVITE takes two streams of PCMA at `media`.
-fn accept(request: &str, at: SocketAddr, media: SocketAddr) -> String {
-    let mut response = "SIP/2.0 200 OK\r\n".to_owned();
-    for line in request.lines().take_while(|line| !line.is_empty()) {
-        let name = line.split(':').next().unwrap_or_default();
-        if ["Via", "From", "To", "Call-ID", "CSeq"].contains(&name) {
-            response += line;
-            if name == "To" && !line.contains(";tag=") {
-                response += ";tag=recorder";
+impl Script {
+    fn step(&mut self) {
+        let agent = &mut self.agent;
+        peers::poll(agent);
+        while let Some((dialog, request)) = agent.take() {
+            if request.name() != "INVITE" {
+                peers::accept(agent, dialog, &request);
+                continue;
             }
-            response += "\r\n";
+            let mut response = agent.response(dialog, 200);
+            let at = agent.address();
+            response.set(&format!("Contact: <sip:recorder@{at}>;+sip.srs"));
+            response.set_body(&agent.dialogs[dialog].audio.session(STREAMS));
+            agent.send(dialog, &response);
+        }
+        while self.rtp.recv(&mut [0; 256]).is_ok() {
+            self.packets += 1;
         }
     }
-    let mut body = String::new();
-    if request.starts_with("INVITE") {
-        let (ip, port) = (media.ip(), media.port());
-        let stream =
-            |label| format!("m=audio {port} RTP/AVP 8\r\na=recvonly\r\na=label:{label}\r\n");
-        body = format!(
-            "v=0\r\no=- 1 1 IN IP4 {ip}\r\ns=-\r\nc=IN IP4 {ip}\r\nt=0 0\r\n{}{}",
-            stream(1),
-            stream(2)
-        );
-        response += "Content-Type: application/sdp\r\n";
-    }
-    format!(
-        "{response}Contact: <sip:recorder@{at}>;+sip.srs\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
 }
+
+const STREAMS: &str =
+    "m=audio PORT RTP/AVP 8\na=recvonly\na=label:1\nm=audio PORT RTP/AVP 8\na=recvonly\na=label:2";
