@@ -44,7 +44,6 @@ pub mod operator;
 pub mod pages;
 pub mod pebble;
 pub mod peers;
-pub mod plain_peer;
 pub mod postgres;
 pub mod process;
 pub mod record;

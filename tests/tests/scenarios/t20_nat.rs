@@ -6,18 +6,19 @@
 //! carrier, pbx-6      198.51.100.20, 2001:db8:99::6
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use peer::load::{LoadArgs, Report};
+use simulation::agent::{Agent, MediaPorts};
 use tests::held_calls::HeldCalls;
 use tests::netns::{Hosts, Net};
-use tests::plain_peer::{self, PlainPeer};
-use tests::{lane, length, wait};
+use tests::{lane, length, peers, wait};
 
 const RESOURCES: &str = "
     [[trunk]]
@@ -133,24 +134,87 @@ fn hang_up([callers, callees]: [HeldCalls; 2]) -> [Report; 2] {
     [callers.hang_up(), callees.finish()]
 }
 
-/// Calls from the IPv6 PBX to the carrier.
-fn outgoing(net: &Net, hold: Duration) -> [JoinHandle<plain_peer::Report>; 2] {
-    let carrier = net.on("carrier", || PlainPeer::bind(at("198.51.100.20:5080")));
+/// Calls from the IPv6 PBX to the carrier. They are scripted, because rsip and therefore `peer` can't parse IPv6.
+fn outgoing(net: &Net, hold: Duration) -> [JoinHandle<Talked>; 2] {
+    let bind = |local| {
+        let mut agent = peers::agent(at(local));
+        agent.media_ports = MediaPorts::Any;
+        agent
+    };
+    let carrier = net.on("carrier", || bind("198.51.100.20:5080"));
     let pbx = move || {
-        let mut pbx = PlainPeer::bind(at("[2001:db8:99::6]:5080"));
+        let mut pbx = bind("[2001:db8:99::6]:5080");
+        pbx.server = at("[2001:db8:77::100]:5060");
+        pbx.user = "+31209876543".to_owned();
         for _ in 0..calls() {
-            pbx.call(
-                at("[2001:db8:77::100]:5060"),
-                "+31209876543",
-                "+31612345678",
-            );
+            let dialog = pbx.begin("+31612345678");
+            pbx.send_request(dialog, "INVITE");
         }
-        pbx.run(calls(), hold)
+        talk(pbx, hold)
     };
     [
-        net.spawn("carrier", move || carrier.run(calls(), hold)),
+        net.spawn("carrier", move || talk(carrier, hold)),
         net.spawn("pbx-6", pbx),
     ]
+}
+
+#[derive(Debug, Default)]
+struct Talked {
+    /// Calls that were answered and then ended by BYE.
+    completed: u64,
+    /// RTP packets received.
+    received: u64,
+    /// The longest time between two packets of a call, or between its last packet and its end.
+    longest_gap: Duration,
+}
+
+#[derive(Default)]
+struct Talking {
+    last_packet: Option<Instant>,
+    hangs_up_at: Option<Instant>,
+}
+
+/// Sends audio until all calls are completed, or 20 s after they should be. Callers hang up after `hold`.
+fn talk(mut agent: Agent, hold: Duration) -> Talked {
+    let mut report = Talked::default();
+    let mut talking = BTreeMap::<usize, Talking>::new();
+    let mut due = wait::now();
+    let end = due + hold + Duration::from_secs(20);
+    while report.completed < calls() && due < end {
+        peers::poll(&mut agent);
+        let now = wait::now();
+        for (&dialog, call) in &mut talking {
+            let gap = now - call.last_packet.unwrap_or(now);
+            report.longest_gap = report.longest_gap.max(gap);
+            let audio = &mut agent.dialogs[dialog].audio;
+            for _ in audio.receive() {
+                report.received += 1;
+                call.last_packet = Some(now);
+            }
+            audio.send(None, &[0xd5; 160], None);
+            if call.hangs_up_at.take_if(|time| *time <= now).is_some() {
+                agent.send_request(dialog, "BYE");
+            }
+        }
+        while let Some((dialog, message)) = agent.take() {
+            peers::accept(&mut agent, dialog, &message);
+            match (message.status(), message.cseq().1) {
+                (None, "INVITE") => {
+                    talking.entry(dialog).or_default();
+                }
+                (Some(200), "INVITE") => {
+                    talking.entry(dialog).or_default().hangs_up_at = Some(now + hold);
+                }
+                (None | Some(200), "BYE") => {
+                    report.completed += u64::from(talking.remove(&dialog).is_some());
+                }
+                _ => {} // A refusal leaves its call uncompleted.
+            }
+        }
+        due += Duration::from_millis(20);
+        wait::pass(due.saturating_duration_since(wait::now()));
+    }
+    report
 }
 
 /// Waits until the home's holder has all these addresses, and gives that node.
