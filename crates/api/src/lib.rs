@@ -17,6 +17,7 @@ mod members;
 mod monitoring;
 mod nodes;
 mod problem;
+mod record;
 mod recordings;
 mod resources;
 mod route;

@@ -1,7 +1,7 @@
 //! POST /v1/calls: places a call between two targets.
 
 use axum::Extension;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use axum::response::Json;
 use call::{CallId, Placing};
 use cluster::Placement;
@@ -186,15 +186,8 @@ async fn check_attempted(
     client: &Client,
     id: CallId,
 ) -> Result<(), Problem> {
-    let found = cdrs::by_id(
-        State(node.clone()),
-        Extension(read_permits),
-        Extension(client.clone()),
-        Path(id.to_string()),
-    )
-    .await;
-    let record = match found {
-        Ok(Json(record)) => record,
+    let record = match cdrs::of_call(node, read_permits, client, id.to_string()).await {
+        Ok(record) => record,
         Err(problem) if problem.is_not_found() => {
             let detail = format!(
                 "this node has no record of the call {id}; send the request again, to another node"
@@ -203,20 +196,15 @@ async fn check_attempted(
         }
         Err(problem) => return Err(problem),
     };
-    if record["attempts"]
-        .as_array()
-        .is_some_and(|attempts| !attempts.is_empty())
-    {
+    if !record.attempts.is_empty() {
         return Ok(());
     }
-    let reason = record["reason"]
-        .as_str()
-        .unwrap_or("it was refused or not answered");
+    let reason = &record.reason;
     let detail =
         format!("the call was not placed: {reason}. To try again, send a new Idempotency-Key");
     Err(Problem::refused_call(
         detail,
         id,
-        record["sip_status"].as_u64(),
+        Some(record.sip_status.into()),
     ))
 }

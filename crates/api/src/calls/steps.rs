@@ -6,7 +6,6 @@ use axum::response::Json;
 use cluster::LiveCall;
 use node::NodeHandle;
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -31,13 +30,13 @@ pub(crate) async fn list(
     // It may have ended meanwhile.
     let visible = VisibleCalls::of(&node, &client);
     visible.find(&id)?;
-    let Some(Value::Object(record)) = record else {
+    let Some(record) = record else {
         return Err(Problem::unavailable(
             "the node that carries the call does not reply; try again in a moment",
         ));
     };
     Ok(Json(CallSteps {
-        steps: view::live_steps(record, visible.view),
+        steps: view::live_steps(&record.to_string(), visible.view).unwrap_or_default(),
     }))
 }
 

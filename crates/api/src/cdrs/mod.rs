@@ -2,8 +2,8 @@
 //! taken the previous one. The number of chunks in flight is limited across all clients, so that the HTTP thread can
 //! serve other requests.
 
-pub(crate) mod record;
 pub(crate) mod routes;
+mod schema;
 mod step_filter;
 
 use std::sync::Arc;
@@ -24,6 +24,7 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use crate::access::Client;
 use crate::http::{blocking, time};
 use crate::problem::Problem;
+use crate::record::Record;
 use crate::view::{self, RecordView, TenantView};
 use step_filter::StepFilter;
 
@@ -146,6 +147,28 @@ pub(crate) async fn by_id(
         .pop()
         .map(Json)
         .ok_or_else(|| Problem::not_found(format!("no call detail record has the id {id}")))
+}
+
+/// The record of a call's id or a Call-ID, as the client sees it.
+pub(crate) async fn of_call(
+    node: &NodeHandle,
+    read_permits: ReadPermits,
+    client: &Client,
+    id: String,
+) -> Result<Record, Problem> {
+    let client = Extension(client.clone());
+    let Json(item) = by_id(
+        State(node.clone()),
+        Extension(read_permits),
+        client,
+        Path(id),
+    )
+    .await?;
+    typed(&item)
+}
+
+pub(crate) fn typed(item: &Value) -> Result<Record, Problem> {
+    Record::of(item).map_err(|error| Problem::internal(format!("a CDR can't be read: {error}")))
 }
 
 /// The few records that a filter selects, oldest first, as the client sees them. `tenant` is the one that it asks for.

@@ -2,7 +2,8 @@
 
 use cluster::Role::Read;
 
-use super::record::{CallDetailRecord, RecordList, RecordQuery};
+use super::schema::{RecordList, RecordQuery, closed};
+use crate::record::CallDetailRecord;
 use crate::route::Access::Own;
 use crate::route::{Content, Route};
 
@@ -11,10 +12,10 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/cdrs", Own(Read), super::list)
             .named("list_cdrs", LIST)
             .query::<RecordQuery>()
-            .gives(Content::json::<RecordList>()),
+            .gives(Content::Typed(closed::<RecordList>)),
         Route::get("/v1/cdrs/{id}", Own(Read), super::by_id)
             .named("get_cdr", "one call detail record")
-            .gives(Content::json::<CallDetailRecord>()),
+            .gives(Content::Typed(closed::<CallDetailRecord>)),
     ]
 }
 

@@ -52,7 +52,7 @@ impl StepFilter {
         if (is_for_abandoned || self.queue.is_some()) && !line.contains("\"queues\":[{") {
             return false;
         }
-        let Some(source) = self.view.source(line) else {
+        let Some((_, source)) = self.view.show(line) else {
             return false;
         };
         let has_queue = match &self.queue {

@@ -45,6 +45,14 @@ pub(crate) fn read(text: &str) -> Option<WallTime> {
     ))
 }
 
+/// Reads a time of our own lines, `2026-12-20T02:03:04.567Z`. An export reads several for each CDR.
+pub(crate) fn read_own(text: &str) -> Option<WallTime> {
+    let part = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
+    let day = WallTime::midnight(part(0, 4)?, part(5, 7)?, part(8, 10)?)?;
+    let seconds = (part(11, 13)? * 60 + part(14, 16)?) * 60 + part(17, 19)?;
+    Some(WallTime(day.0 + seconds * 1_000 + part(20, 23)?))
+}
+
 /// Reads the bound of a search: what [`read`] takes, a month or a time without an offset (both in UTC), or a time span back
 /// from `now`.
 pub(crate) fn read_past(text: &str, now: WallTime) -> Option<WallTime> {

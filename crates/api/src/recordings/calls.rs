@@ -4,41 +4,24 @@ use attachments::{ListFilter, ListedFile, PROVIDER};
 use call::CdrEvent;
 use cluster::{CdrFilter, DAY_MS};
 use machine::WallTime;
-use serde::Deserialize;
-use serde_json::Value;
 
 use super::locate::{Locator, midnight, names};
 use super::storage::Storage;
 use crate::cdrs;
 use crate::http::blocking;
 use crate::problem::Problem;
+use crate::record::Record;
 use crate::view::{self, TenantView};
 
-/// The fields of a recording that come from its CDR.
-#[derive(Debug, Default, Deserialize)]
-pub(super) struct RecordedCall {
-    pub(super) from: Option<String>,
-    pub(super) to: Option<String>,
-    pub(super) started_at: Option<String>,
-    pub(super) duration_ms: Option<u64>,
-    pub(super) outcome: Option<String>,
-    pub(super) answered_by: Option<String>,
-}
-
-/// The call of each file, as the client sees it; empty if its CDR is gone or can't be read.
+/// The call of each file, as the client sees it; `None` if its CDR is gone or can't be read.
 pub(super) async fn calls_of(
     locator: &Locator,
     files: &[ListedFile],
-) -> Result<Vec<RecordedCall>, Problem> {
+) -> Result<Vec<Option<Record>>, Problem> {
     let filters: Vec<CdrFilter> = files.iter().map(filter_for).collect();
     let node = locator.node.clone();
     let client = TenantView::of(&node, &locator.client);
-    let read = move |filter: CdrFilter| -> RecordedCall {
-        let found = view::latest_records(&node, filter, client.as_ref()).pop();
-        found
-            .and_then(|record| serde_json::from_value(record).ok())
-            .unwrap_or_default()
-    };
+    let read = move |filter| view::latest_records(&node, filter, client.as_ref()).pop();
     blocking::off_thread(move || filters.into_iter().map(read).collect()).await
 }
 
@@ -96,7 +79,8 @@ impl NumberSearch<'_> {
             if files.len() >= self.limit {
                 return Ok((files, next));
             }
-            next = record["seq"].as_u64();
+            let record = &cdrs::typed(record)?;
+            next = Some(record.seq);
             if !self.has(record) {
                 continue;
             }
@@ -123,12 +107,11 @@ impl NumberSearch<'_> {
     }
 
     /// Whether a call was recorded, and began on one of the days.
-    fn has(&self, record: &Value) -> bool {
-        let Some(day) = day_of(record, "started_at") else {
+    fn has(&self, record: &Record) -> bool {
+        let Some(day) = record.started_at.get(..10).and_then(midnight) else {
             return false;
         };
-        let mut events = record["events"].as_array().into_iter().flatten();
-        events.any(|event| event.as_str() == Some(CdrEvent::Recorded.name()))
+        record.has_event(CdrEvent::Recorded.name())
             && Some(day) >= self.first_day()
             && self.filter.until.is_none_or(|until| day < until)
     }
@@ -137,11 +120,6 @@ impl NumberSearch<'_> {
         let WallTime(since) = self.filter.since?;
         Some(WallTime(since - since.rem_euclid(DAY_MS)))
     }
-}
-
-/// The start of the day of one of a record's times.
-fn day_of(record: &Value, key: &str) -> Option<WallTime> {
-    midnight(record[key].as_str()?.get(..10)?)
 }
 
 /// A time by which the calls that began on the day of `time` are taken to have ended.

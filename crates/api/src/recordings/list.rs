@@ -8,12 +8,13 @@ use cluster::Right;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::calls::{NumberSearch, RecordedCall, calls_of};
+use super::calls::{NumberSearch, calls_of};
 use super::locate::{Locator, RecordingQuery};
 use super::storage::{Storage, unavailable};
 use crate::access::rights::{self, Rights};
 use crate::http::{Query, time};
 use crate::problem::Problem;
+use crate::record::Record;
 
 /// Which recordings are wanted.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -76,7 +77,8 @@ pub(crate) struct RecordingList {
 }
 
 impl RecordingRow {
-    fn new(listed: &ListedFile, call: RecordedCall) -> RecordingRow {
+    fn new(listed: &ListedFile, call: Option<Record>) -> RecordingRow {
+        let call = call.as_ref();
         let ListedFile {
             file,
             modified,
@@ -92,21 +94,19 @@ impl RecordingRow {
             stored_at: modified.to_rfc3339(),
             late_offset_ms: file.late_offset_ms(),
             sha256: checksum.map(|checksum| checksum.to_string()),
-            from: call.from,
-            to: call.to,
-            started_at: call.started_at,
-            duration_ms: call.duration_ms,
-            outcome: call.outcome,
-            answered_by: call.answered_by,
+            from: call.and_then(|call| call.from.clone()),
+            to: call.map(|call| call.to.clone()),
+            started_at: call.map(|call| call.started_at.clone()),
+            duration_ms: call.map(|call| call.duration_ms),
+            outcome: call.map(|call| call.outcome.clone()),
+            answered_by: call.and_then(|call| call.answered_by.clone()),
         }
     }
 }
 
 impl RecordingList {
     pub(super) fn without_calls(files: &[ListedFile]) -> RecordingList {
-        let rows = files
-            .iter()
-            .map(|file| RecordingRow::new(file, RecordedCall::default()));
+        let rows = files.iter().map(|file| RecordingRow::new(file, None));
         RecordingList {
             items: rows.collect(),
             next: None,

@@ -1,14 +1,12 @@
 //! Finds the recordings of a call: by its CDR, or by a search of the storage.
 
 use attachments::{FindError, PROVIDER, StoredFile};
-use axum::Extension;
-use axum::extract::{FromRequestParts, Path, State};
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use call::CallId;
 use machine::WallTime;
 use node::NodeHandle;
 use serde::Deserialize;
-use serde_json::Value;
 use trunk::{Name, TenantId};
 use utoipa::ToSchema;
 
@@ -16,6 +14,7 @@ use super::storage::{Storage, unavailable};
 use crate::access::Client;
 use crate::cdrs;
 use crate::problem::Problem;
+use crate::record::Record;
 use crate::view;
 
 /// Where to look for a recording.
@@ -123,18 +122,10 @@ impl Locator {
             && query.tenant.is_some()
             && CallId::from_hex(id.as_bytes()).is_some();
         if !is_exact {
-            let read_permits = Extension(self.read_permits.clone());
-            let client = Extension(self.client.clone());
-            match cdrs::by_id(
-                State(self.node.clone()),
-                read_permits,
-                client,
-                Path(id.to_owned()),
-            )
-            .await
-            {
+            let read_permits = self.read_permits.clone();
+            match cdrs::of_call(&self.node, read_permits, &self.client, id.to_owned()).await {
                 Ok(record) => {
-                    let names = names(&record.0, folder.as_deref()).unwrap_or_default();
+                    let names = names(&record, folder.as_deref()).unwrap_or_default();
                     return storage
                         .run(move |playback| playback.existing(names, limit))
                         .await;
@@ -173,30 +164,26 @@ pub(super) fn call_in_file_name(text: &str) -> Option<&str> {
 }
 
 /// The names that the call's recordings may have, in one tenant's folder or in all.
-pub(super) fn names(record: &Value, folder: Option<&str>) -> Option<Vec<String>> {
-    let text = |key: &str| record.get(key).and_then(Value::as_str);
-    let day = midnight(text("started_at")?.get(..10)?)?;
-    let id = CallId::from_hex(text("id")?.as_bytes())?;
+pub(super) fn names(record: &Record, folder: Option<&str>) -> Option<Vec<String>> {
+    let day = midnight(record.started_at.get(..10)?)?;
+    let id = CallId::from_hex(record.id.as_bytes())?;
     let mut folders = Vec::new();
     if let Some(folder) = folder {
         folders.push(folder);
     } else {
-        let owners = &record["owners"];
-        let others = ["called", "events"]
-            .into_iter()
-            .flat_map(|key| owners[key].as_array())
-            .flatten();
-        let others = others.filter_map(|other| other["tenant_id"].as_str());
+        let called = record.called().iter().map(|called| &called.tenant_id);
+        let events = record.owners.iter().flat_map(|owners| &owners.events);
         // A record without `owners` has only the name of a called tenant.
-        let callee =
-            text("callee_tenant").filter(|name| owners.is_null() && Some(*name) != text("tenant"));
-        for id in text("tenant_id")
-            .or(text("tenant"))
-            .into_iter()
-            .chain(callee)
-            .chain(others)
-            .chain([PROVIDER])
-        {
+        let has_callee = record.owners.is_none() && record.callee_tenant != record.tenant;
+        let callee = if has_callee {
+            &record.callee_tenant
+        } else {
+            &None
+        };
+        let payer = record.tenant_id.as_ref().or(record.tenant.as_ref());
+        let ids = payer.into_iter().chain(callee).chain(called);
+        let ids = ids.chain(events.map(|event| &event.tenant_id));
+        for id in ids.map(String::as_str).chain([PROVIDER]) {
             if !folders.contains(&TenantId::key_of(id)) {
                 folders.push(TenantId::key_of(id));
             }

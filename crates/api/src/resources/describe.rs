@@ -96,9 +96,7 @@ pub(super) fn status(
     let records = view::latest_records(node, filter, view);
     let failed = records
         .iter()
-        .rev()
-        .filter(|cdr| cdr["answered_at"].is_null());
-    let row = |cdr: &Value| json!({"ended_at": cdr["ended_at"], "to": cdr["to"], "sip_status": cdr["sip_status"], "reason": cdr["reason"]});
-    fields.push(("recent_failures", failed.take(5).map(row).collect()));
+        .filter_map(crate::trunks::quality::unanswered);
+    fields.push(("recent_failures", failed.rev().take(5).collect()));
     fields
 }

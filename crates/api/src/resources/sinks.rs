@@ -62,13 +62,12 @@ pub(crate) fn status(node: &NodeHandle, sink: &Sink) -> Vec<(&'static str, Value
 
 /// When the call of a record ended, or an alert changed.
 fn ended_at(line: &[u8]) -> Option<WallTime> {
-    let record: Value = serde_json::from_slice(line).ok()?;
-    let text = record.get("ended_at").or(record.get("at"))?.as_str()?;
-    // Our own lines, `2026-12-20T02:03:04.567Z`.
-    let part = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
-    let day = WallTime::midnight(part(0, 4)?, part(5, 7)?, part(8, 10)?)?;
-    let seconds = (part(11, 13)? * 60 + part(14, 16)?) * 60 + part(17, 19)?;
-    Some(WallTime(day.0 + seconds * 1_000 + part(20, 23)?))
+    #[derive(serde::Deserialize)]
+    struct Line<'a> {
+        #[serde(alias = "at")]
+        ended_at: &'a str,
+    }
+    crate::http::time::read_own(serde_json::from_slice::<Line>(line).ok()?.ended_at)
 }
 
 #[cfg(test)]

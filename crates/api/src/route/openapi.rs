@@ -243,7 +243,7 @@ impl Content {
     }
 }
 
-pub(super) fn component<T: ToSchema>(schemas: &mut Schemas) -> Value {
+pub(crate) fn component<T: ToSchema>(schemas: &mut Schemas) -> Value {
     let mut all = vec![(T::name().into_owned(), T::schema())];
     T::schemas(&mut all);
     for (name, schema) in all {

@@ -120,15 +120,6 @@ impl Derived {
         }
     }
 
-    /// Adds them to a record.
-    pub(crate) fn add_to(&self, record: &mut Value) {
-        if let (Value::Object(record), Ok(Value::Object(fields))) =
-            (record, serde_json::to_value(self))
-        {
-            record.extend(fields);
-        }
-    }
-
     /// Appends a record's line with them, without the cost of writing its other fields anew.
     pub(crate) fn push_line(&self, line: &str, out: &mut Vec<u8>) {
         let line = line.trim_end();
@@ -141,9 +132,11 @@ impl Derived {
 }
 
 /// A stored CDR with its outcome and steps, as the API gives it to the provider.
-pub fn with_steps(mut record: Value) -> Value {
-    Derived::of(&Source::of(&record)).add_to(&mut record);
-    record
+pub fn with_steps(record: Value) -> Value {
+    let line = record.to_string();
+    let mut out = Vec::new();
+    Derived::of(&Source::of(&line)).push_line(&line, &mut out);
+    serde_json::from_slice(&out).unwrap_or(record)
 }
 
 /// The steps of a live call, from its CDR so far.

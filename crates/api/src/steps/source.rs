@@ -3,7 +3,6 @@
 use call::{CdrEvent, HangupBy};
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{StepKind, StepResult};
 use crate::http::time;
@@ -24,8 +23,8 @@ pub(crate) struct Source {
 
 impl Source {
     /// A record that can't be read has no steps.
-    pub(crate) fn of(record: &Value) -> Source {
-        Source::deserialize(record).unwrap_or_default()
+    pub(crate) fn of(line: &str) -> Source {
+        serde_json::from_str(line).unwrap_or_default()
     }
 
     /// Whether the caller has been in the queue of this name.
@@ -136,7 +135,7 @@ impl TryFrom<String> for Time {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Time, &'static str> {
-        time::read(&text).map(Time).ok_or("not a time")
+        time::read_own(&text).map(Time).ok_or("not a time")
     }
 }
 

@@ -11,6 +11,7 @@ use trunk::Name;
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::record::Record;
 use crate::view::{self, TenantView};
 
 /// The attempts at a gateway in the last hour.
@@ -104,27 +105,29 @@ pub(crate) fn recent_failures(
         .collect()
 }
 
-fn failure(cdr: &Value, gateway: &str) -> Option<Value> {
-    let attempts = cdr["attempts"].as_array()?;
-    let Some(at) = attempts
-        .iter()
-        .rposition(|attempt| attempt["gateway"] == gateway)
-    else {
+/// The row of a call that was not answered.
+pub(crate) fn unanswered(cdr: &Record) -> Option<Value> {
+    let row = || json!({"ended_at": cdr.ended_at, "to": cdr.to, "sip_status": cdr.sip_status, "reason": cdr.reason});
+    cdr.answered_at.is_none().then(row)
+}
+
+fn failure(cdr: &Record, gateway: &str) -> Option<Value> {
+    let mut attempts = cdr.attempts.iter();
+    let Some(at) = attempts.rposition(|attempt| attempt.gateway() == Some(gateway)) else {
         // A call from the gateway.
-        let row = || json!({"ended_at": cdr["ended_at"], "to": cdr["to"], "sip_status": cdr["sip_status"], "reason": cdr["reason"]});
-        return cdr["answered_at"].is_null().then(row);
+        return unanswered(cdr);
     };
+    let attempt = cdr.attempts.get(at)?;
     // The attempts of a forwarded call are in both of its records.
-    let is_own = cdr["direction"] != "in";
-    let attempt = attempts
-        .get(at)
-        .filter(|attempt| is_own && attempt["status"].as_u64() >= Some(300))?;
-    let reason = match attempts.get(at + 1) {
-        Some(_) => "the next target was tried".into(),
-        None => cdr["reason"].clone(),
+    if cdr.direction == "in" || attempt.status < Some(300) {
+        return None;
+    }
+    let reason = match cdr.attempts.get(at + 1) {
+        Some(_) => "the next target was tried",
+        None => &cdr.reason,
     };
     Some(
-        json!({"ended_at": attempt["ended_at"], "to": cdr["to"], "sip_status": attempt["status"], "reason": reason}),
+        json!({"ended_at": attempt.ended_at, "to": cdr.to, "sip_status": attempt.status, "reason": reason}),
     )
 }
 

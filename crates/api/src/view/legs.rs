@@ -7,6 +7,7 @@ use node::NodeHandle;
 
 use super::records::Ownership;
 use super::{Part, TenantView};
+use crate::record::Record;
 
 /// The tenant's legs of one call.
 pub(crate) enum OwnLegs {
@@ -71,13 +72,12 @@ impl OwnLegs {
             ..CdrFilter::default()
         };
         let record = node.cluster().cdrs(&filter).ok()?.pop()?;
-        let record = record.as_object()?;
+        let record = Record::of(&record).ok()?;
         let Ownership {
             is_caller,
             attempts,
             ..
-        } = Ownership::of(record, &view.id);
-        let call_id = record.get("call_id_a")?.as_str()?;
-        Some((is_caller.then(|| call_id.to_owned()), attempts))
+        } = Ownership::of(&record, &view.id);
+        Some((is_caller.then(|| record.call_id_a.clone()), attempts))
     }
 }

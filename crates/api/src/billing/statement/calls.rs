@@ -9,6 +9,7 @@ use thiserror::Error;
 use trunk::{Money, TenantId};
 
 use super::document::{Statement, StatementCall};
+use crate::record::Record;
 use crate::view::{RecordView, TenantView};
 
 /// Why a statement can't have its calls.
@@ -81,17 +82,30 @@ fn read(
     while calls.len() < limit
         && let Some(lines) = search.step()?
     {
-        for line in lines.split(|byte| *byte == b'\n') {
-            let Ok(record) = serde_json::from_slice(line) else {
-                continue;
-            };
-            // The record of an unanswered call has no `answered_at`, and is not read.
-            let call = serde_json::from_value::<StatementCall>(view.record(record).into());
-            calls.extend(call.ok().filter(is_wanted));
+        for record in String::from_utf8_lossy(&lines)
+            .lines()
+            .flat_map(Record::parse)
+        {
+            calls.extend(answered(&view.record(&record)).filter(is_wanted));
         }
     }
     calls.truncate(limit);
     Ok(calls)
+}
+
+fn answered(record: &Record) -> Option<StatementCall> {
+    Some(StatementCall {
+        answered_at: record.answered_at.clone()?,
+        id: record.id.clone(),
+        direction: record.direction.clone(),
+        from: record.from.clone(),
+        to: record.to.clone(),
+        destination: record.destination.clone(),
+        duration_ms: record.duration_ms,
+        billed_s: record.billed_s,
+        amount: record.amount.clone(),
+        currency: record.currency.clone(),
+    })
 }
 
 /// Whether the calls add up to the statement's totals.

@@ -1,29 +1,28 @@
 //! Reports a trunk's calls whose audio was bad, and from which side.
 
-use serde_json::Value;
-
 use super::{Finding, Outcome};
+use crate::record::Record;
 
-/// One side of a call, with the suffix of its fields in a CDR.
-type Side = (&'static str, &'static str);
+/// One side of a call, as a CDR names it.
+type Side = &'static str;
 
-const CALLER: Side = ("caller", "a");
-const CALLEE: Side = ("callee", "b");
+const CALLER: Side = "caller";
+const CALLEE: Side = "callee";
 
 /// A finding for the trunk's own side and one for the far side, where they have calls with bad audio. `records` has the
 /// newest last, and `describe` names a call.
 pub(super) fn findings(
     trunk: &str,
-    records: &[Value],
-    describe: impl Fn(&Value) -> String,
+    records: &[Record],
+    describe: impl Fn(&Record) -> String,
 ) -> Vec<Finding> {
-    let answered: Vec<&Value> = records
+    let answered: Vec<&Record> = records
         .iter()
-        .filter(|record| !record["answered_at"].is_null())
+        .filter(|record| record.answered_at.is_some())
         .collect();
     let mut findings = Vec::new();
     for is_own in [true, false] {
-        let bad: Vec<(&Value, Side)> = answered
+        let bad: Vec<(&Record, Side)> = answered
             .iter()
             .filter_map(|record| Some((*record, bad_side(record, is_own)?)))
             .collect();
@@ -49,9 +48,7 @@ pub(super) fn findings(
             describe(last)
         );
         // An occasional bad call in the past does not mean that the trunk is broken.
-        let is_current = answered
-            .last()
-            .is_some_and(|newest| newest["id"] == last["id"]);
+        let is_current = answered.last().is_some_and(|newest| newest.id == last.id);
         let is_frequent = bad.len() * 100 >= answered.len() * FREQUENT_PERCENT;
         let outcome = if is_current || is_frequent {
             Outcome::Failed
@@ -67,14 +64,12 @@ pub(super) fn findings(
 
 /// A finding for the last call in which media was dropped at the caller's port, and one for the callee's.
 pub(super) fn dropped_media(
-    records: &[Value],
-    describe: impl Fn(&Value) -> String,
+    records: &[Record],
+    describe: impl Fn(&Record) -> String,
 ) -> Vec<Finding> {
-    let newest = records
-        .iter()
-        .rfind(|record| !record["answered_at"].is_null());
+    let newest = records.iter().rfind(|record| record.answered_at.is_some());
     let mut findings = Vec::new();
-    for (side, suffix) in [CALLER, CALLEE] {
+    for side in [CALLER, CALLEE] {
         let Some(record) = records
             .iter()
             .rfind(|record| !dropped_sources(record, side).is_empty())
@@ -82,8 +77,11 @@ pub(super) fn dropped_media(
             continue;
         };
         // Beside the peer's own audio, it was probably not the peer's.
-        let has_audio = record[format!("packets_{suffix}")].as_u64() > Some(0);
-        let outcome = if newest == Some(record) && !has_audio {
+        let has_audio = match side {
+            CALLER => record.packets_a > Some(0),
+            _ => record.packets_b > Some(0),
+        };
+        let outcome = if newest.is_some_and(|newest| newest.seq == record.seq) && !has_audio {
             Outcome::Failed
         } else {
             Outcome::Todo
@@ -102,34 +100,36 @@ pub(super) fn dropped_media(
 }
 
 /// The sources of the media that was dropped at one side's port. A tenant's record lacks the addresses.
-fn dropped_sources<'a>(record: &'a Value, side: &str) -> Vec<&'a str> {
+fn dropped_sources<'a>(record: &'a Record, side: &str) -> Vec<&'a str> {
     let name = format!("media-dropped-from-{side}");
-    let events = record["events"].as_array().into_iter().flatten();
+    let events = record.events.iter();
     events
-        .filter_map(|event| event.as_str()?.strip_prefix(name.as_str()))
+        .filter_map(|event| event.strip_prefix(name.as_str()))
         .map(|detail| detail.strip_prefix(':').unwrap_or("a third address"))
         .collect()
 }
 
 /// The side of a call that is the trunk's own, or one that is not, if its audio was bad. A forwarded call has two far sides.
-fn bad_side(record: &Value, is_own: bool) -> Option<Side> {
-    let own = match record["direction"].as_str() {
-        Some("out") => Some(CALLER),
-        Some("in") => Some(CALLEE),
+fn bad_side(record: &Record, is_own: bool) -> Option<Side> {
+    let own = match record.direction.as_str() {
+        "out" => Some(CALLER),
+        "in" => Some(CALLEE),
         _ => None,
     };
-    let is_bad = |side: Side| record["bad_audio"] == side.0 || record["bad_audio"] == "both";
+    let bad = record.bad_audio.as_deref()?;
+    let is_bad = |side: Side| bad == side || bad == "both";
     [CALLER, CALLEE]
         .into_iter()
         .find(|side| is_bad(*side) && (own == Some(*side)) == is_own)
 }
 
-fn figures(record: &Value, (name, suffix): Side) -> String {
-    let events = record["events"].as_array();
-    let was_silent =
-        events.is_some_and(|events| events.contains(&format!("no-audio-from-{name}").into()));
-    let figure = |field: &str| record[format!("{field}_{suffix}")].as_f64();
-    match (figure("loss_percent"), figure("jitter_ms")) {
+fn figures(record: &Record, side: Side) -> String {
+    let was_silent = record.has_event(&format!("no-audio-from-{side}"));
+    let figures = match side {
+        CALLER => (record.loss_percent_a, record.jitter_ms_a),
+        _ => (record.loss_percent_b, record.jitter_ms_b),
+    };
+    match figures {
         (Some(loss), Some(jitter)) if !was_silent => {
             format!("{loss:.1} % loss and {jitter:.1} ms jitter")
         }

@@ -2,10 +2,10 @@
 
 use cluster::CdrFilter;
 use node::NodeHandle;
-use serde_json::Value;
 use trunk::Trunk;
 
 use super::{Finding, Outcome, audio};
+use crate::record::Record;
 use crate::steps::CallOutcome;
 use crate::view::{self, TenantView};
 
@@ -31,15 +31,13 @@ pub(super) fn findings(
             advice,
         )];
     };
-    let answered = records
-        .iter()
-        .rfind(|record| !record["answered_at"].is_null());
-    let text = |record: &Value, name: &str| record[name].as_str().unwrap_or_default().to_owned();
-    let describe_call = |record: &Value| {
-        let from = text(record, "from");
-        let to = text(record, "to");
-        let at = text(record, "started_at");
-        format!("the call from {from} to {to} at {at}")
+    let answered = records.iter().rfind(|record| record.answered_at.is_some());
+    let describe_call = |record: &Record| {
+        let from = record.from.as_deref().unwrap_or_default();
+        format!(
+            "the call from {from} to {} at {}",
+            record.to, record.started_at
+        )
     };
     let mut findings = Vec::new();
     findings.push(match answered {
@@ -53,14 +51,14 @@ pub(super) fn findings(
             let found = format!(
                 "{} ended with {}: {}",
                 describe_call(last),
-                last["sip_status"],
-                text(last, "reason")
+                last.sip_status,
+                last.reason
             );
             Finding::new(
                 "call",
                 Outcome::Failed,
                 found,
-                format!("`banyan trace {}` shows it", text(last, "id")),
+                format!("`banyan trace {}` shows it", last.id),
             )
         }
     });
@@ -79,21 +77,16 @@ pub(super) fn findings(
     if let Some(record) = answered {
         let finding = check_audio(record, &describe_call(record), ended_in_flow(node, record));
         // Audio that arrived, but damaged, has a finding of its own.
-        if finding.result != Outcome::Ok || record["bad_audio"].is_null() {
+        if finding.result != Outcome::Ok || record.bad_audio.is_none() {
             findings.push(finding);
         }
     }
     findings.extend(audio::dropped_media(&records, describe_call));
     findings.extend(audio::findings(&trunk.name, &records, describe_call));
-    let has = |record: &Value, event: &str| {
-        record["events"]
-            .as_array()
-            .is_some_and(|events| events.iter().any(|recorded| recorded == event))
-    };
     for side in ["caller", "callee"] {
         let hidden = records
             .iter()
-            .rfind(|record| has(record, &format!("private-address-from-{side}")));
+            .rfind(|record| record.has_event(&format!("private-address-from-{side}")));
         if let Some(record) = hidden {
             let found = format!(
                 "the {side} named a private address in {}",
@@ -107,40 +100,26 @@ pub(super) fn findings(
 }
 
 /// The flows among the attempts of a call.
-fn flows(record: &Value) -> impl Iterator<Item = &str> {
-    targets_tried(record).filter_map(|target| target.strip_prefix("flow:"))
-}
-
-fn targets_tried(record: &Value) -> impl Iterator<Item = &str> {
-    record["attempts"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|attempt| attempt["target"].as_str())
+fn flows(record: &Record) -> impl Iterator<Item = &str> {
+    let attempts = record.attempts.iter();
+    attempts.filter_map(|attempt| attempt.target.strip_prefix("flow:"))
 }
 
 /// Whether an answered call had no SIP callee at its end. It reads the whole CDR, since a tenant's view lacks the flows of
 /// other tenants.
-fn ended_in_flow(node: &NodeHandle, shown: &Value) -> bool {
+fn ended_in_flow(node: &NodeHandle, shown: &Record) -> bool {
     let filter = CdrFilter {
-        after: shown["seq"].as_u64().map(|seq| seq.saturating_sub(1)),
+        after: Some(shown.seq.saturating_sub(1)),
         limit: Some(1),
         ..CdrFilter::default()
     };
     let whole = view::latest_records(node, filter, None);
-    let outcome = whole.first().unwrap_or(shown)["outcome"].as_str();
-    outcome.and_then(CallOutcome::parse) != Some(CallOutcome::Answered)
+    CallOutcome::parse(&whole.first().unwrap_or(shown).outcome) != Some(CallOutcome::Answered)
 }
 
 /// Whether the relay received RTP from both sides of an answered call.
-fn check_audio(record: &Value, call: &str, ended_in_flow: bool) -> Finding {
-    let has_event = |side: &str| {
-        record["events"].as_array().is_some_and(|events| {
-            events
-                .iter()
-                .any(|event| *event == format!("no-audio-from-{side}"))
-        })
-    };
+fn check_audio(record: &Record, call: &str, ended_in_flow: bool) -> Finding {
+    let has_event = |side: &str| record.has_event(&format!("no-audio-from-{side}"));
     let advice = "open the firewall there as described below, and check `media.nat`";
     let failed = |side: &str| {
         Finding::new(
@@ -150,7 +129,7 @@ fn check_audio(record: &Value, call: &str, ended_in_flow: bool) -> Finding {
             advice,
         )
     };
-    match [&record["packets_a"], &record["packets_b"]].map(Value::as_u64) {
+    match [record.packets_a, record.packets_b] {
         _ if has_event("caller") => failed("caller"),
         _ if has_event("callee") && !ended_in_flow => failed("callee"),
         [None, None] => {
