@@ -5,6 +5,8 @@
 //!
 //! Absent by design: SIP, and any state of its own beyond the count of requests per minute and the budget of uploads.
 
+#![allow(missing_docs, reason = "a field's comment is part of OpenAPI")]
+
 mod access;
 mod billing;
 mod calls;
@@ -12,6 +14,7 @@ mod cdrs;
 mod commit;
 mod diagnostics;
 mod http;
+mod json;
 mod login;
 mod members;
 mod monitoring;
@@ -20,6 +23,7 @@ mod problem;
 mod record;
 mod recordings;
 mod resources;
+pub mod response;
 mod route;
 mod server;
 mod steps;
@@ -27,7 +31,6 @@ mod trunks;
 mod uploads;
 mod view;
 
-pub use members::state::{MemberState, MemberStates};
 pub use nodes::invitation::Invitation;
 pub use server::https::{HandshakeFailure, Https};
 pub use server::in_memory::InMemory;

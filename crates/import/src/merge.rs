@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use machine::WallTime;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::{Imports, Name, Rate, RateHistory, Rates, SmolStr, Tariff};
 use utoipa::ToSchema;
 
@@ -16,7 +16,7 @@ use crate::options::RateOptions;
 use crate::{export, money};
 
 /// What an import does to a tariff. Each rate of the deck is compared with the one that applied before it.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct RateChanges {
     /// The tariff's currency
     pub currency: String,
@@ -51,10 +51,10 @@ pub struct RateChanges {
 }
 
 /// The change of one rate.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct RateChange {
     /// new, dearer, cheaper, blocked, changed, removed, kept or withheld
-    pub change: &'static str,
+    pub change: String,
     /// Its prefix
     pub prefix: String,
     /// Its destination's name
@@ -699,7 +699,7 @@ impl RateChanges {
             }
         };
         self.examples.push(RateChange {
-            change,
+            change: change.to_owned(),
             prefix: rate.prefix.to_string(),
             destination: rate.destination.to_string(),
             origins: rate.origins.len(),

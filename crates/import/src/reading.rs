@@ -2,11 +2,11 @@
 
 use std::fmt::Display;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// How a file was read. If reading fails, it has what was found until then.
-#[derive(Debug, Clone, Default, Serialize, ToSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct Reading {
     /// XLSX, or CSV with its encoding and separator
     pub format: String,
@@ -35,10 +35,10 @@ pub struct Reading {
 }
 
 /// Something that holds for a whole deck.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct Assumption {
     /// Such as unit, currency, increments, surcharges, layout or options
-    pub subject: &'static str,
+    pub subject: String,
     /// What it is taken to be
     pub value: String,
     /// The column, line or option that says so, the tariff, or the default
@@ -46,7 +46,7 @@ pub struct Assumption {
 }
 
 /// A column of the file, and what it was taken for.
-#[derive(Debug, Clone, Serialize, ToSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ColumnRole {
     /// Its letter, as in a spreadsheet
     pub column: String,
@@ -89,7 +89,7 @@ impl Reading {
             return;
         }
         self.assumptions.push(Assumption {
-            subject,
+            subject: subject.to_owned(),
             value: value.to_owned(),
             source: source.to_owned(),
         });

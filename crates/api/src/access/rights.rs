@@ -2,7 +2,7 @@
 
 use cluster::{AccountChange, Principal, Right};
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::Name;
 use utoipa::ToSchema;
 
@@ -10,12 +10,16 @@ use crate::access::{Client, Credential, accounts};
 use crate::problem::Problem;
 
 /// The rights of a user or token.
-#[derive(Clone, Copy, Debug, Serialize, ToSchema)]
-pub(crate) struct Rights {
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Rights {
     /// Whether it may list, play and download recordings
-    pub(crate) play_recordings: bool,
+    #[serde(default)]
+    #[schema(required)]
+    pub play_recordings: bool,
     /// Whether it may list and delete recordings
-    pub(crate) delete_recordings: bool,
+    #[serde(default)]
+    #[schema(required)]
+    pub delete_recordings: bool,
 }
 
 impl Rights {

@@ -31,31 +31,31 @@ pub(crate) struct Paid {
 }
 
 /// A tenant's balance and latest payments. Amounts are decimal numbers in text.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct BalanceRow {
-    tenant: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct BalanceRow {
+    pub tenant: String,
     /// Its id, which no other tenant of that name has
-    tenant_id: String,
-    currency: Option<String>,
-    balance: String,
+    pub tenant_id: String,
+    pub currency: Option<String>,
+    pub balance: String,
     /// The credit limit; null: no limit
-    credit: Option<String>,
+    pub credit: Option<String>,
     /// Reserved for live calls
-    set_aside: String,
-    free: Option<String>,
+    pub set_aside: String,
+    pub free: Option<String>,
     /// What its calls have cost in the last hour; null without a spending cap
-    spent_last_hour: Option<String>,
+    pub spent_last_hour: Option<String>,
     /// The same in the last 24 hours
-    spent_last_day: Option<String>,
-    last_payments: Vec<PaymentRow>,
+    pub spent_last_day: Option<String>,
+    pub last_payments: Vec<PaymentRow>,
 }
 
 /// A payment or its reversal.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct PaymentRow {
-    id: String,
-    amount: String,
-    at: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct PaymentRow {
+    pub id: String,
+    pub amount: String,
+    pub at: String,
 }
 
 /// The balances of all tenants.

@@ -3,37 +3,37 @@
 use axum::extract::{Path, State};
 use axum::response::Json;
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::{Paging, Query};
 use crate::problem::Problem;
 
 /// A source whose requests were rejected.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RefusalRow {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RefusalRow {
     /// The address that it came from
-    source: String,
-    rule: String,
-    count: u64,
-    first_at: String,
-    last_at: String,
-    method: String,
-    number: String,
-    from: String,
+    pub source: String,
+    pub rule: String,
+    pub count: u64,
+    pub first_at: String,
+    pub last_at: String,
+    pub method: String,
+    pub number: String,
+    pub from: String,
     /// The node that refused it
-    node: u64,
+    pub node: u64,
     /// The suggested fix
-    advice: String,
+    pub advice: String,
 }
 
 /// All refusals, the last one first.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RefusalList {
-    items: Vec<RefusalRow>,
-    next: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RefusalList {
+    pub items: Vec<RefusalRow>,
+    pub next: Option<String>,
     /// Nodes that did not respond
-    silent_nodes: Vec<u64>,
+    pub silent_nodes: Vec<u64>,
 }
 
 /// GET /v1/refused.

@@ -14,6 +14,7 @@ use trunk::{Listing, LookedUp, Lookups, RoutingNumber};
 use utoipa::ToSchema;
 
 use crate::http::{Query, time};
+use crate::json::Rows;
 use crate::problem::Problem;
 use crate::trunks::schedules::{self, ScheduleState};
 
@@ -29,35 +30,36 @@ pub(crate) struct RouteQuery {
 }
 
 /// The route that a call would take.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Way {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Way {
     /// The trunk that calls. If a gateway calls, the trunk of the number, or empty
-    trunk: String,
+    pub trunk: String,
     /// The gateway that calls
     #[serde(skip_serializing_if = "Option::is_none")]
-    gateway: Option<String>,
+    pub gateway: Option<String>,
     /// The number that the trunk means
-    called: String,
+    pub called: String,
     /// The portability look-ups, of that number or of those to which it is forwarded
-    portability: Vec<NumberLookup>,
+    pub portability: Vec<NumberLookup>,
     /// The reason why it would be rejected
-    refused: Option<Refusal>,
+    pub refused: Option<Refusal>,
     /// The trunk's price for three minutes
-    price: Option<TrunkPrice>,
+    pub price: Option<TrunkPrice>,
     /// The targets, in the order in which they are tried
-    targets: Vec<WayTarget>,
+    #[schema(value_type = Vec<WayTarget>)]
+    pub targets: Rows<WayTarget>,
     /// The schedules on which the targets depend
-    schedules: Vec<ScheduleState>,
+    pub schedules: Vec<ScheduleState>,
 }
 
 /// A portability look-up.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct NumberLookup {
-    number: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NumberLookup {
+    pub number: String,
     /// The number by which it is routed and rated instead
-    routing_number: Option<String>,
+    pub routing_number: Option<String>,
     /// The result, in words
-    result: String,
+    pub result: String,
 }
 
 impl NumberLookup {
@@ -99,39 +101,39 @@ fn rated<'a>(plan: &'a Plan, routing: Routing<'a>) -> Rated<'a> {
 }
 
 /// The response that the caller would receive.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Refusal {
-    status: u16,
-    reason: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Refusal {
+    pub status: u16,
+    pub reason: String,
 }
 
 /// The price that a trunk pays.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TrunkPrice {
-    tariff: String,
-    currency: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TrunkPrice {
+    pub tariff: String,
+    pub currency: String,
     /// Absent: the tariff has no rate for the number
-    amount: Option<String>,
+    pub amount: Option<String>,
     /// The name of the rate's destination, or its prefix
-    destination: Option<String>,
+    pub destination: Option<String>,
     /// The time band of that rate, if it has one
     #[serde(skip_serializing_if = "Option::is_none")]
-    band: Option<String>,
+    pub band: Option<String>,
 }
 
 /// A target of the call.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct WayTarget {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct WayTarget {
     /// `gateway` or `trunk`, and its name
-    party: String,
-    uri: String,
+    pub party: String,
+    pub uri: String,
     /// The price of three minutes at this target, by its tariff
-    price: Option<String>,
-    why: String,
+    pub price: Option<String>,
+    pub why: String,
     /// Whether it comes last because it does not answer, or wants no calls for now
-    is_down: bool,
+    pub is_down: bool,
     /// Whether it comes after the other gateways because its ASR or PDD has fallen
-    is_demoted: bool,
+    pub is_demoted: bool,
 }
 
 /// GET /v1/way/{trunk}/{number}.
@@ -198,7 +200,7 @@ pub(crate) async fn get(
             reason: answer.text.to_string(),
         }),
         price: None,
-        targets: Vec::new(),
+        targets: Rows::default(),
         schedules: Vec::new(),
     };
     if let Some(trunk) = trunk {
@@ -296,7 +298,7 @@ fn price(
     })
 }
 
-fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Vec<WayTarget> {
+fn targets(trunk: &Trunk, plan: &Plan, context: &Context, routing: Routing<'_>) -> Rows<WayTarget> {
     let called = DialPlan::new(&context.resources, trunk).target(&plan.called);
     let carriers = context.resources.gate().carriers(trunk, &called, routing);
     let row = |target: &Target| {

@@ -63,17 +63,17 @@ pub(crate) struct UserQuery {
 }
 
 /// A user.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct UserRow {
-    name: String,
-    role: &'static str,
-    tenant: Option<String>,
-    made_at: String,
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct UserRow {
+    pub name: String,
+    pub role: String,
+    pub tenant: Option<String>,
+    pub made_at: String,
     #[serde(flatten)]
-    rights: Rights,
+    pub rights: Rights,
     /// A password that was just generated; it is not shown again
     #[serde(skip_serializing_if = "Option::is_none")]
-    password: Option<String>,
+    pub password: Option<String>,
 }
 
 /// Users, by name.
@@ -341,7 +341,7 @@ fn find(node: &NodeHandle, client: &Client, name: &str) -> Result<User, Problem>
 fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
     UserRow {
         name: user.name.clone(),
-        role: user.role.word(),
+        role: user.role.word().to_owned(),
         tenant: user.tenant.as_ref().map(ToString::to_string),
         made_at: user.made_at.to_rfc3339(),
         rights: node

@@ -55,7 +55,7 @@ pub(crate) struct Busy {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 pub(crate) struct Alert {
     /// bad or note
-    level: &'static str,
+    level: String,
     /// cluster, node, gateway, sink, flow, group, member, trunk or tenant
     kind: &'static str,
     name: Option<String>,
@@ -192,7 +192,7 @@ fn shard_alert(shard: &ShardRow) -> Alert {
         shard.id
     );
     Alert {
-        level: "bad",
+        level: "bad".to_owned(),
         kind: "cluster",
         name: None,
         what,
@@ -227,16 +227,16 @@ fn node_alerts(status: &Status) -> Vec<Alert> {
     if let Some(warning) = &status.warning {
         alerts.push(alert("bad", "cluster", None, warning));
     }
-    for node in &status.nodes {
+    for node in status.nodes.iter() {
         for problem in &node.problems {
             alerts.push(alert(
-                problem.level,
+                &problem.level,
                 "node",
                 node.name.as_deref(),
                 &problem.message,
             ));
         }
-        let level = match node.state {
+        let level = match node.state.as_str() {
             "ready" => continue,
             "dead" | "silent" | "not ready" => "bad",
             _ => "note",
@@ -245,7 +245,7 @@ fn node_alerts(status: &Status) -> Vec<Alert> {
             level,
             "node",
             Some(node.name.as_deref().unwrap_or_default()),
-            node.state,
+            &node.state,
         ));
     }
     alerts
@@ -337,9 +337,9 @@ fn group_alerts(state: &Replicated, client: &Client) -> Vec<Alert> {
     alerts
 }
 
-fn alert(level: &'static str, kind: &'static str, name: Option<&str>, what: &str) -> Alert {
+fn alert(level: &str, kind: &'static str, name: Option<&str>, what: &str) -> Alert {
     Alert {
-        level,
+        level: level.to_owned(),
         kind,
         name: name.map(str::to_owned),
         what: what.to_owned(),

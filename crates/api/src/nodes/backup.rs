@@ -31,14 +31,30 @@ pub(crate) struct RestoreQuery {
 }
 
 /// Values of `seq` that no line of this cluster has.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct SkippedRow {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct SkippedRow {
     /// cdrs, alerts or audit
-    of: &'static str,
+    pub of: String,
     /// The first
-    from: u64,
+    pub from: u64,
     /// The last
-    to: u64,
+    pub to: u64,
+}
+
+/// What a restore has done.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Restored {
+    pub resources: usize,
+    pub registrations: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreadable_passwords: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_domain: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trunks_with_passwords: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seq_warning: Option<String>,
+    pub skipped_seq: Vec<SkippedRow>,
 }
 
 /// GET /v1/backup.
@@ -109,11 +125,12 @@ pub(crate) async fn restore(
         .map(|kind| backup.resources().count(*kind))
         .sum();
 
-    let mut done = json!({ "resources": resources, "registrations": backup.registrations() });
-    let unreadable = node.check_passwords(backup.resources()).unreadable;
-    if !unreadable.is_empty() {
-        done["unreadable_passwords"] = unreadable.into();
-    }
+    let mut done = Restored {
+        resources,
+        registrations: backup.registrations(),
+        unreadable_passwords: node.check_passwords(backup.resources()).unreadable,
+        ..Restored::default()
+    };
     if let Some(domain) = backup.domain().filter(|domain| *domain != node.domain()) {
         let trunks = backup
             .resources()
@@ -122,28 +139,26 @@ pub(crate) async fn restore(
             .filter(|trunk| !trunk.accounts.is_empty())
             .count();
         if trunks > 0 {
-            done["backup_domain"] = domain.into();
-            done["trunks_with_passwords"] = trunks.into();
+            done.backup_domain = Some(domain.to_owned());
+            done.trunks_with_passwords = Some(trunks);
         }
     }
-    if let Some(warning) = continue_numbers(&node, &mut backup, &query).await {
-        done["seq_warning"] = warning.into();
-    }
+    done.seq_warning = continue_numbers(&node, &mut backup, &query).await;
     if planted("only-resources-restored") {
         let resources = Kind::ALL
             .iter()
             .flat_map(|kind| backup.resources().all(*kind))
             .collect();
         node.cluster().put(resources).await;
-        return Ok(Json(done));
+        return Ok(Json(json!(done)));
     }
     match await_large_commit(&node, node.cluster().restore(backup)).await? {
         Some(Ok(())) => {
-            done["skipped_seq"] = json!(node.cluster().read(skipped_rows));
+            done.skipped_seq = node.cluster().read(skipped_rows);
             client
                 .audit(&node, "restored", "cluster", "backup", None)
                 .await;
-            Ok(Json(done))
+            Ok(Json(json!(done)))
         }
         Some(Err(refused)) => Err(Problem::conflict(refused.to_string())),
         None => Err(fenced()),
@@ -160,6 +175,7 @@ pub(super) fn skipped_rows(state: &cluster::State) -> Vec<SkippedRow> {
             Sequence::Audit => "audit",
         };
         for &(from, to) in state.skipped(sequence).spans() {
+            let of = of.to_owned();
             rows.push(SkippedRow { of, from, to });
         }
     }

@@ -6,7 +6,7 @@ use axum::extract::{Path, State};
 use axum::response::Json;
 use call::HomeId;
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::{Paging, Query};
@@ -14,29 +14,29 @@ use crate::nodes::hooks::{HookRow, Hooks};
 use crate::problem::Problem;
 
 /// An address that peers see, and who holds it.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HomeRow {
-    name: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct HomeRow {
+    pub name: String,
     /// floating or fixed
-    kind: &'static str,
-    address: Option<String>,
+    pub kind: String,
+    pub address: Option<String>,
     /// The node that holds it
-    holder: Option<u64>,
-    epoch: u64,
-    calls: usize,
+    pub holder: Option<u64>,
+    pub epoch: u64,
+    pub calls: usize,
     /// The addresses that it listens on; known only to its holder
-    addresses: Option<Vec<String>>,
+    pub addresses: Option<Vec<String>>,
     /// The last run of its hook on its holder
-    hook: Option<HookRow>,
+    pub hook: Option<HookRow>,
     /// Runs of its hook on other nodes that have not ended or have failed
-    hooks_elsewhere: Vec<HookRow>,
+    pub hooks_elsewhere: Vec<HookRow>,
 }
 
 /// All homes.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HomeList {
-    items: Vec<HomeRow>,
-    next: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct HomeList {
+    pub items: Vec<HomeRow>,
+    pub next: Option<String>,
 }
 
 /// GET /v1/homes.
@@ -82,11 +82,7 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
             let (hook, hooks_elsewhere) = hooks.rows(home.name.as_str(), home.holder);
             HomeRow {
                 name: home.name.to_string(),
-                kind: if floating.is_some() {
-                    "floating"
-                } else {
-                    "fixed"
-                },
+                kind: floating.map_or("fixed", |_| "floating").to_owned(),
                 address: floating.map(|spec| spec.address.to_string()),
                 holder: home.holder.map(|holder| holder.0),
                 epoch: home.epoch.0,

@@ -5,26 +5,26 @@ use std::collections::BTreeMap;
 use call::NodeId;
 use env::{HookAction, HookPhase};
 use node::{HookReport, NodeHandle};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The last run of a home's hook on one node.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HookRow {
-    node: u64,
-    address: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct HookRow {
+    pub node: u64,
+    pub address: String,
     /// add or del
-    action: &'static str,
+    pub action: String,
     /// running, done, failed or cancelled
-    state: &'static str,
+    pub state: String,
     /// When the run began
-    since: String,
+    pub since: String,
     /// How long it took, or has taken so far
-    elapsed_ms: u64,
+    pub elapsed_ms: u64,
     /// Why the action last failed; it stays while the action is retried
-    error: Option<String>,
+    pub error: Option<String>,
     /// All of this in one line
-    summary: String,
+    pub summary: String,
 }
 
 /// The hook reports of all nodes.
@@ -92,8 +92,8 @@ fn row(node: NodeId, report: &HookReport) -> HookRow {
     HookRow {
         node: node.0,
         address: report.address.to_string(),
-        action,
-        state,
+        action: action.to_owned(),
+        state: state.to_owned(),
         since: report.began.to_rfc3339(),
         elapsed_ms: u64::try_from(report.elapsed.as_millis()).unwrap_or(u64::MAX),
         error: report.error.clone(),

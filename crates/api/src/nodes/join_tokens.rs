@@ -31,26 +31,26 @@ pub(crate) struct NewJoinToken {
 }
 
 /// A join token, without its secret.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct JoinTokenRow {
-    name: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct JoinTokenRow {
+    pub name: String,
     /// valid, used, expired or revoked
-    state: &'static str,
+    pub state: String,
     /// The number of nodes that it admits
-    nodes: u16,
+    pub nodes: u16,
     /// The ids of the nodes that it has admitted
-    admitted: Vec<u64>,
-    made_at: String,
-    expires_at: String,
+    pub admitted: Vec<u64>,
+    pub made_at: String,
+    pub expires_at: String,
 }
 
 /// A join token that was just made.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct MadeJoinToken {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct MadeJoinToken {
     #[serde(flatten)]
-    row: JoinTokenRow,
+    pub row: JoinTokenRow,
     /// The argument of `banyan cluster join`; it is not shown again
-    token: String,
+    pub token: String,
 }
 
 /// All join tokens.
@@ -183,7 +183,7 @@ fn row(token: &JoinToken, now: WallTime) -> JoinTokenRow {
     };
     JoinTokenRow {
         name: token.name(),
-        state,
+        state: state.to_owned(),
         nodes: token.nodes_max,
         admitted: token.nodes.iter().map(|node| node.0).collect(),
         made_at: token.made_at.to_rfc3339(),

@@ -1,29 +1,29 @@
 //! The certificates and secrets of the nodes, as part of the cluster's status.
 
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The keys of a node, as it last reported them.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct KeyRow {
-    node: u64,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct KeyRow {
+    pub node: u64,
     /// The fingerprint of `cluster.secret_file`
-    secret: Option<String>,
+    pub secret: Option<String>,
     /// The fingerprint of `cluster.secondary_secret_file`
-    secondary_secret: Option<String>,
+    pub secondary_secret: Option<String>,
     /// The gateways, sinks and ACME keys that are encrypted under the secondary secret
-    under_secondary: usize,
+    pub under_secondary: usize,
     /// When the file of each setting expires
-    certificates: Vec<ExpiryRow>,
+    pub certificates: Vec<ExpiryRow>,
 }
 
 /// When a file of certificates expires.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ExpiryRow {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExpiryRow {
     /// The setting that names the file
-    setting: String,
-    expires_at: String,
+    pub setting: String,
+    pub expires_at: String,
 }
 
 /// A row for each node that has reported its keys.

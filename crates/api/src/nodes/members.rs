@@ -17,14 +17,14 @@ use crate::nodes::status::{NodeRow, node_by_name, unknown_node};
 use crate::problem::Problem;
 
 /// The result of a membership change.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct MemberChange {
-    id: u64,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct MemberChange {
+    pub id: u64,
     /// Whether it is a voter, if it joined
     #[serde(skip_serializing_if = "Option::is_none")]
-    voter: Option<bool>,
+    pub voter: Option<bool>,
     /// joined or removed
-    change: &'static str,
+    pub change: String,
 }
 
 /// The node to add.
@@ -53,7 +53,7 @@ pub(crate) async fn join(
     Ok(Json(MemberChange {
         id: id.0,
         voter: Some(is_voter),
-        change: "joined",
+        change: "joined".to_owned(),
     }))
 }
 
@@ -133,7 +133,7 @@ pub(crate) async fn remove(
     Ok(Json(MemberChange {
         id: id.0,
         voter: None,
-        change: "removed",
+        change: "removed".to_owned(),
     }))
 }
 

@@ -2,12 +2,12 @@
 
 pub(crate) mod backup;
 pub(crate) mod certificates;
-mod homes;
+pub(crate) mod homes;
 pub(crate) mod hooks;
 pub(crate) mod invitation;
-mod join_tokens;
+pub(crate) mod join_tokens;
 pub(crate) mod keys;
-mod members;
+pub(crate) mod members;
 mod record_backup;
 pub(crate) mod routes;
 pub(crate) mod status;

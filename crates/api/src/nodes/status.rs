@@ -10,80 +10,80 @@ use cluster::detector::Liveness;
 use cluster::shard::ShardId;
 use cluster::state::{Node, Shard};
 use node::{NodeHandle, Reports};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::{Paging, Query};
+use crate::json::Rows;
 use crate::nodes::backup::{self, SkippedRow};
 use crate::nodes::keys::{self, KeyRow};
 use crate::problem::Problem;
 
 /// The status of a node.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct NodeRow {
-    pub(crate) id: u64,
-    pub(crate) name: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeRow {
+    pub id: u64,
+    pub name: Option<String>,
     /// ready, not ready, silent, draining, drained, stopped or dead
-    pub(crate) state: &'static str,
+    pub state: String,
     /// leader, voter, learner or none
-    role: &'static str,
-    alive: bool,
-    drained: bool,
-    leader: bool,
-    voter: bool,
-    cluster_address: Option<String>,
-    version: Option<String>,
-    up_s: Option<u64>,
+    pub role: String,
+    pub alive: bool,
+    pub drained: bool,
+    pub leader: bool,
+    pub voter: bool,
+    pub cluster_address: Option<String>,
+    pub version: Option<String>,
+    pub up_s: Option<u64>,
     /// Its liveness as seen by the leader: green, yellow or red
-    light: Option<&'static str>,
+    pub light: Option<String>,
     /// Whether it holds the lease to send from its homes
-    lease: Option<bool>,
-    applied: Option<u64>,
+    pub lease: Option<bool>,
+    pub applied: Option<u64>,
     /// Entries of the log that it is behind
-    lag: Option<u64>,
-    commit_p50_ms: Option<f64>,
-    commit_p99_ms: Option<f64>,
-    waiting: Option<u64>,
-    homes: usize,
-    floating_homes: usize,
+    pub lag: Option<u64>,
+    pub commit_p50_ms: Option<f64>,
+    pub commit_p99_ms: Option<f64>,
+    pub waiting: Option<u64>,
+    pub homes: usize,
+    pub floating_homes: usize,
     /// The number of shards that it is a member of
-    shards: usize,
-    calls: usize,
-    incarnation: Option<u32>,
-    cdrs_durable: Option<u64>,
+    pub shards: usize,
+    pub calls: usize,
+    pub incarnation: Option<u32>,
+    pub cdrs_durable: Option<u64>,
     /// Its failure domain
-    zone: Option<String>,
+    pub zone: Option<String>,
     /// Its share of the homes, beside the weights of the others
-    weight: Option<u32>,
+    pub weight: Option<u32>,
     /// What is wrong with it
-    pub(crate) problems: Vec<NodeProblem>,
+    pub problems: Vec<NodeProblem>,
     /// The URL of its console and API
-    url: Option<String>,
+    pub url: Option<String>,
     /// Whether it only votes, and carries no calls
-    pub(crate) witness: bool,
+    pub witness: bool,
 }
 
 /// Something that is wrong with a node.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct NodeProblem {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeProblem {
     /// What it concerns, as the label `of` of the metric `banyan_health`
-    of: &'static str,
+    pub of: String,
     /// Whether the node can't carry calls because of it
-    stops_calls: bool,
+    pub stops_calls: bool,
     /// bad or note
-    pub(crate) level: &'static str,
-    pub(crate) message: String,
+    pub level: String,
+    pub message: String,
 }
 
 impl From<&node::Problem> for NodeProblem {
     fn from(problem: &node::Problem) -> NodeProblem {
         NodeProblem {
-            of: problem.aspect.name(),
+            of: problem.aspect.name().to_owned(),
             stops_calls: problem.stops_calls(),
-            level: if problem.severity == node::Severity::Note {
-                "note"
-            } else {
-                "bad"
+            level: match problem.severity {
+                node::Severity::Note => "note".to_owned(),
+                _ => "bad".to_owned(),
             },
             message: problem.message.clone(),
         }
@@ -98,59 +98,60 @@ pub(crate) struct NodeList {
 }
 
 /// The status of the cluster.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub(crate) struct Status {
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Status {
     /// The node that was asked
-    node: Option<u64>,
+    pub node: Option<u64>,
     /// Whether a majority of the voters answers
-    pub(crate) quorum: bool,
-    pub(crate) message: String,
+    pub quorum: bool,
+    pub message: String,
     /// The recommended `cluster.detect`, if the setting is too short for the round trip that this node measures; or that the nodes' clocks differ
-    pub(crate) warning: Option<String>,
-    leader: Option<u64>,
-    term: Option<u64>,
-    voters: Option<usize>,
-    pub(crate) voters_seen: Option<usize>,
-    apply_version: Option<u32>,
+    pub warning: Option<String>,
+    pub leader: Option<u64>,
+    pub term: Option<u64>,
+    pub voters: Option<usize>,
+    pub voters_seen: Option<usize>,
+    pub apply_version: Option<u32>,
     /// The directions of streams that this node's kernel forwards
-    kernel_rules: Option<usize>,
+    pub kernel_rules: Option<usize>,
     /// The reason why it forwards none; beside `kernel_rules`, why it does not forward all plain streams
-    kernel_off: Option<String>,
-    homes: Option<usize>,
-    calls: Option<usize>,
-    pub(crate) nodes: Vec<NodeRow>,
+    pub kernel_off: Option<String>,
+    pub homes: Option<usize>,
+    pub calls: Option<usize>,
+    #[schema(value_type = Vec<NodeRow>)]
+    pub nodes: Rows<NodeRow>,
     /// Floating homes that are still to move, until shares are even and drained nodes hold none
-    moves: Vec<Move>,
+    pub moves: Vec<Move>,
     /// Groups of a few nodes that keep calls, where `cluster.shard_size` is set
-    pub(crate) shards: Vec<ShardRow>,
+    pub shards: Vec<ShardRow>,
     /// The certificates and secrets of each node, with their warnings
-    keys: Vec<KeyRow>,
+    pub keys: Vec<KeyRow>,
     /// The values of `seq` that restores have skipped
-    skipped_seq: Vec<SkippedRow>,
+    pub skipped_seq: Vec<SkippedRow>,
 }
 
 /// A group of a few nodes that keeps calls.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ShardRow {
-    pub(crate) id: u32,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShardRow {
+    pub id: u32,
     /// open, a node is down, closing, no majority or lost
-    state: &'static str,
+    pub state: String,
     /// Whether enough of its nodes are alive for it to decide
-    pub(crate) majority: bool,
+    pub majority: bool,
     /// The nodes that keep it
-    pub(crate) nodes: Vec<u64>,
+    pub nodes: Vec<u64>,
     /// Those of them that put their new calls there
-    users: Vec<u64>,
-    calls: usize,
+    pub users: Vec<u64>,
+    pub calls: usize,
 }
 
 /// A floating home that is to move.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Move {
-    home: String,
-    from: u64,
-    to: u64,
-    calls: usize,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Move {
+    pub home: String,
+    pub from: u64,
+    pub to: u64,
+    pub calls: usize,
 }
 
 impl Status {
@@ -263,7 +264,7 @@ pub(crate) fn status_of(node: &NodeHandle) -> Status {
         kernel_off,
         homes: Some(homes),
         calls: Some(calls),
-        nodes: rows(node),
+        nodes: rows(node).into_iter().collect(),
         moves: node.cluster().read(moves),
         shards: node.cluster().read(shards),
         keys: keys::rows(node),
@@ -300,7 +301,8 @@ fn shards(state: &cluster::State) -> Vec<ShardRow> {
             } => "closing",
             _ if shard.alive(state) < shard.replicas.len() => "a node is down",
             _ => "open",
-        },
+        }
+        .to_owned(),
         majority: shard.has_majority(state),
         nodes: shard.replicas.iter().map(|replica| replica.0).collect(),
         users: shard
@@ -387,8 +389,8 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
         NodeRow {
             id: id.0,
             name: entry.map(|entry| entry.name.clone()),
-            state,
-            role,
+            state: state.to_owned(),
+            role: role.to_owned(),
             alive,
             drained,
             leader: status.leader == Some(*id),
@@ -397,9 +399,9 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
             version: report.map(|report| report.version.clone()),
             up_s: report.map(|report| report.up_s),
             light: if *id == own {
-                Some("green")
+                Some("green".to_owned())
             } else {
-                lights.get(id).copied()
+                lights.get(id).map(ToString::to_string)
             },
             lease: report.map(|report| report.lease),
             applied: report.map(|report| report.applied),

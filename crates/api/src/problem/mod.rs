@@ -8,50 +8,49 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Json, Response};
 use call::CallId;
-use serde::Serialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub(crate) use code::Code;
 
 /// Why a request was refused, and what to do (RFC 9457).
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ProblemDocument {
-    r#type: &'static str,
-    title: &'static str,
-    status: u16,
-    detail: String,
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ProblemDocument {
+    pub r#type: String,
+    pub title: String,
+    pub status: u16,
+    pub detail: String,
     /// The kind of error, for programs. `x-extensible-enum` lists the codes; a later release may add some
     // A node of release 0.4 in the same cluster sends none.
     #[schema(required = false)]
-    error_code: &'static str,
+    pub error_code: String,
     /// The fields of the body, or the query parameters, that are wrong
     #[serde(skip_serializing_if = "Option::is_none")]
-    fields: Option<Vec<FieldError>>,
+    pub fields: Option<Vec<FieldError>>,
     /// Mistakes of a file, each with its place
     #[serde(skip_serializing_if = "Option::is_none")]
-    problems: Option<Vec<String>>,
+    pub problems: Option<Vec<String>>,
     /// On Twilio's route: Twilio's number for the error
     #[serde(skip_serializing_if = "Option::is_none")]
-    code: Option<u32>,
+    pub code: Option<u32>,
     /// Of a refused call: the id of its record
     #[serde(skip_serializing_if = "Option::is_none")]
-    call_id: Option<String>,
+    pub call_id: Option<String>,
     /// Of a refused call: the status that a SIP caller would have got
     #[serde(skip_serializing_if = "Option::is_none")]
-    sip_status: Option<u64>,
+    pub sip_status: Option<u64>,
     /// Of an import: how the file was read
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
-    file: Option<Value>,
+    pub file: Option<import::Reading>,
 }
 
 /// What is wrong with one field or parameter.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct FieldError {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct FieldError {
     /// From the top of the body, such as `delivery.targets[0]`; or the name of a query parameter
-    path: String,
-    detail: String,
+    pub path: String,
+    pub detail: String,
 }
 
 /// An error response.
@@ -63,7 +62,7 @@ pub(crate) struct Problem {
     problems: Vec<String>,
     retry_after_s: Option<u32>,
     twilio_code: Option<u32>,
-    file: Option<Box<Value>>,
+    file: Option<Box<import::Reading>>,
     call: Option<Box<RefusedCall>>,
 }
 
@@ -273,7 +272,7 @@ impl Problem {
 
     /// 422: a table can't be imported. A client can show the columns of `reading`.
     pub(crate) fn import(detail: String, reading: &import::Reading) -> Problem {
-        let file = Some(Box::new(serde_json::json!(reading)));
+        let file = Some(Box::new(reading.clone()));
         Problem {
             problems: reading.problems.clone(),
             file,
@@ -380,11 +379,11 @@ impl IntoResponse for Problem {
         let status = self.code.status();
         let has_problems = !self.problems.is_empty() || self.file.is_some();
         let body = ProblemDocument {
-            r#type: "about:blank",
-            title: self.title(),
+            r#type: "about:blank".to_owned(),
+            title: self.title().to_owned(),
             status: status.as_u16(),
             detail: self.detail,
-            error_code: self.code.word(),
+            error_code: self.code.word().to_owned(),
             fields: Some(self.fields).filter(|fields| !fields.is_empty()),
             problems: has_problems.then_some(self.problems),
             code: self.twilio_code,

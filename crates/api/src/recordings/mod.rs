@@ -4,7 +4,7 @@ mod calls;
 mod delete;
 mod list;
 mod locate;
-mod play;
+pub(crate) mod play;
 pub(crate) mod routes;
 mod storage;
 

@@ -12,7 +12,7 @@ use axum::response::{AppendHeaders, IntoResponse as _, Json, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster::Right;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::Name;
 use utoipa::ToSchema;
 
@@ -24,28 +24,28 @@ use crate::http::byte_range::{self, Selection};
 use crate::problem::Problem;
 
 /// The checksum of a file as it is now.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RecordingChecksum {
-    file: String,
-    tenant: Option<String>,
-    bytes: u64,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RecordingChecksum {
+    pub file: String,
+    pub tenant: Option<String>,
+    pub bytes: u64,
     /// The SHA-256 of what the storage holds now
-    sha256: String,
+    pub sha256: String,
     /// The SHA-256 that was stored when the file was written, if any
-    stored_sha256: Option<String>,
+    pub stored_sha256: Option<String>,
     /// Whether the two are equal; none without a stored one
-    intact: Option<bool>,
+    pub intact: Option<bool>,
     /// The first ten versions that the file has replaced in a bucket with versioning; none if the bucket does not show them
-    earlier_versions: Option<Vec<RecordingVersion>>,
+    pub earlier_versions: Option<Vec<RecordingVersion>>,
 }
 
 /// A version of a file that has been replaced.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RecordingVersion {
-    version_id: String,
-    stored_at: String,
-    bytes: u64,
-    sha256: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RecordingVersion {
+    pub version_id: String,
+    pub stored_at: String,
+    pub bytes: u64,
+    pub sha256: String,
 }
 
 impl From<(Version, Checksum)> for RecordingVersion {

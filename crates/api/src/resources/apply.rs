@@ -20,6 +20,7 @@ use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
 use crate::http::{Query, blocking};
+use crate::json::Rows;
 use crate::problem::Problem;
 use crate::uploads::{FilePermit, Upload};
 
@@ -43,34 +44,35 @@ impl ApplyQuery {
 }
 
 /// The results of applying resources.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Applications {
-    results: Vec<Application>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Applications {
+    #[schema(value_type = Vec<Application>)]
+    pub results: Rows<Application>,
     /// Warnings about likely mistakes, with their locations
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The result for one resource.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Application {
-    pub(super) kind: &'static str,
-    pub(super) name: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Application {
+    pub kind: String,
+    pub name: String,
     /// created, changed, unchanged or deleted
-    pub(super) change: &'static str,
+    pub change: String,
     /// With `dry_run`
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) differences: Option<Vec<KeyChange>>,
+    pub differences: Option<Vec<KeyChange>>,
     /// Of a deletion: what still refers to the resource, and the calls that it cuts off
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) warnings: Option<Vec<String>>,
+    pub warnings: Option<Vec<String>>,
 }
 
 /// A key that would have another value.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct KeyChange {
-    key: String,
-    old: Option<String>,
-    new: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct KeyChange {
+    pub key: String,
+    pub old: Option<String>,
+    pub new: Option<String>,
 }
 
 /// PUT /v1/{kind}/{name}.
@@ -425,9 +427,9 @@ pub(crate) fn report(
 ) -> Applications {
     let rows = applied.into_iter().zip(before.iter().zip(&set.resources));
     let results = rows.map(|(one, (old, new))| Application {
-        kind: one.kind.word(),
+        kind: one.kind.word().to_owned(),
         name: one.name,
-        change: one.change.word(),
+        change: one.change.word().to_owned(),
         differences: dry_run.then(|| differences(old.as_deref(), new)),
         warnings: None,
     });

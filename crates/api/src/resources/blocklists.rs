@@ -87,18 +87,18 @@ pub(crate) struct BlocklistEntry {
 }
 
 /// The effect of a change.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct BlocklistChange {
-    added: usize,
-    removed: usize,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct BlocklistChange {
+    pub added: usize,
+    pub removed: usize,
     /// The entries of the list afterwards
-    total: usize,
+    pub total: usize,
     /// With `skip_bad_rows`, the number of bad rows
     #[serde(skip_serializing_if = "Option::is_none")]
-    skipped: Option<usize>,
+    pub skipped: Option<usize>,
     /// The first skipped rows, and likely mistakes in the file; absent if there are none
     #[serde(skip_serializing_if = "Option::is_none")]
-    warnings: Option<Vec<String>>,
+    pub warnings: Option<Vec<String>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -186,9 +186,9 @@ async fn deletion(
         warnings.extend(dead_ends::of_change(node, client, before, Arc::new(after), &[]).await);
     }
     Application {
-        kind: trunk::Word::word(kind),
+        kind: trunk::Word::word(kind).to_owned(),
         name,
-        change: "deleted",
+        change: "deleted".to_owned(),
         differences: None,
         warnings: (!warnings.is_empty()).then_some(warnings),
     }

@@ -43,11 +43,11 @@ pub(crate) struct DeleteQuery {
 }
 
 /// The result of a deletion.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct DeletedNumbers {
-    deleted: Vec<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct DeletedNumbers {
+    pub deleted: Vec<String>,
     /// Trunks that still present one of the numbers, and the calls that are cut off
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// POST /v1/numbers/delete.

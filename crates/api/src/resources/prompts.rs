@@ -39,17 +39,17 @@ pub(crate) struct PromptDeleteQuery {
 }
 
 /// A prompt, without its audio.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct PromptRow {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct PromptRow {
     /// The name in a flow's `play`
-    name: String,
+    pub name: String,
     /// The tenant for whose calls it is played; null: all
-    tenant: Option<String>,
-    duration_ms: usize,
-    uploaded_at: String,
+    pub tenant: Option<String>,
+    pub duration_ms: usize,
+    pub uploaded_at: String,
     /// Of a deletion: the steps that still play it
     #[serde(skip_serializing_if = "Option::is_none")]
-    warnings: Option<Vec<String>>,
+    pub warnings: Option<Vec<String>>,
 }
 
 /// Prompts, by tenant and name.

@@ -24,15 +24,15 @@ pub(crate) struct SuspendQuery {
 }
 
 /// The state of a trunk or tenant.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Suspension {
-    kind: String,
-    name: String,
-    suspended: bool,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Suspension {
+    pub kind: String,
+    pub name: String,
+    pub suspended: bool,
     /// Whether its calls in progress are ended
-    hang_up: bool,
+    pub hang_up: bool,
     /// Of a trunk: whether its tenant is suspended
-    tenant_suspended: bool,
+    pub tenant_suspended: bool,
 }
 
 /// The client, and the name in the path.

@@ -1,20 +1,20 @@
 //! The states of the schedules on which a call depends, for `banyan route`.
 
 use machine::WallTime;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::{Opening, Resources, Schedule, Trunk};
 use utoipa::ToSchema;
 
 /// A schedule at the time of the call.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ScheduleState {
-    name: String,
-    is_open: bool,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ScheduleState {
+    pub name: String,
+    pub is_open: bool,
     /// The holiday for which it is closed
-    holiday: Option<String>,
+    pub holiday: Option<String>,
     /// As `mon 2027-01-04 09:30`
-    local_time: String,
-    time_zone: String,
+    pub local_time: String,
+    pub time_zone: String,
 }
 
 /// The schedules of a trunk's call to a number as it dials it.

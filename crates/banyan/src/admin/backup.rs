@@ -5,10 +5,11 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use api::response::Restored;
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::client::Client;
+use crate::client::{Client, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 
@@ -110,41 +111,30 @@ pub fn restore(client: &Client, args: &RestoreArgs) -> Result {
         &bytes,
         api::BACKUP_MAX,
     )?;
-    let count = |name: &str| {
-        response
-            .get(name)
-            .and_then(Value::as_u64)
-            .unwrap_or_default()
-    };
+    let done: Restored = typed(&response)?;
     args.report.print(
         &format!(
             "{} resource(s), {} registration(s)",
-            count("resources"),
-            count("registrations")
+            done.resources, done.registrations
         ),
         &response,
     );
-    for span in response["skipped_seq"].as_array().into_iter().flatten() {
-        let of = span["of"].as_str().unwrap_or_default();
+    for span in done.skipped_seq {
         eprintln!(
-            "note: {of}: seq {} to {} are skipped",
-            span["from"], span["to"]
+            "note: {}: seq {} to {} are skipped",
+            span.of, span.from, span.to
         );
     }
-    if let Some(warning) = response["seq_warning"].as_str() {
+    if let Some(warning) = done.seq_warning {
         eprintln!("warning: {warning}");
     }
-    if let Some(domain) = response.get("backup_domain").and_then(Value::as_str) {
+    if let Some((domain, trunks)) = done.backup_domain.zip(done.trunks_with_passwords) {
         eprintln!(
-            "warning: {} trunk(s) can't authenticate: their passwords are hashed over the sip.domain `{domain}`, and this \
-             node has another. Set sip.domain = \"{domain}\" and restart the nodes, or apply these trunks again, with their passwords",
-            count("trunks_with_passwords")
+            "warning: {trunks} trunk(s) can't authenticate: their passwords are hashed over the sip.domain `{domain}`, and this \
+             node has another. Set sip.domain = \"{domain}\" and restart the nodes, or apply these trunks again, with their passwords"
         );
     }
-    let unreadable = response
-        .get("unreadable_passwords")
-        .and_then(Value::as_array);
-    for resource in unreadable.into_iter().flatten().filter_map(Value::as_str) {
+    for resource in done.unreadable_passwords {
         eprintln!(
             "warning: {resource}: its password is encrypted under another key; apply it again, with the password"
         );

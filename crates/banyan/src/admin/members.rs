@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
+use api::response::{MemberChange, NodeRow, Status};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use crate::admin::record_backup::RestoreArgs;
 use crate::admin::repair;
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, Column, column, print_text};
@@ -234,51 +235,38 @@ pub fn run(client: &Client, command: &NodeCommand) -> Result {
 }
 
 fn status(client: &Client, format: Format) -> Result {
-    let status = client.get("/v1/status")?;
-    let nodes = status
-        .get("nodes")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
+    let response = client.get("/v1/status")?;
+    let status: Status = typed(&response)?;
+    let Status { nodes, keys, .. } = &status;
     match format {
         Format::Table => {
             print_text(&headline(&status));
-            print_text(&format!("\n{}", output::table(&nodes, COLUMNS)));
-            print_problems(&nodes);
+            print_text(&format!("\n{}", output::table(&nodes.sent, COLUMNS)));
+            print_problems(nodes);
             print_text(&format!("\n{}", kernel_path(&status)));
             if nodes.iter().any(has_placement) {
-                print_text(&format!("\n{}", output::table(&nodes, PLACEMENT)));
+                print_text(&format!("\n{}", output::table(&nodes.sent, PLACEMENT)));
             }
-            if let Some(shards) = status
-                .get("shards")
-                .and_then(Value::as_array)
-                .filter(|shards| !shards.is_empty())
-            {
-                print_text(&format!("\n{}", output::table(shards, SHARDS)));
+            if !status.shards.is_empty() {
+                print_text(&format!("\n{}", output::table_of(&status.shards, SHARDS)));
             }
-            if let Some(moves) = status
-                .get("moves")
-                .and_then(Value::as_array)
-                .filter(|moves| !moves.is_empty())
-            {
+            if !status.moves.is_empty() {
                 print_text(&format!(
                     "\n{} home(s) still to move, one at a time:\n{}",
-                    moves.len(),
-                    output::table(moves, MOVES)
+                    status.moves.len(),
+                    output::table_of(&status.moves, MOVES)
                 ));
             }
-            print_keys(
-                status
-                    .get("keys")
-                    .and_then(Value::as_array)
-                    .map_or(&[], Vec::as_slice),
-            );
+            // The secrets matter only during a replacement.
+            if keys.iter().any(|row| row.secondary_secret.is_some()) {
+                print_text(&format!("\n{}", output::table_of(keys, SECRETS)));
+            }
         }
-        Format::Json => output::item("nodes", &status, format, COLUMNS)?,
-        Format::Csv | Format::Toml => output::list("nodes", &nodes, format, COLUMNS)?,
+        Format::Json => output::item("nodes", &response, format, COLUMNS)?,
+        Format::Csv | Format::Toml => output::list("nodes", &nodes.sent, format, COLUMNS)?,
     }
     // Scripts check the exit code for a quorum.
-    if status.get("quorum").and_then(Value::as_bool) == Some(true) {
+    if status.quorum {
         Ok(())
     } else {
         Err(Failure::Reported(1))
@@ -286,15 +274,11 @@ fn status(client: &Client, format: Format) -> Result {
 }
 
 /// Prints a line for each problem of these nodes.
-fn print_problems(nodes: &[Value]) {
+fn print_problems(nodes: &[NodeRow]) {
     let mut lines = String::new();
     for node in nodes {
-        for problem in node["problems"].as_array().into_iter().flatten() {
-            lines += &format!(
-                "\nnode {}: {}",
-                node["id"],
-                problem["message"].as_str().unwrap_or_default()
-            );
+        for problem in &node.problems {
+            lines += &format!("\nnode {}: {}", node.id, problem.message);
         }
     }
     if !lines.is_empty() {
@@ -302,68 +286,42 @@ fn print_problems(nodes: &[Value]) {
     }
 }
 
-/// Prints the nodes' secrets during a replacement.
-fn print_keys(rows: &[Value]) {
-    if rows
-        .iter()
-        .any(|row| row.get("secondary_secret").is_some_and(Value::is_string))
-    {
-        print_text(&format!("\n{}", output::table(rows, SECRETS)));
-    }
-}
-
 /// What the kernel of the node that was asked does for media.
-fn kernel_path(status: &Value) -> String {
-    let node = &status["node"];
-    let rules = &status["kernel_rules"];
-    match status["kernel_off"].as_str() {
-        Some(why) if rules.is_null() => {
+fn kernel_path(status: &Status) -> String {
+    match (status.node, status.kernel_rules, &status.kernel_off) {
+        (Some(node), None, Some(why)) => {
             format!("media of node {node}: relayed by the process, because {why}")
         }
-        Some(why) => format!(
+        (Some(node), Some(rules), Some(why)) => format!(
             "media of node {node}: the kernel forwards {rules} direction(s) of streams; others are relayed by the \
              process, because {why}"
         ),
-        None if rules.is_null() => String::new(),
-        None => {
+        (None, ..) | (_, None, None) => String::new(),
+        (Some(node), Some(rules), None) => {
             format!("media of node {node}: the kernel forwards {rules} direction(s) of streams")
         }
     }
 }
 
 /// Whether a node has a zone or a weight above 1, or is a witness.
-fn has_placement(node: &Value) -> bool {
-    node.get("zone").is_some_and(Value::is_string)
-        || node.get("weight").and_then(Value::as_u64) > Some(1)
-        || node["witness"] == true
+fn has_placement(node: &NodeRow) -> bool {
+    node.zone.is_some() || node.weight > Some(1) || node.witness
 }
 
 /// The cluster in a line or two.
-fn headline(status: &Value) -> String {
-    let text = |name: &str| {
-        status
-            .get(name)
-            .map(ToString::to_string)
-            .unwrap_or_default()
-    };
-    let message = status
-        .get("message")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    let leader = match status.get("leader").and_then(Value::as_u64) {
-        Some(leader) => format!("node {leader} leads in term {}", text("term")),
+fn headline(status: &Status) -> String {
+    let leader = match status.leader.zip(status.term) {
+        Some((leader, term)) => format!("node {leader} leads in term {term}"),
         None => "no leader".to_owned(),
     };
-    let warning = status
-        .get("warning")
-        .and_then(Value::as_str)
-        .map(|warning| format!("\nwarning: {warning}"))
-        .unwrap_or_default();
-    format!(
-        "{message}\n{leader}; {} home(s), {} call(s){warning}",
-        text("homes"),
-        text("calls")
-    )
+    let mut text = format!("{}\n{leader}", status.message);
+    if let Some((homes, calls)) = status.homes.zip(status.calls) {
+        text += &format!("; {homes} home(s), {calls} call(s)");
+    }
+    if let Some(warning) = &status.warning {
+        text += &format!("\nwarning: {warning}");
+    }
+    text
 }
 
 fn join(client: &Client, node: &str, report: Report) -> Result {
@@ -377,7 +335,7 @@ fn join(client: &Client, node: &str, report: Report) -> Result {
     let address = resolve(address).ok_or_else(wrong)?;
     let body = json!({"id": id, "address": address}).to_string();
     let joined = client.post("/v1/nodes", "application/json", body.as_bytes())?;
-    let votes = joined.get("voter").and_then(Value::as_bool) == Some(true);
+    let votes = typed::<MemberChange>(&joined)?.voter == Some(true);
     let role = if votes {
         " and votes"
     } else {
@@ -405,15 +363,16 @@ fn drain(
     ringing: RingingArgs,
 ) -> Result<(String, Value)> {
     let mut row = client.post_empty(&path(node, &format!("/drain{}", ringing.query())))?;
-    let count = |row: &Value, name: &str| row.get(name).and_then(Value::as_u64).unwrap_or(0);
-    let limit_s = timeout_s.saturating_add(ringing.wait_s() * count(&row, "floating_homes"));
+    let homes = typed::<NodeRow>(&row)?.floating_homes as u64;
+    let limit_s = timeout_s.saturating_add(ringing.wait_s() * homes);
     let progress = ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
     let mut polls = 0;
     loop {
-        let homes = count(&row, "floating_homes");
-        let calls = count(&row, "calls");
+        let now: NodeRow = typed(&row)?;
+        let homes = now.floating_homes;
+        let calls = now.calls;
         let is_empty = homes == 0 && calls == 0;
-        if is_empty && count(&row, "shards") == 0 {
+        if is_empty && now.shards == 0 {
             return Ok((format!("node {node} is drained"), row));
         }
         if timeout_s == 0 {
@@ -426,7 +385,7 @@ fn drain(
         }
         let waited_s = polls / POLLS_PER_S;
         // Behind a load balancer, the first responses may come from a node that lags.
-        if waited_s >= 2 && row.get("drained") == Some(&Value::Bool(false)) {
+        if waited_s >= 2 && !now.drained {
             return Err(Failure::General(format!(
                 "node {node} has been resumed, and takes calls again"
             )));
@@ -522,12 +481,12 @@ mod tests {
             "message": "all voters answer", "leader": 2, "term": 7, "homes": 6, "calls": 41, "quorum": true,
         });
         assert_eq!(
-            headline(&status),
+            headline(&typed(&status).unwrap()),
             "all voters answer\nnode 2 leads in term 7; 6 home(s), 41 call(s)"
         );
         status["leader"] = Value::Null;
         assert_eq!(
-            headline(&status),
+            headline(&typed(&status).unwrap()),
             "all voters answer\nno leader; 6 home(s), 41 call(s)"
         );
     }

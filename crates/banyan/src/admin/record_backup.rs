@@ -7,12 +7,13 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::response::Record;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use cluster::{RecordFiles, RollupFile, Skipped};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::admin::backup;
 use crate::client::Client;
@@ -215,9 +216,8 @@ fn check_same_cluster(
     let number = last_line.and_then(RecordFiles::number);
     let mut lines = Lines::open(client, "records", number.unwrap_or(last).saturating_sub(1))?;
     let id = |line: &[u8]| {
-        serde_json::from_slice::<Value>(line)
-            .ok()
-            .map(|record| record["id"].clone())
+        let record = Record::parse(str::from_utf8(line).ok()?).ok()?;
+        Some(record.id.clone())
     };
     let differs = match (last_line, lines.next()?) {
         (Some(own), Some(line)) => RecordFiles::number(line) == number && id(line) != id(own),

@@ -1,7 +1,7 @@
 //! `token create|list|set|revoke`: who may use the API.
 
 use clap::{Subcommand, ValueEnum};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::calls::recording::RightsArgs;
 use crate::cli::Format;
@@ -111,13 +111,7 @@ pub fn token(client: &Client, command: &TokenCommand) -> Result {
             Ok(())
         }
         TokenCommand::List { output } => {
-            let response = client.get("/v1/tokens")?;
-            let items = response
-                .get("items")
-                .and_then(Value::as_array)
-                .cloned()
-                .unwrap_or_default();
-            output::list("tokens", &items, *output, COLUMNS)
+            output::list("tokens", &client.items("/v1/tokens")?, *output, COLUMNS)
         }
         TokenCommand::Set {
             name,

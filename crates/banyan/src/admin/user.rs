@@ -1,12 +1,13 @@
 //! `user create|list|set|delete`: who may sign in to the console.
 
+use api::response::UserRow;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
 use crate::admin::token::Role;
 use crate::calls::recording::RightsArgs;
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, Column, column};
@@ -92,16 +93,10 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
                 *report,
                 "created",
                 &client.post("/v1/users", "application/json", body.to_string().as_bytes())?,
-            );
+            )
         }
         UserCommand::List { output } => {
-            let response = client.get("/v1/users")?;
-            output::list(
-                "users",
-                response["items"].as_array().map_or(&[], Vec::as_slice),
-                *output,
-                COLUMNS,
-            )?;
+            output::list("users", &client.items("/v1/users")?, *output, COLUMNS)
         }
         UserCommand::Set {
             name,
@@ -119,13 +114,12 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
                 *report,
                 "changed",
                 &client.patch(&path(name), &rights.added_to(body))?,
-            );
+            )
         }
         UserCommand::Delete { name, report } => {
             print(*report, "deleted", &client.delete(&path(name))?)
         }
     }
-    Ok(())
 }
 
 fn read_password(is_wanted: bool) -> Result<Option<String>> {
@@ -134,15 +128,14 @@ fn read_password(is_wanted: bool) -> Result<Option<String>> {
         .map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))
 }
 
-fn print(report: Report, change: &str, user: &Value) {
-    let password = user["password"]
-        .as_str()
-        .map(|password| format!("\npassword, shown once: {password}"));
-    let name = user["name"].as_str().unwrap_or_default();
-    report.print(
-        &format!("user/{name} {change}{}", password.unwrap_or_default()),
-        user,
-    );
+fn print(report: Report, change: &str, response: &Value) -> Result {
+    let user: UserRow = typed(response)?;
+    let mut text = format!("user/{} {change}", user.name);
+    if let Some(password) = user.password {
+        text += &format!("\npassword, shown once: {password}");
+    }
+    report.print(&text, response);
+    Ok(())
 }
 
 /// The columns of a list of users.

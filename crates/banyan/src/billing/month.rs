@@ -1,11 +1,15 @@
 //! `month`: closes a month into numbered statements, corrects and lists them, and deletes old ones.
 
+use api::response::{
+    AdjustmentStored, MonthClosed, RoundedTotal, Rows, StatementList, StatementPreview,
+    StatementRow, StatementsDeleted,
+};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, Column, column};
@@ -116,18 +120,14 @@ pub fn run(client: &Client, command: &MonthCommand) -> Result {
                 "/v1/statements?{}",
                 crate::billing::usage::query(given.into_iter())
             ))?;
-            let rows: Vec<Value> = array(&response["items"])
-                .iter()
-                .flat_map(rows_by_currency)
-                .collect();
+            let list: StatementList = typed(&response)?;
+            let rows: Vec<Value> = list.items.iter().flat_map(rows_by_currency).collect();
             output::list("statements", &rows, *output, COLUMNS)
         }
         MonthCommand::Delete { before, report } => {
             let response = client.delete(&format!("/v1/statements?before={}", escape(before)))?;
-            report.print(
-                &format!("{} statement(s) deleted", response["deleted"]),
-                &response,
-            );
+            let StatementsDeleted { deleted } = typed(&response)?;
+            report.print(&format!("{deleted} statement(s) deleted"), &response);
             Ok(())
         }
     }
@@ -149,17 +149,13 @@ fn adjust(client: &Client, args: &AdjustArgs, sign: &str) -> Result {
     });
     let path = format!("/v1/statements/{}/adjustments", escape(&args.tenant));
     let stored = client.post_repeatable(&path, &request)?;
-    let [amount, currency, tenant, month] =
-        ["amount", "currency", "tenant_id", "month"].map(|key| text(&stored, key));
-    let verb = if stored["repeated"] == true {
-        "was already"
-    } else {
-        "is"
-    };
-    args.report.print(
-        &format!("{amount} {currency} {verb} on the statement of {tenant} for {month}"),
-        &stored,
+    let done: AdjustmentStored = typed(&stored)?;
+    let verb = if done.repeated { "was already" } else { "is" };
+    let text = format!(
+        "{} {} {verb} on the statement of {} for {}",
+        done.amount, done.currency, done.tenant_id, done.month
     );
+    args.report.print(&text, &stored);
     Ok(())
 }
 
@@ -177,13 +173,13 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     if args.dry_run {
         request["dry_run"] = true.into();
     }
-    let list = if args.dry_run { "preview" } else { "items" };
     let style = ProgressStyle::with_template("{msg} {bar:30} {pos} of {len} tenants")
         .expect("a valid template");
     let progress = ProgressBar::no_length().with_style(style);
     progress.set_message(if args.dry_run { "summing" } else { "closing" });
-    let mut items = Vec::new();
-    let mut refused = Vec::new();
+    let mut items = Rows::default();
+    let mut previews = Rows::default();
+    let mut refused = Rows::default();
     let mut already_closed = 0;
     let mut unrated = 0;
     loop {
@@ -197,17 +193,17 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
                     );
                 }
             })?;
-        items.extend_from_slice(array(&response[list]));
-        refused.extend_from_slice(array(&response["refused"]));
-        already_closed += response["already_closed"].as_u64().unwrap_or(0);
-        unrated += response["unrated"].as_u64().unwrap_or(0);
-        let done = (items.len() + refused.len()) as u64 + already_closed;
-        progress.set_length(done + response["remaining"].as_u64().unwrap_or(0));
-        progress.set_position(done);
-        if response["next"].is_null() {
-            break;
-        }
-        request["after"] = response["next"].clone();
+        let page: MonthClosed = typed(&response)?;
+        items.add_page(page.items);
+        previews.add_page(page.preview.unwrap_or_default());
+        refused.add_page(page.refused);
+        already_closed += page.already_closed;
+        unrated += page.unrated;
+        let done = items.len() + previews.len() + refused.len() + already_closed;
+        progress.set_length((done + page.remaining) as u64);
+        progress.set_position(done as u64);
+        let Some(next) = page.next else { break };
+        request["after"] = next.into();
     }
     progress.finish_and_clear();
 
@@ -217,14 +213,16 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         format!("stored{}", numbers(&items))
     };
     if args.dry_run && !args.report.is_json() {
-        print_preview(&items)?;
+        print_preview(&previews)?;
     }
     let summary = format!(
         "{} statement(s) {outcome}; {already_closed} closed before",
-        items.len()
+        items.len() + previews.len()
     );
-    let mut result = json!({"items": [], "already_closed": already_closed, "refused": refused, "unrated": unrated});
-    result[list] = items.into();
+    let mut result = json!({"items": items.sent, "already_closed": already_closed, "refused": refused.sent, "unrated": unrated});
+    if args.dry_run {
+        result["preview"] = previews.sent.into();
+    }
     args.report.print(&summary, &result);
     if unrated > 0 {
         let month = if args.dry_run {
@@ -237,7 +235,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         );
     }
     for tenant in refused.iter().take(REFUSALS_SHOWN) {
-        eprintln!("{}: {}", text(tenant, "tenant_id"), text(tenant, "reason"));
+        eprintln!("{}: {}", tenant.tenant_id, tenant.reason);
     }
     if refused.is_empty() {
         Ok(())
@@ -250,37 +248,34 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
 }
 
 /// The numbers and the zone of new statements.
-fn numbers(items: &[Value]) -> String {
-    match (items.first(), items.last()) {
-        (Some(only), _) if items.len() == 1 => {
-            format!(": number {}, in {}", only["number"], text(only, "zone"))
-        }
-        (Some(first), Some(last)) => {
-            format!(
-                ": numbers {} to {}, in {}",
-                first["number"],
-                last["number"],
-                text(first, "zone")
-            )
-        }
-        _ => String::new(),
+fn numbers(items: &[StatementRow]) -> String {
+    match items {
+        [] => String::new(),
+        [only] => format!(": number {}, in {}", only.number, only.zone),
+        [first, .., last] => format!(
+            ": numbers {} to {}, in {}",
+            first.number, last.number, first.zone
+        ),
     }
 }
 
 /// Prints the totals of a preview, and its calls without a price.
-fn print_preview(statements: &[Value]) -> Result {
+fn print_preview(statements: &[StatementPreview]) -> Result {
     let mut totals = Vec::new();
     let mut calls = Vec::new();
     let mut unrated = 0;
     for statement in statements {
-        unrated += statement["unrated"].as_u64().unwrap_or(0);
-        for mut row in rows_by_currency(statement) {
-            row["unrated"] = statement["unrated"].clone();
-            totals.push(row);
+        unrated += statement.unrated;
+        for total in each_or_none(&statement.totals) {
+            totals.push(json!({
+                "tenant_id": statement.tenant_id, "zone": statement.zone, "unrated": statement.unrated,
+                "currency": total.map(|total| &total.currency),
+                "total_rounded": total.map(|total| &total.total_rounded),
+            }));
         }
-        for call in array(&statement["unrated_calls"]) {
-            let mut row = call.clone();
-            row["tenant_id"] = statement["tenant_id"].clone();
+        for call in &statement.unrated_calls {
+            let mut row = json!(call);
+            row["tenant_id"] = json!(statement.tenant_id);
             calls.push(row);
         }
     }
@@ -298,33 +293,21 @@ fn print_preview(statements: &[Value]) -> Result {
 }
 
 /// A flat row for each currency of a statement, or one without a total.
-fn rows_by_currency(statement: &Value) -> Vec<Value> {
-    let row = |total: &Value| -> Value {
-        let own = [
-            "number",
-            "tenant",
-            "tenant_id",
-            "month",
-            "zone",
-            "closed_at",
-        ]
-        .map(|key| (key, statement[key].clone()));
-        let sums =
-            ["currency", "total_minor", "total_rounded"].map(|key| (key, total[key].clone()));
-        own.into_iter().chain(sums).collect()
+fn rows_by_currency(statement: &StatementRow) -> Vec<Value> {
+    let row = |total: Option<&RoundedTotal>| {
+        json!({
+            "number": statement.number, "tenant": statement.tenant, "tenant_id": statement.tenant_id,
+            "month": statement.month, "zone": statement.zone, "closed_at": statement.closed_at,
+            "currency": total.map(|total| &total.currency),
+            "total_minor": total.map(|total| total.total_minor),
+            "total_rounded": total.map(|total| &total.total_rounded),
+        })
     };
-    match array(&statement["totals"]) {
-        [] => vec![row(&Value::Null)],
-        totals => totals.iter().map(row).collect(),
-    }
+    each_or_none(&statement.totals).map(row).collect()
 }
 
-fn array(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text<'a>(object: &'a Value, key: &str) -> &'a str {
-    object[key].as_str().unwrap_or_default()
+fn each_or_none<T>(totals: &[T]) -> impl Iterator<Item = Option<&T>> {
+    (0..totals.len().max(1)).map(|index| totals.get(index))
 }
 
 const COLUMNS: &[Column] = &[

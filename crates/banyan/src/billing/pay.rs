@@ -1,10 +1,11 @@
 //! `pay`: money for a tenant's balance.
 
+use api::response::BalanceRow;
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::Result;
 use crate::output;
 
@@ -31,7 +32,7 @@ pub fn pay(client: &Client, args: &PayArgs) -> Result {
     let path = format!("/v1/balances/{}", escape(&args.tenant));
     let balance = client.post(&path, "application/json", body.as_bytes())?;
     output::item("balances", &balance, args.output, &[])?;
-    if balance.get("credit").is_some_and(Value::is_null) {
+    if typed::<BalanceRow>(&balance)?.credit.is_none() {
         eprintln!(
             "{} has no `credit` in its resource: its calls are not limited by its balance, and are not deducted from it",
             args.tenant

@@ -1,10 +1,11 @@
 //! `usage` and `statement`: what calls have cost, in sums.
 
+use api::response::{BalanceRow, Named, Statement, UsageList};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::Result;
 use crate::output::{self, Column, column};
 use crate::resources::get::GetArgs;
@@ -115,14 +116,15 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         "/v1/usage?{}",
         query(given.into_iter().chain([("by", &by), ("zone", zone)]))
     ))?;
-    let items = response["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let usage: UsageList = typed(&response)?;
+    let items = &usage.items;
     let is_by = |group: &str| args.by.iter().any(|by| by.trim() == group);
     let is_shown = |column: &Column| match column.path {
         "attempts" => is_by("gateway") || gateway.is_some(),
-        "cost" | "margin" => items.iter().any(|item| !item["cost"].is_null()),
+        "cost" | "margin" => items.iter().any(|item| item.cost.is_some()),
         "cost_currency" => items
             .iter()
-            .any(|item| !item["cost"].is_null() && item[column.path] != item["currency"]),
+            .any(|item| item.cost.is_some() && item.cost_currency != item.currency),
         _ => true,
     };
     let columns: Vec<Column> = GROUPS
@@ -130,26 +132,18 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         .filter(|column| is_by(column.path))
         .chain(FIGURES.into_iter().filter(is_shown))
         .collect();
-    output::list("usage", items, args.output, &columns)?;
-    let count = |key: &str| {
-        items
-            .iter()
-            .filter_map(|item| item[key].as_u64())
-            .sum::<u64>()
-    };
-    if count("unrated") > 0 {
+    output::list("usage", &items.sent, args.output, &columns)?;
+    let unrated: u64 = items.iter().map(|item| item.unrated).sum();
+    let uncosted: u64 = items.iter().filter_map(|item| item.uncosted).sum();
+    if unrated > 0 {
         eprintln!(
-            "warning: {} answered call(s) have no amount: their tariff has no rate for them",
-            count("unrated")
+            "warning: {unrated} answered call(s) have no amount: their tariff has no rate for them"
         );
     }
-    if count("uncosted") > 0 && items.iter().any(|item| !item["margin"].is_null()) {
-        eprintln!(
-            "warning: {} answered call(s) have no cost, so the margin is too high",
-            count("uncosted")
-        );
+    if uncosted > 0 && items.iter().any(|item| item.margin.is_some()) {
+        eprintln!("warning: {uncosted} answered call(s) have no cost, so the margin is too high");
     }
-    warn_if_incomplete(&response);
+    warn_if_incomplete(usage.complete_since);
     Ok(())
 }
 
@@ -163,8 +157,8 @@ pub fn record_count(client: &Client, filter: &GetArgs) -> Result<u64> {
         ("by", &Some("direction".to_owned())),
     ];
     let response = client.get(&format!("/v1/usage?{}", query(given.into_iter())))?;
-    let items = response["items"].as_array().into_iter().flatten();
-    Ok(items.filter_map(|item| item["calls"].as_u64()).sum())
+    let usage: UsageList = typed(&response)?;
+    Ok(usage.items.iter().map(|item| item.calls).sum())
 }
 
 /// `banyan statement`.
@@ -185,7 +179,7 @@ pub fn statement(client: &Client, args: &StatementArgs) -> Result {
         return Ok(());
     }
     let response = client.get(&path)?;
-    warn_if_incomplete(&response);
+    warn_if_incomplete(typed::<Statement>(&response)?.complete_since);
     output::item("statement", &response, Format::Json, &[])
 }
 
@@ -199,7 +193,7 @@ impl Balances {
         if wanted {
             // Without them the columns stay empty; the list of tenants reports what else is wrong.
             let _ = client.each_item("/v1/balances", &mut |item| {
-                all.insert(item["tenant"].as_str().unwrap_or_default().to_owned(), item);
+                all.extend(typed(&item).map(|row: BalanceRow| (row.tenant, item)));
                 true
             });
         }
@@ -208,7 +202,8 @@ impl Balances {
 
     /// A tenant with its balance under the key `account`.
     pub fn added_to(&self, mut tenant: Value) -> Value {
-        let balance = tenant["name"].as_str().and_then(|name| self.0.get(name));
+        let named = typed::<Named>(&tenant).ok();
+        let balance = named.and_then(|named| self.0.get(&named.name));
         if let Some((tenant, balance)) = tenant.as_object_mut().zip(balance) {
             tenant.insert("account".to_owned(), balance.clone());
         }
@@ -216,8 +211,8 @@ impl Balances {
     }
 }
 
-fn warn_if_incomplete(response: &Value) {
-    if let Some(since) = response["complete_since"].as_str() {
+fn warn_if_incomplete(complete_since: Option<String>) {
+    if let Some(since) = complete_since {
         eprintln!(
             "warning: the figures are complete only from {since} on: the cluster lacks some earlier records"
         );

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed_record};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, Listing, column};
 use crate::resources::get::GetArgs;
@@ -43,7 +43,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
     }
     let mut listing = Listing::new("cdrs", args.output, columns)?;
     each_record(client, args, &mut |item| {
-        listing.push(&item);
+        listing.push(item);
         !listing.is_closed()
     })?;
     listing.end();
@@ -54,7 +54,7 @@ pub fn records(client: &Client, args: &GetArgs, columns: &[Column]) -> Result {
 pub fn each_record(
     client: &Client,
     args: &GetArgs,
-    on_item: &mut dyn FnMut(Value) -> bool,
+    on_item: &mut dyn FnMut(&Value) -> bool,
 ) -> Result {
     let is_newest = args.after.is_none() && args.since.is_none() && args.limit.is_some();
     let from = if is_newest || args.since.is_some() {
@@ -76,16 +76,18 @@ pub fn each_record(
         };
         let path = format!("/v1/cdrs{}", query(args, cursor.after, limit));
         let mut count = 0;
-        let mut last = None;
+        let mut last = Value::Null;
         let next = client.each_item(&path, &mut |item| {
             count += 1;
-            last = item.get("seq").and_then(Value::as_u64);
-            is_wanted = on_item(item);
+            is_wanted = on_item(&item);
+            last = item;
             is_wanted
         });
         let next = match next {
             // Resume an interrupted list after its last record.
-            Err(Failure::Unreachable(_)) if count > 0 && !is_newest => last,
+            Err(Failure::Unreachable(_)) if count > 0 && !is_newest => {
+                Some(typed_record(&last)?.seq)
+            }
             next => next?,
         };
         if is_newest || !cursor.advance(next, count)? {

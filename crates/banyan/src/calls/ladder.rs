@@ -1,6 +1,6 @@
 //! The messages of a call between three lines: the caller's, Banyan's and the callee's.
 
-use serde_json::Value;
+use api::response::{Record, Trace, TraceMessage, TraceNode};
 
 /// No row is wider.
 const WIDTH: usize = 100;
@@ -10,22 +10,9 @@ const LINES: [usize; 3] = [12, 45, 78];
 const CSEQ: usize = 81;
 
 /// Draws the answer of `GET /v1/trace/{id}`.
-pub fn draw(document: &Value) -> String {
-    let list = |name: &str| {
-        document
-            .get(name)
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap_or_default()
-    };
-    let calls = list("calls");
-    let nodes = list("nodes");
-    let messages = list("messages");
-    let calls: Vec<String> = calls.iter().map(|call| text(call, "id")).collect();
-    let began = messages
-        .first()
-        .map(|first| text(first, "at"))
-        .unwrap_or_default();
+pub fn draw(trace: &Trace) -> String {
+    let calls: Vec<String> = trace.calls.iter().map(|call| plain(&call.id)).collect();
+    let began = plain(trace.messages.first().map_or("", |first| &first.at));
     let mut out = format!("call {}, {began}\n\n", calls.join(", "));
     out += &Row::default()
         .put(6, "TIME")
@@ -34,42 +21,36 @@ pub fn draw(document: &Value) -> String {
         .put(73, "CALLEE")
         .line();
     let mut names = [const { String::new() }; 3];
-    for message in &messages {
-        let now = names_of(message, &nodes);
+    for message in &trace.messages {
+        let now = names_of(message, &trace.nodes);
         out += &changes(&names, &now);
         for (name, now) in names.iter_mut().zip(now).filter(|(_, now)| !now.is_empty()) {
             *name = now;
         }
         out += &arrow(message);
-        if let Some(reason) = message.get("reason").and_then(Value::as_str) {
+        if let Some(reason) = &message.reason {
             out += &Row::default().put(LINES[0] + 4, &plain(reason)).line();
         }
     }
-    for call in list("calls")
-        .iter()
-        .filter(|call| call.get("status").is_some_and(Value::is_null))
-    {
-        if call.get("reason").is_some_and(Value::is_string) {
-            out += &format!("\n{}\n", text(call, "reason"));
+    for call in &trace.calls {
+        if let (None, Some(reason)) = (call.status, &call.reason) {
+            out += &format!("\n{}\n", plain(reason));
         }
     }
-    out + &gaps(&nodes)
+    out + &gaps(&trace.nodes)
 }
 
 /// Notes on nodes whose trace is missing or truncated.
-pub fn gaps(nodes: &[Value]) -> String {
+pub fn gaps(nodes: &[TraceNode]) -> String {
     let mut out = String::new();
     for node in nodes {
-        let name = text(node, "name");
-        let state = text(node, "state");
-        match state.as_str() {
+        let name = plain(&node.name);
+        match node.state.as_str() {
             "silent" => {
                 out += &format!("\n{name} does not answer: what it sent and received is missing\n")
             }
             "off" => out += &format!("\n{name} keeps no messages ([trace] bytes = 0)\n"),
-            _ if node.get("cut") == Some(&Value::Bool(true)) => {
-                out += &format!("\n{name} has more than is shown\n")
-            }
+            _ if node.cut => out += &format!("\n{name} has more than is shown\n"),
             _ => {}
         }
     }
@@ -77,61 +58,42 @@ pub fn gaps(nodes: &[Value]) -> String {
 }
 
 /// A call's ending from its CDR, with facts that no message shows, such as a rule of ours or missing audio.
-pub fn ending(record: &Value) -> String {
-    let by = match text(record, "hangup_by").as_str() {
+pub fn ending(record: &Record) -> String {
+    let by = match record.hangup_by.as_str() {
         "system" => "Banyan".to_owned(),
-        side => side.to_owned(),
+        side => plain(side),
     };
-    let number = |name: &str| record.get(name).and_then(Value::as_u64).unwrap_or_default();
-    let how = if record.get("answered_at").is_some_and(Value::is_string) {
-        let ms = number("duration_ms");
+    let how = if record.answered_at.is_some() {
+        let ms = record.duration_ms;
         format!("ended after {}.{} s", ms / 1_000, ms % 1_000 / 100)
     } else {
-        format!("not answered, {}", number("sip_status"))
+        format!("not answered, {}", record.sip_status)
     };
-    let mut out = format!("\n{how}: {} ({by})\n", text(record, "reason"));
-    let attempts = record
-        .get("attempts")
-        .and_then(Value::as_array)
-        .map(Vec::as_slice)
-        .unwrap_or_default();
-    for tried in attempts
-        .split_last()
-        .map(|(_, before)| before)
-        .unwrap_or_default()
-    {
-        let status = tried
-            .get("status")
-            .and_then(Value::as_u64)
-            .unwrap_or_default();
-        out += &format!("tried before: {}, {status}\n", text(tried, "target"));
+    let mut out = format!("\n{how}: {} ({by})\n", plain(&record.reason));
+    if let Some((_, before)) = record.attempts.split_last() {
+        for tried in before {
+            let status = tried.status.unwrap_or_default();
+            out += &format!("tried before: {}, {status}\n", plain(&tried.target));
+        }
     }
-    let events = record
-        .get("events")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten();
-    for side in events.filter_map(|event| event.as_str()?.strip_prefix("no-audio-from-")) {
+    let events = record.events.iter();
+    for side in events.filter_map(|event| event.strip_prefix("no-audio-from-")) {
         out += &format!("for a while no audio came from the {}\n", plain(side));
     }
     out
 }
 
 /// The labels of the caller, the node and the callee; empty for a party that the message does not involve.
-fn names_of(message: &Value, nodes: &[Value]) -> [String; 3] {
-    let id = message.get("node");
-    let node = nodes
-        .iter()
-        .find(|node| node.get("node") == id)
-        .map(|node| text(node, "name"));
-    let peer = if is(message, "direction", "in") {
-        "source"
+fn names_of(message: &TraceMessage, nodes: &[TraceNode]) -> [String; 3] {
+    let node = nodes.iter().find(|node| node.node == message.node);
+    let node = plain(node.map_or("", |node| &node.name));
+    let peer = if message.direction == "in" {
+        &message.source
     } else {
-        "destination"
+        &message.destination
     };
-    let peer = format!("{} {}", text(message, peer), text(message, "transport"));
-    let node = node.unwrap_or_default();
-    if is(message, "leg", "egress") {
+    let peer = plain(&format!("{peer} {}", message.transport));
+    if message.leg == "egress" {
         [String::new(), node, peer]
     } else {
         [peer, node, String::new()]
@@ -168,33 +130,31 @@ fn changes(before: &[String; 3], now: &[String; 3]) -> String {
     out
 }
 
-fn arrow(message: &Value) -> String {
-    let is_egress = is(message, "leg", "egress");
-    let is_in = is(message, "direction", "in");
+fn arrow(message: &TraceMessage) -> String {
+    let is_egress = message.leg == "egress";
+    let is_in = message.direction == "in";
     let (left, right) = if is_egress {
         (LINES[1], LINES[2])
     } else {
         (LINES[0], LINES[1])
     };
-    let method = text(message, "method");
+    let method = plain(&message.method);
     let is_right = is_egress != is_in;
-    let mut label = match message.get("status").and_then(Value::as_u64) {
-        Some(status) => format!("{status} {}", text(message, "phrase")),
+    let phrase = message.phrase.as_deref().unwrap_or_default();
+    let mut label = match message.status {
+        Some(status) => format!("{status} {}", plain(phrase)),
         None => method.clone(),
     };
-    if message.get("sdp") == Some(&Value::Bool(true)) {
+    if message.sdp {
         label += " (SDP)";
     }
-    let is_lost = message.get("sent") == Some(&Value::Bool(false));
+    let is_lost = !message.sent;
     if is_lost {
         label += " not sent";
     }
     let room = right - left - 6;
     let label: String = label.trim_end().chars().take(room).collect();
-    let after_us = message
-        .get("after_us")
-        .and_then(Value::as_u64)
-        .unwrap_or_default();
+    let after_us = message.after_us;
     let time = format!("{:>4}.{:06}", after_us / 1_000_000, after_us % 1_000_000);
     let line = "-".repeat(right - left - 1);
     let row = LINES
@@ -207,26 +167,10 @@ fn arrow(message: &Value) -> String {
         (true, true) => row.put(right - 1, "x"),
         (false, true) => row.put(left + 1, "x"),
     };
-    let cseq = message
-        .get("cseq")
-        .and_then(Value::as_u64)
-        .map(|number| format!("{number} {method}"));
+    let cseq = message.cseq.map(|number| format!("{number} {method}"));
     row.put(left + 3, &format!(" {label} "))
         .put(CSEQ, &cseq.unwrap_or_default())
         .line()
-}
-
-fn is(message: &Value, member: &str, word: &str) -> bool {
-    message.get(member).and_then(Value::as_str) == Some(word)
-}
-
-fn text(value: &Value, member: &str) -> String {
-    plain(
-        value
-            .get(member)
-            .and_then(Value::as_str)
-            .unwrap_or_default(),
-    )
 }
 
 /// A terminal gets no control characters.
@@ -278,9 +222,10 @@ impl Row {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::client::typed;
 
     fn message(
         after_us: u64,
@@ -295,7 +240,7 @@ mod tests {
             "198.51.100.7:5061"
         };
         json!({
-            "at": "2026-12-20T02:00:00.000001Z", "after_us": after_us, "node": node, "direction": direction,
+            "at": "2026-12-20T02:00:00.000001Z", "after_us": after_us, "node": node, "direction": direction, "sent": true,
             "transport": if leg == "ingress" { "udp" } else { "tls" }, "source": peer, "destination": peer, "leg": leg,
             "method": what.0, "status": what.1, "phrase": what.2, "cseq": 1, "sdp": what.1.is_none(), "reason": reason,
         })
@@ -332,7 +277,7 @@ call 0000010000000007, 2026-12-20T02:00:00.000001Z
 
 node-3 does not answer: what it sent and received is missing
 ";
-        let drawn = draw(&document);
+        let drawn = draw(&typed(&document).unwrap());
         assert!(
             drawn.lines().all(|line| line.chars().count() <= WIDTH) && !drawn.contains('\u{1b}'),
             "{drawn}"
@@ -346,13 +291,13 @@ node-3 does not answer: what it sent and received is missing
             "hangup_by": "caller", "answered_at": "2026-12-20T02:00:00.000Z", "duration_ms": 13_352, "sip_status": 200,
             "reason": "BYE", "events": ["latched", "one-way-audio", "no-audio-from-callee"],
             "attempts": [
-                {"target": "sip:+31301234567@192.0.2.1", "status": 408},
-                {"target": "sip:+31301234567@192.0.2.2", "status": 200},
+                {"target": "sip:+31301234567@192.0.2.1", "status": 408, "started_at": "2026-12-20T01:59:50.000Z"},
+                {"target": "sip:+31301234567@192.0.2.2", "status": 200, "started_at": "2026-12-20T01:59:55.000Z"},
             ],
         });
         let expected = "\nended after 13.3 s: BYE (caller)\ntried before: sip:+31301234567@192.0.2.1, 408\n\
                         for a while no audio came from the callee\n";
-        assert_eq!(ending(&record), expected);
+        assert_eq!(ending(&Record::of(&record).unwrap()), expected);
         record["answered_at"] = Value::Null;
         record["hangup_by"] = json!("system");
         record["sip_status"] = json!(503);
@@ -361,7 +306,7 @@ node-3 does not answer: what it sent and received is missing
         record["reason"] = json!("limits.concurrent: office carries 30 calls already");
         let expected =
             "\nnot answered, 503: limits.concurrent: office carries 30 calls already (Banyan)\n";
-        assert_eq!(ending(&record), expected);
+        assert_eq!(ending(&Record::of(&record).unwrap()), expected);
     }
 
     #[test]
@@ -369,7 +314,8 @@ node-3 does not answer: what it sent and received is missing
         let mut bye = message(0, ("egress", "out", 1), ("BYE", None, ""), None);
         bye["sent"] = json!(false);
         bye["sdp"] = json!(false);
-        let drawn = draw(&json!({"calls": [{"id": "1"}], "nodes": [], "messages": [bye]}));
+        let document = json!({"calls": [{"id": "1"}], "nodes": [], "messages": [bye]});
+        let drawn = draw(&typed(&document).unwrap());
         let expected = "   0.000000 |                                |-- BYE not sent ---------------x|  1 BYE";
         assert_eq!(drawn.lines().last(), Some(expected), "{drawn}");
     }

@@ -79,12 +79,7 @@ pub enum CallCommand {
 /// `banyan calls`.
 pub fn calls(client: &Client, watch: bool, format: Format) -> Result {
     loop {
-        let response = client.get("/v1/calls")?;
-        let items = response
-            .get("items")
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap_or_default();
+        let items = client.items("/v1/calls")?;
         if !watch {
             return output::list("calls", &items, format, CALLS);
         }

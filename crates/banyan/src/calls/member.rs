@@ -1,14 +1,13 @@
 //! `member list|login|logout|pause|resume`: the presence of agents and of PBXs in groups.
 
-use api::{MemberState, MemberStates};
+use api::response::{MemberState, MemberStates};
 use clap::{Args, Subcommand};
 use cluster::Presence;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
-use crate::failure::{Failure, Result};
+use crate::client::{Client, escape, typed};
+use crate::failure::Result;
 use crate::output::report::Report;
 use crate::output::{Column, Listing, column};
 
@@ -86,7 +85,7 @@ fn list(client: &Client, args: &ListArgs) -> Result {
     let mut after = String::new();
     while !listing.is_closed() {
         let page: MemberStates =
-            typed(client.get(&format!("/v1/presence?after={after}{filters}"))?)?;
+            typed(&client.get(&format!("/v1/presence?after={after}{filters}"))?)?;
         for member in &page.items {
             listing.push(&json!(member));
         }
@@ -100,7 +99,7 @@ fn list(client: &Client, args: &ListArgs) -> Result {
 fn set(client: &Client, member: &OneMember, presence: Presence) -> Result {
     let path = format!("/v1/presence/{}", escape(&member.name));
     let body = json!({"presence": presence.word()});
-    let state: MemberState = typed(client.post_repeatable(&path, &body)?)?;
+    let state: MemberState = typed(&client.post_repeatable(&path, &body)?)?;
     let mut text = format!("member {} is {}", state.name, state.presence);
     if state.calls > 0 {
         text += &format!("; calls in progress: {}", state.calls);
@@ -115,14 +114,6 @@ fn set(client: &Client, member: &OneMember, presence: Presence) -> Result {
     }
     member.report.print(&text, &json!(state));
     Ok(())
-}
-
-fn typed<T: DeserializeOwned>(response: Value) -> Result<T> {
-    serde_json::from_value(response).map_err(|error| {
-        Failure::General(format!(
-            "the node's response can't be read ({error}): use the program of its release"
-        ))
-    })
 }
 
 const COLUMNS: &[Column] = &[

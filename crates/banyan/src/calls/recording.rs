@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use api::response::{Page, RecordingChecksum};
 use attachments::{Checksum, HashingReader};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +12,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{Column, Listing, column};
@@ -107,12 +108,12 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
         }
         RecordingCommand::Verify { id, options } => {
             let response = client.get_long_running(&path(id, "/checksum", options))?;
-            warn_of_versions(&response);
+            warn_of_versions(&typed(&response)?);
             print_checksum(&response, options.report)
         }
         RecordingCommand::Delete { id, options } => {
-            let response = client.delete(&path(id, "", options))?;
-            let result = json!({"kind": "recording", "name": id, "change": "deleted", "files": response["items"]});
+            let deleted: Page = typed(&client.delete(&path(id, "", options))?)?;
+            let result = json!({"kind": "recording", "name": id, "change": "deleted", "files": deleted.items});
             options
                 .report
                 .print(&format!("recording {id} deleted"), &result);
@@ -154,11 +155,12 @@ pub fn list(client: &Client, args: &GetArgs) -> Result {
             ("limit", &Some(left.to_string())),
         ];
         let page = client.get_long_running(&format!("/v1/recordings?{}", query(&parameters)))?;
-        for item in page["items"].as_array().into_iter().flatten().take(left) {
+        let page: Page = typed(&page)?;
+        for item in page.items.iter().take(left) {
             listing.push(item);
             left -= 1;
         }
-        after = page["next"].as_str().map(str::to_owned);
+        after = page.next.as_str().map(str::to_owned);
         if after.is_none() {
             break;
         }
@@ -212,13 +214,13 @@ fn download(client: &Client, path: &str, target: &Path, report: Report) -> Resul
 
 /// Prints the line that `sha256sum` would, and fails if the stored checksum differs.
 fn print_checksum(result: &Value, report: Report) -> Result {
-    let text = |key: &str| result[key].as_str().unwrap_or_default();
-    report.print(&format!("{}  {}", text("sha256"), text("file")), result);
-    match result["intact"].as_bool() {
+    let checked: RecordingChecksum = typed(result)?;
+    report.print(&format!("{}  {}", checked.sha256, checked.file), result);
+    match checked.intact {
         Some(true) => Ok(()),
         Some(false) => Err(Failure::General(format!(
             "the recording has changed since it was written with the SHA-256 {}",
-            text("stored_sha256")
+            checked.stored_sha256.unwrap_or_default()
         ))),
         None => {
             eprintln!("note: no SHA-256 was stored with this recording, so it can't be compared");
@@ -228,18 +230,17 @@ fn print_checksum(result: &Value, report: Report) -> Result {
 }
 
 /// Late audio replaces a file too, so another version is no failure.
-fn warn_of_versions(result: &Value) {
-    if result.get("earlier_versions") == Some(&Value::Null) {
+fn warn_of_versions(checked: &RecordingChecksum) {
+    if checked.earlier_versions.is_none() {
         eprintln!(
             "note: only the newest version was read; in a bucket with versioning, allow s3:ListBucketVersions and s3:GetObjectVersion"
         );
     }
-    for version in result["earlier_versions"].as_array().into_iter().flatten() {
-        if version["sha256"] != result["sha256"] {
-            let [id, at, sha256] = ["version_id", "stored_at", "sha256"]
-                .map(|key| version[key].as_str().unwrap_or_default());
+    for version in checked.earlier_versions.iter().flatten() {
+        if version.sha256 != checked.sha256 {
             eprintln!(
-                "warning: the file has been replaced: its version {id} of {at} has the SHA-256 {sha256}"
+                "warning: the file has been replaced: its version {} of {} has the SHA-256 {}",
+                version.version_id, version.stored_at, version.sha256
             );
         }
     }

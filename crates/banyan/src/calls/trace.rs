@@ -4,13 +4,13 @@ use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 
+use api::response::{Trace, TraceCall};
 use clap::{Args, ValueEnum};
-use serde_json::Value;
 
 use crate::calls::ladder;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed, typed_record};
 use crate::failure::{Failure, Result};
-use crate::output::{Column, column, print_text, table};
+use crate::output::{Column, column, print_text, table_of};
 
 #[derive(Debug, Args)]
 pub struct TraceArgs {
@@ -74,16 +74,12 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
     let text = match args.output {
         TraceFormat::Json => serde_json::to_string_pretty(&document).unwrap_or_default() + "\n",
         TraceFormat::Ladder | TraceFormat::Pcap => {
-            let calls = document
-                .get("calls")
-                .and_then(Value::as_array)
-                .cloned()
-                .unwrap_or_default();
-            match &calls[..] {
-                [] => ladder::draw(&document),
-                [call] => ladder::draw(&document) + &ending(client, call),
-                _ if names_a_call(&document, &args.id) => ladder::draw(&document),
-                _ => list(args, &document, &calls),
+            let trace: Trace = typed(&document)?;
+            match &trace.calls[..] {
+                [] => ladder::draw(&trace),
+                [call] => ladder::draw(&trace) + &ending(client, call).unwrap_or_default(),
+                _ if names_a_call(&trace, &args.id) => ladder::draw(&trace),
+                _ => list(args, &trace),
             }
         }
     };
@@ -95,33 +91,16 @@ pub fn trace(client: &Client, args: &TraceArgs) -> Result {
 }
 
 /// Whether `name` is a call's id or a Call-ID. The other calls of its trace are then those of its transfers.
-fn names_a_call(document: &Value, name: &str) -> bool {
-    let has = |message: &Value, member| {
-        message
-            .get(member)
-            .and_then(Value::as_str)
-            .is_some_and(|value| value.eq_ignore_ascii_case(name))
-    };
-    let mut messages = document
-        .get("messages")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten();
-    messages.any(|message| has(message, "call") || has(message, "call_id"))
+fn names_a_call(trace: &Trace, name: &str) -> bool {
+    let messages = trace.messages.iter();
+    let mut ids = messages.flat_map(|message| message.call.iter().chain([&message.call_id]));
+    ids.any(|id| id.eq_ignore_ascii_case(name))
 }
 
 /// The calls of a number. A busy one has had more than are kept, or shown.
-fn list(args: &TraceArgs, document: &Value, calls: &[Value]) -> String {
-    let nodes = document
-        .get("nodes")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
-    let mut text = table(calls, CALLS) + &ladder::gaps(&nodes);
-    if nodes
-        .iter()
-        .any(|node| node.get("cut") == Some(&Value::Bool(true)))
-    {
+fn list(args: &TraceArgs, trace: &Trace) -> String {
+    let mut text = table_of(&trace.calls, CALLS) + &ladder::gaps(&trace.nodes);
+    if trace.nodes.iter().any(|node| node.cut) {
         text += &format!(
             "`banyan get cdrs --number {} --since TIME` has the calls before these\n",
             args.id
@@ -131,20 +110,16 @@ fn list(args: &TraceArgs, document: &Value, calls: &[Value]) -> String {
 }
 
 /// A call's ending, if it has a CDR. A live call, or one that was not admitted, has none.
-fn ending(client: &Client, call: &Value) -> String {
-    let member = |name: &str| call.get(name).and_then(Value::as_str).unwrap_or_default();
+fn ending(client: &Client, call: &TraceCall) -> Option<String> {
     // From its hour on: clocks of nodes may differ, and the records of years need not be searched.
-    let Some(hour) = member("at").get(..13) else {
-        return String::new();
-    };
+    let hour = call.at.get(..13)?;
     let path = format!(
         "/v1/cdrs?call_id={}&since={}&limit=1",
-        escape(member("id")),
+        escape(&call.id),
         escape(&format!("{hour}:00Z"))
     );
-    let found = client.get(&path).ok();
-    let record = found.as_ref().and_then(|found| found.get("items")?.get(0));
-    record.map(ladder::ending).unwrap_or_default()
+    let found = client.items(&path).ok()?;
+    Some(ladder::ending(&typed_record(found.first()?).ok()?))
 }
 
 /// The calls of a number.
@@ -176,20 +151,12 @@ fn add_cdr_hint(client: &Client, args: &TraceArgs, failure: Failure) -> Failure 
         .find(&format!("/v1/cdrs/{}", escape(&args.id)))
         .ok()
         .flatten();
-    let Some(record) = record else { return failure };
-    let member = |name: &str| {
-        record
-            .get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
+    let Some(Ok(record)) = record.as_ref().map(typed_record) else {
+        return failure;
     };
-    let ended = member("ended_at");
-    let reason = member("reason");
-    let status = record
-        .get("sip_status")
-        .and_then(Value::as_u64)
-        .unwrap_or_default();
+    let ended = &record.ended_at;
+    let reason = &record.reason;
+    let status = record.sip_status;
     Failure::General(format!(
         "{text}\nits record says that it ended at {ended} with {status}, {reason}; a larger `bytes` in [trace] of \
          the node files keeps messages for longer, and `trace.file` keeps them across a restart"

@@ -10,9 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::HandshakeFailure;
+use api::response::{self, ProblemDocument, ProgressLine, Record, Step};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde::Deserializer;
-use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    DeserializeOwned, DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use serde_json::Value;
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 
@@ -63,6 +66,11 @@ impl Client {
     /// GET.
     pub fn get(&self, path: &str) -> Result<Value> {
         self.finish(self.fetch(path, None))
+    }
+
+    /// GET of the items of a list.
+    pub fn items(&self, path: &str) -> Result<Vec<Value>> {
+        Ok(typed::<response::Page>(&self.get(path)?)?.items)
     }
 
     /// GET of a file.
@@ -202,7 +210,7 @@ impl Client {
         &self,
         path: &str,
         body: &[u8],
-        on_progress: &mut dyn FnMut(&Value),
+        on_progress: &mut dyn FnMut(Step),
     ) -> Result<Value> {
         let response = self.write(path, |url| {
             let request = self
@@ -228,7 +236,7 @@ impl Client {
         let lines =
             BufReader::new(body.into_with_config().limit(RESPONSE_BYTES_MAX).reader()).lines();
         for line in lines.map_while(|line| serde_json::from_str::<Value>(&line.ok()?).ok()) {
-            match line.get("progress") {
+            match typed::<ProgressLine>(&line)?.progress {
                 Some(progress) => on_progress(progress),
                 None => return Ok(line),
             }
@@ -360,6 +368,8 @@ impl Client {
             return Ok(bytes);
         }
         let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+        // A proxy may send anything.
+        let body: ProblemDocument = typed(&body).unwrap_or_default();
         match status {
             401 if self.token.is_none() => Err(Failure::General(
                 "the cluster requires a token: set --token or BANYAN_TOKEN".to_owned(),
@@ -532,17 +542,27 @@ pub fn escape(text: &str) -> String {
 }
 
 /// The failure that a problem document stands for.
-pub fn failure(problem: &Value) -> Failure {
-    refusal(
-        problem["status"]
-            .as_u64()
-            .and_then(|status| status.try_into().ok())
-            .unwrap_or(500),
-        problem,
-    )
+pub fn failure(problem: &ProblemDocument) -> Failure {
+    refusal(problem.status, problem)
 }
 
-fn refusal(status: u16, body: &Value) -> Failure {
+/// A response by its type. Output for programs prints the response itself, with the fields of the node's release.
+pub fn typed<T: DeserializeOwned>(response: &Value) -> Result<T> {
+    response::read(response).map_err(unreadable)
+}
+
+/// The same for a CDR.
+pub fn typed_record(item: &Value) -> Result<Record> {
+    Record::of(item).map_err(unreadable)
+}
+
+fn unreadable(error: serde_json::Error) -> Failure {
+    Failure::General(format!(
+        "the node's response can't be read ({error}): use the program of its release"
+    ))
+}
+
+fn refusal(status: u16, body: &ProblemDocument) -> Failure {
     match status {
         400 | 422 => Failure::Usage(describe(status, body)),
         503 => Failure::Unreachable(describe(status, body)),
@@ -551,36 +571,23 @@ fn refusal(status: u16, body: &Value) -> Failure {
 }
 
 /// Formats a problem document (RFC 9457) as an error message.
-fn describe(status: u16, body: &Value) -> String {
-    let member = |name: &str| {
-        body.get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
-    };
-    let mut text = member("title");
+fn describe(status: u16, body: &ProblemDocument) -> String {
+    let mut text = body.title.clone();
     if text.is_empty() {
         text = format!("HTTP status {status}");
     }
-    let detail = member("detail");
+    let detail = body.detail.clone();
     // The detail of a file with mistakes repeats the first of its problems.
-    if !detail.is_empty() && member("error_code") != "invalid_file" {
+    if !detail.is_empty() && body.error_code != "invalid_file" {
         text = if detail.contains(".toml:") || detail.contains('\n') {
             detail
         } else {
             format!("{text}: {detail}")
         };
     }
-    for problem in body
-        .get("problems")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-    {
-        if let Some(line) = problem.as_str() {
-            text.push('\n');
-            text.push_str(line);
-        }
+    for line in body.problems.iter().flatten() {
+        text.push('\n');
+        text.push_str(line);
     }
     text
 }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::response::{HomeList, HomeRow};
 use node::world::SystemEntropy;
 use peer::Mix;
 use peer::load::LoadArgs;
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 use super::kill::Killed;
 use super::{DemoCommand, POLL};
 use crate::cli::ClusterArgs;
-use crate::client::Client;
+use crate::client::{Client, typed};
 use crate::failure::{Failure, Result};
 
 /// The demo's failure detection timeout. It is long enough to avoid false positives on a busy two-core machine that
@@ -48,6 +49,11 @@ pub(super) struct DemoNode {
 }
 
 impl DemoNode {
+    /// The homes, as this node sees them.
+    pub(super) fn homes(&self) -> Result<Vec<HomeRow>> {
+        Ok(typed::<HomeList>(&self.client().get("/v1/homes")?)?.items)
+    }
+
     /// An API client for this node.
     pub(super) fn client(&self) -> Client {
         Client::new(&ClusterArgs {
@@ -221,16 +227,9 @@ impl Environment {
         let wanted = format!("udp://{}", self.target());
         for _ in 0..TARGET_POLLS {
             for demo_node in &self.demo_nodes {
-                let homes = demo_node.client().get("/v1/homes")?;
-                let homes = homes
-                    .get("items")
-                    .and_then(|items| items.as_array())
-                    .into_iter()
-                    .flatten();
-                let mut addresses = homes
-                    .filter_map(|home| home.get("addresses")?.as_array())
-                    .flatten();
-                if addresses.any(|address| address.as_str() == Some(wanted.as_str())) {
+                let homes = demo_node.homes()?.into_iter();
+                let mut addresses = homes.filter_map(|home| home.addresses).flatten();
+                if addresses.any(|address| address == wanted) {
                     return Ok(());
                 }
             }
@@ -292,16 +291,9 @@ impl Environment {
 
     /// The node that holds the floating home to which calls are sent.
     fn holder(&self) -> Option<u64> {
-        let homes = self.first().client().get("/v1/homes").ok()?;
-        let target = self.target().ip().to_string();
-        let is_target = |home: &&serde_json::Value| home["address"] == target.as_str();
-        homes
-            .get("items")?
-            .as_array()?
-            .iter()
-            .find(is_target)?
-            .get("holder")?
-            .as_u64()
+        let homes = self.first().homes().ok()?;
+        let target = Some(self.target().ip().to_string());
+        homes.iter().find(|home| home.address == target)?.holder
     }
 
     /// The last lines of every node's log.

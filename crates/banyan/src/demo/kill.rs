@@ -4,9 +4,9 @@ use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use api::response::HomeRow;
 use peer::load::Progress;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::POLL;
 use super::environment::Environment;
@@ -51,8 +51,7 @@ pub(super) fn kill_busiest_at(
         else {
             continue;
         };
-        let response = environment.first().client().get("/v1/calls")?;
-        let Some((node, home, calls)) = busiest(&response) else {
+        let Some((node, home, calls)) = busiest(&environment.first().homes()?) else {
             continue;
         };
         nodes.kill(node)?;
@@ -71,17 +70,10 @@ pub(super) fn kill_busiest_at(
 }
 
 /// The node and home with the most calls, and their count.
-fn busiest(response: &Value) -> Option<(u64, String, u64)> {
-    let mut held = std::collections::BTreeMap::new();
-    for call in response.get("items")?.as_array()? {
-        let node = call.get("node")?.as_u64();
-        let home = call.get("home")?.as_str();
-        if let (Some(node), Some(home)) = (node, home) {
-            *held.entry((node, home)).or_insert(0) += 1;
-        }
-    }
-    let ((node, home), calls) = held.into_iter().max_by_key(|(_, calls)| *calls)?;
-    Some((node, home.to_owned(), calls))
+fn busiest(homes: &[HomeRow]) -> Option<(u64, String, u64)> {
+    let used = homes.iter().filter(|home| home.calls > 0);
+    used.filter_map(|home| Some((home.holder?, home.name.clone(), home.calls as u64)))
+        .max_by_key(|(.., calls)| *calls)
 }
 
 fn announce(line: &str) {
@@ -108,9 +100,15 @@ mod tests {
 
     #[test]
     fn the_holder_of_most_calls_is_found() {
-        let call = |node, home| json!({"node": node, "home": home});
-        let response = json!({"items": [call(1, "a"), call(2, "b"), call(2, "b"), {"node": null, "home": null}]});
-        assert_eq!(busiest(&response), Some((2, "b".to_owned(), 2)));
-        assert_eq!(busiest(&json!({"items": []})), None);
+        let home = |holder: Option<u64>, name: &str, calls: u64| -> HomeRow {
+            crate::client::typed(&json!({"holder": holder, "name": name, "calls": calls})).unwrap()
+        };
+        let homes = [
+            home(Some(1), "a", 1),
+            home(Some(2), "b", 2),
+            home(None, "c", 3),
+        ];
+        assert_eq!(busiest(&homes), Some((2, "b".to_owned(), 2)));
+        assert_eq!(busiest(&[home(Some(1), "a", 0)]), None);
     }
 }

@@ -196,11 +196,7 @@ fn count_cdrs(client: &Client, expected: u64) -> Result<u64> {
     let path = format!("/v1/cdrs?limit={}", expected.saturating_mul(2).max(100));
     let mut count = 0;
     for _ in 0..CDR_POLLS {
-        let response = client.get(&path)?;
-        count = response
-            .get("items")
-            .and_then(|items| items.as_array())
-            .map_or(0, |items| items.len() as u64);
+        count = client.items(&path)?.len() as u64;
         if count >= expected {
             break;
         }

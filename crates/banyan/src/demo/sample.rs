@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use api::response::UserRow;
 use peer::Mix;
 use peer::load::{LoadArgs, Progress, run_with};
 use serde_json::json;
 
 use super::environment::Environment;
+use crate::client::typed;
 use crate::failure::{Failure, Result};
 
 /// One customer's calls, and the behaviour of the carrier that is cheapest for them.
@@ -120,7 +122,7 @@ impl Sample {
         }
         Ok(Sample {
             progress,
-            password: user["password"].as_str().unwrap_or_default().to_owned(),
+            password: typed::<UserRow>(&user)?.password.unwrap_or_default(),
         })
     }
 

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
+use api::response::FindingRow;
 use cluster::Restore;
 use machine::WallTime;
-use serde_json::{Value, json};
 
 /// Whether the file is a whole and recent backup of a cluster with this SIP domain.
-pub(super) fn finding(now: WallTime, file: Option<&Path>, domain: &str) -> Value {
+pub(super) fn finding(now: WallTime, file: Option<&Path>, domain: &str) -> FindingRow {
     let Some(file) = file else {
         return row("todo", "no backup was checked", Some(ADVICE));
     };
@@ -31,8 +31,13 @@ pub(super) fn finding(now: WallTime, file: Option<&Path>, domain: &str) -> Value
     row("ok", &format!("{name} is a whole backup of {date}"), None)
 }
 
-fn row(result: &str, found: &str, advice: Option<&str>) -> Value {
-    json!({"check": "backup", "result": result, "found": found, "advice": advice})
+fn row(result: &str, found: &str, advice: Option<&str>) -> FindingRow {
+    FindingRow {
+        check: "backup".to_owned(),
+        result: result.to_owned(),
+        found: found.to_owned(),
+        advice: advice.map(str::to_owned),
+    }
 }
 
 const ADVICE: &str =
@@ -52,7 +57,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let check = |hours: i64, domain: &str| {
             let now = WallTime(made_at.0 + hours * 3_600_000);
-            finding(now, Some(file.path()), domain)["result"].clone()
+            finding(now, Some(file.path()), domain).result
         };
         fs::write(file.path(), &bytes).unwrap();
         assert_eq!(check(47, "a.example"), "ok");

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use serde_json::Value;
+use api::response::{ClusterDiagnosis, Diagnosis, FindingRow, Rows};
+use serde_json::json;
 
 use super::backup_check;
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 
@@ -30,63 +31,55 @@ pub fn doctor(
     };
     match format {
         Format::Table => print_text(&findings.iter().map(format_finding).collect::<String>()),
-        other => output::list("doctor", &findings, other, FINDINGS)?,
+        other => output::list("doctor", &findings.sent, other, FINDINGS)?,
     }
-    if findings.iter().any(|finding| finding["result"] == "failed") {
+    if findings.iter().any(|finding| finding.result == "failed") {
         return Err(Failure::Reported(1));
     }
     Ok(())
 }
 
-fn examine_trunk(client: &Client, trunk: &str) -> Result<Vec<Value>> {
+fn examine_trunk(client: &Client, trunk: &str) -> Result<Rows<FindingRow>> {
     let Some(response) = client.find(&format!("/v1/doctor/{}", escape(trunk)))? else {
         return Err(Failure::General(format!(
             "no trunk is called {trunk}; `banyan get trunks` lists them"
         )));
     };
-    Ok(response["findings"].as_array().cloned().unwrap_or_default())
+    Ok(typed::<Diagnosis>(&response)?.findings)
 }
 
-fn examine_cluster(client: &Client, backup: Option<&Path>) -> Result<Vec<Value>> {
+fn examine_cluster(client: &Client, backup: Option<&Path>) -> Result<Rows<FindingRow>> {
     let response = client.find("/v1/doctor")?.unwrap_or_default();
-    let (Some(findings), Some(domain)) =
-        (response["findings"].as_array(), response["domain"].as_str())
-    else {
+    let mut diagnosis: ClusterDiagnosis = typed(&response)?;
+    if diagnosis.findings.is_empty() {
         return Err(Failure::General(
             "this node's release can't check a whole cluster: upgrade it, or name a trunk"
                 .to_owned(),
         ));
-    };
+    }
     let now = env::Clock::wall(&node::SystemClock::start());
-    let mut findings = findings.clone();
-    findings.push(backup_check::finding(now, backup, domain));
-    Ok(findings)
+    let own = backup_check::finding(now, backup, &diagnosis.domain);
+    diagnosis.findings.add_page(typed(&json!([own]))?);
+    Ok(diagnosis.findings)
 }
 
 /// A finding, and what to do below it.
-fn format_finding(finding: &Value) -> String {
-    let text = |name: &str| {
-        let text = finding
-            .get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default();
-        text.replace(char::is_control, " ")
-    };
-    let advice = match text("advice") {
+fn format_finding(finding: &FindingRow) -> String {
+    let text = |text: &str| text.replace(char::is_control, " ");
+    let advice = match text(finding.advice.as_deref().unwrap_or_default()) {
         advice if advice.is_empty() => advice,
         advice => format!("{:8}{:14}do: {advice}\n", "", ""),
     };
     format!(
         "{:8}{:14}{}\n{advice}",
-        text("result"),
-        text("check"),
-        text("found")
+        text(&finding.result),
+        text(&finding.check),
+        text(&finding.found)
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
 
@@ -94,9 +87,11 @@ mod tests {
     fn advice_is_printed_below_its_finding() {
         let finding = json!({"check": "options", "result": "failed", "found": "x\u{1b}[2J", "advice": "see y"});
         let lines = "failed  options       x [2J\n                      do: see y\n";
-        assert_eq!(format_finding(&finding), lines);
+        assert_eq!(format_finding(&typed(&finding).unwrap()), lines);
         assert_eq!(
-            format_finding(&json!({"check": "call", "result": "ok", "found": "z"})),
+            format_finding(
+                &typed(&json!({"check": "call", "result": "ok", "found": "z"})).unwrap()
+            ),
             "ok      call          z\n"
         );
     }

@@ -1,9 +1,9 @@
 //! `banyan route`: where a call would go, at which price, and why.
 
-use serde_json::Value;
+use api::response::{ScheduleState, Way};
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 
@@ -40,40 +40,31 @@ pub fn route(
             "no {kind} is called {trunk}; `banyan get {kind}s` lists them"
         )));
     };
+    let way: Way = typed(&response)?;
     // An older node ignores the parameter, and takes the name for that of a trunk.
-    if is_gateway && response.get("gateway").is_none() {
+    if is_gateway && way.gateway.is_none() {
         return Err(Failure::General(
             "this node does not know --gateway: ask one that is upgraded".to_owned(),
         ));
     }
-    let targets = response
-        .get("targets")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
+    let targets = &way.targets.sent;
     match format {
         Format::Table => {
-            print_text(&summary(&response));
-            for state in response["schedules"].as_array().into_iter().flatten() {
+            print_text(&summary(&way));
+            for state in &way.schedules {
                 print_text(&schedule(state));
             }
-            for lookup in response
-                .get("portability")
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten()
-            {
-                let text = |key| lookup.get(key).and_then(Value::as_str).unwrap_or_default();
-                print_text(&format!("{}: {}", text("number"), text("result")));
+            for lookup in &way.portability {
+                print_text(&format!("{}: {}", lookup.number, lookup.result));
             }
             if !targets.is_empty() {
-                output::list("route", &targets, format, TARGETS)?;
+                output::list("route", targets, format, TARGETS)?;
             }
         }
         Format::Json => output::item("route", &response, format, TARGETS)?,
-        other => output::list("route", &targets, other, TARGETS)?,
+        other => output::list("route", targets, other, TARGETS)?,
     }
-    if response.get("refused").is_some_and(Value::is_null) {
+    if way.refused.is_none() {
         Ok(())
     } else {
         Err(Failure::Reported(1))
@@ -81,72 +72,60 @@ pub fn route(
 }
 
 /// One line with the call's rejection, or its price.
-fn summary(response: &Value) -> String {
-    let text = |pointer: &str| response.pointer(pointer).and_then(Value::as_str);
-    let called = text("/called")
-        .unwrap_or_default()
-        .replace(char::is_control, " ");
-    if let Some(status) = response.pointer("/refused/status") {
-        let reason = text("/refused/reason")
-            .unwrap_or_default()
-            .replace(char::is_control, " ");
-        return format!("{called}: refused with {status}, {reason}");
+fn summary(way: &Way) -> String {
+    let called = way.called.replace(char::is_control, " ");
+    if let Some(refused) = &way.refused {
+        let reason = refused.reason.replace(char::is_control, " ");
+        return format!("{called}: refused with {}, {reason}", refused.status);
     }
-    if let (Some(gateway), Some(trunk)) = (text("/gateway"), text("/trunk")) {
-        return format!("{called}: from gateway {gateway} to trunk {trunk}");
+    if let Some(gateway) = &way.gateway {
+        return format!("{called}: from gateway {gateway} to trunk {}", way.trunk);
     }
-    match (
-        text("/price/tariff"),
-        text("/price/amount"),
-        text("/price/currency"),
-    ) {
-        (Some(tariff), Some(amount), Some(currency)) => {
-            let name = text("/price/destination").filter(|name| {
-                !called
-                    .trim_start_matches('+')
-                    .starts_with(name.trim_start_matches('+'))
-            });
-            let name = name
-                .map(|name| format!(" ({})", name.replace(char::is_control, " ")))
-                .unwrap_or_default();
-            let band = text("/price/band")
-                .map(|band| format!(", during {band}"))
-                .unwrap_or_default();
-            format!(
-                "{called}: {amount} {currency} for three minutes, by tariff {tariff}{name}{band}"
-            )
-        }
-        (Some(tariff), ..) => format!("{called}: tariff {tariff} has no rate for it"),
-        _ => format!("{called}: costs nothing, because the trunk has no tariff"),
+    let Some(price) = &way.price else {
+        return format!("{called}: costs nothing, because the trunk has no tariff");
+    };
+    let tariff = &price.tariff;
+    let Some(amount) = &price.amount else {
+        return format!("{called}: tariff {tariff} has no rate for it");
+    };
+    let currency = &price.currency;
+    let mut line = format!("{called}: {amount} {currency} for three minutes, by tariff {tariff}");
+    let digits = called.trim_start_matches('+');
+    if let Some(name) = &price.destination
+        && !digits.starts_with(name.trim_start_matches('+'))
+    {
+        line += &format!(" ({})", name.replace(char::is_control, " "));
     }
+    if let Some(band) = &price.band {
+        line += &format!(", during {band}");
+    }
+    line
 }
 
 /// One line with the state of a schedule.
-fn schedule(state: &Value) -> String {
-    let text = |key: &str| state[key].as_str().unwrap_or_default();
-    let opening = match state["holiday"].as_str() {
+fn schedule(state: &ScheduleState) -> String {
+    let opening = match &state.holiday {
         Some(holiday) => format!("closed for the holiday {holiday}"),
-        None if state["is_open"] == true => "open".to_owned(),
+        None if state.is_open => "open".to_owned(),
         None => "closed".to_owned(),
     };
     format!(
         "schedule {} is {opening} ({} in {})",
-        text("name"),
-        text("local_time"),
-        text("time_zone")
+        state.name, state.local_time, state.time_zone
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
     #[test]
     fn the_first_line_has_the_price_or_the_rejection() {
         let with = |refused: Value, price: Value| {
-            summary(&json!({"called": "+31\u{1b}1", "refused": refused, "price": price}))
+            let way = json!({"called": "+31\u{1b}1", "refused": refused, "price": price});
+            summary(&typed(&way).unwrap())
         };
         let refused = json!({"status": 404, "reason": "number: none"});
         assert_eq!(

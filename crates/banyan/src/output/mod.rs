@@ -91,6 +91,12 @@ pub fn table(items: &[Value], columns: &[Column]) -> String {
         .collect()
 }
 
+/// The same of typed rows.
+pub fn table_of<T: serde::Serialize>(rows: &[T], columns: &[Column]) -> String {
+    let list = serde_json::json!(rows);
+    table(list.as_array().expect("a slice is a list"), columns)
+}
+
 /// Every field of an object on a line of its own, nested ones with dots.
 fn fields(value: &Value) -> String {
     let mut rows = Vec::new();

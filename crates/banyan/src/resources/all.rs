@@ -2,10 +2,11 @@
 
 use std::io::{self, BufWriter, Write};
 
+use api::response::TomlText;
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, typed};
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
 use crate::resources::get::{GetArgs, list};
@@ -55,7 +56,7 @@ fn toml(client: &Client) -> Result {
     for kind in kinds_of_node(client)? {
         let response = client.download(&format!("/v1/{}?format=toml", kind.name))?;
         let response: Value = serde_json::from_slice(&response).unwrap_or_default();
-        match response.get("toml").and_then(Value::as_str) {
+        match typed::<TomlText>(&response)?.toml.as_deref() {
             Some("") => {}
             Some(text) => print_text(&format!("{text}\n")),
             None => {

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
+use api::response::{Application, Applications};
 use clap::Args;
 use config::{Notation, Passwords, Severity};
-use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 use crate::resources::files::{collect, nothing_in, read};
@@ -73,13 +73,9 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     };
     let response = client.upload(path, "application/json", body.as_bytes(), api::BODY_MAX);
     let response = response.map_err(|failure| locate(&set, failure))?;
+    let Applications { results, warnings } = typed(&response)?;
     // The cluster repeats the warnings about the file, with places in what it was sent.
-    let warnings = response
-        .get("warnings")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
+    let warnings = warnings.iter().map(String::as_str);
     let (located, others): (Vec<&str>, Vec<&str>) =
         warnings.partition(|warning| warning.contains("warning:"));
     for warning in set.flow_mistakes_in(&located.join("\n"), Severity::Warning) {
@@ -88,19 +84,14 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
     for warning in others {
         eprintln!("warning: {warning}");
     }
-    let results = response
-        .get("results")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
     match args.output {
         Format::Table => {
-            for result in &results {
+            for result in results.iter() {
                 print_text(&summary(result, args.dry_run));
             }
             Ok(())
         }
-        format => output::list("apply", &results, format, APPLIED),
+        format => output::list("apply", &results.sent, format, APPLIED),
     }
 }
 
@@ -121,32 +112,17 @@ pub fn locate(set: &config::ResourceSet, failure: Failure) -> Failure {
     Failure::Reported(2)
 }
 
-fn summary(result: &Value, dry_run: bool) -> String {
-    let member = |name: &str| result.get(name).and_then(Value::as_str).unwrap_or_default();
-    let would = if dry_run && member("change") != "unchanged" {
+fn summary(result: &Application, dry_run: bool) -> String {
+    let would = if dry_run && result.change != "unchanged" {
         "would be "
     } else {
         ""
     };
-    let mut text = format!(
-        "{}/{} {would}{}",
-        member("kind"),
-        member("name"),
-        member("change")
-    );
-    for difference in result
-        .get("differences")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-    {
-        let member = |name: &str| difference.get(name).and_then(Value::as_str).unwrap_or("-");
-        text += &format!(
-            "\n  {}: {} -> {}",
-            member("key"),
-            member("old"),
-            member("new")
-        );
+    let mut text = format!("{}/{} {would}{}", result.kind, result.name, result.change);
+    for difference in result.differences.iter().flatten() {
+        let old = difference.old.as_deref().unwrap_or("-");
+        let new = difference.new.as_deref().unwrap_or("-");
+        text += &format!("\n  {}: {old} -> {new}", difference.key);
     }
     text
 }

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use api::response::{BlocklistChange, Page};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 
@@ -191,17 +192,12 @@ fn show(client: &Client, args: &ShowArgs) -> Result {
             ("after", after.as_deref()),
             ("limit", Some(limit.as_str())),
         ];
-        let page = client.get(&path(&args.list, &query))?;
-        for item in page
-            .get("items")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-        {
+        let page: Page = typed(&client.get(&path(&args.list, &query))?)?;
+        for item in &page.items {
             listing.push(item);
             left = left.saturating_sub(1);
         }
-        after = page.get("next").and_then(Value::as_str).map(str::to_owned);
+        after = page.next.as_str().map(str::to_owned);
         if after.is_none() {
             break;
         }
@@ -225,26 +221,17 @@ fn report(list: &List, response: &Value, remark: &str) -> Result {
     if list.output != Format::Table {
         return output::item("blocklist_change", response, list.output, &[]);
     }
-    let count = |key: &str| {
-        response
-            .get(key)
-            .and_then(Value::as_u64)
-            .unwrap_or_default()
-    };
-    let added = count("added");
-    let removed = count("removed");
-    let total = count("total");
-    let warnings = response["warnings"].as_array().into_iter().flatten();
-    for warning in warnings.filter_map(Value::as_str) {
+    let change: BlocklistChange = typed(response)?;
+    for warning in change.warnings.iter().flatten() {
         eprintln!("warning: {}", warning.replace(char::is_control, " "));
     }
-    let skipped = match count("skipped") {
-        0 => String::new(),
-        rows => format!(", {rows} bad row(s) skipped"),
+    let skipped = match change.skipped {
+        None | Some(0) => String::new(),
+        Some(rows) => format!(", {rows} bad row(s) skipped"),
     };
     print_text(&format!(
-        "{}: {added} added, {removed} removed, {total} in all{skipped}{remark}",
-        list.list
+        "{}: {} added, {} removed, {} in all{skipped}{remark}",
+        list.list, change.added, change.removed, change.total
     ));
     Ok(())
 }

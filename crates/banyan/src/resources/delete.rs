@@ -1,8 +1,9 @@
 //! `delete`: removes one resource, registration or recording.
 
+use api::response::Application;
 use serde_json::json;
 
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::resources::kinds::{Kind, kind_of};
@@ -17,7 +18,7 @@ pub fn preview(client: &Client, kind: &Kind, name: &str, report: Report) -> Resu
         )));
     }
     let response = client.get(&format!("/v1/deletions/{}/{}", kind.name, escape(name)))?;
-    numbers::warn(&response);
+    numbers::warn(typed::<Application>(&response)?.warnings);
     report.print(
         &format!("{} {name} would be deleted", kind.singular),
         &response,
@@ -49,7 +50,10 @@ pub fn delete(
     let query = binding
         .map(|id| format!("?binding={}", escape(id)))
         .unwrap_or_default();
-    numbers::warn(&client.delete(&format!("/v1/{}/{}{query}", kind.name, escape(name)))?);
+    let response = client.delete(&format!("/v1/{}/{}{query}", kind.name, escape(name)))?;
+    if kind.is_resource {
+        numbers::warn(typed::<Application>(&response)?.warnings);
+    }
     let part = binding
         .map(|id| format!("binding {id} of "))
         .unwrap_or_default();

@@ -5,10 +5,11 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
+use api::response::TomlText;
 use config::{Notation, Passwords, Source};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::resources::kinds::kind_of;
@@ -21,10 +22,7 @@ pub fn edit(client: &Client, kind: &str, name: &str, report: Report) -> Result {
     }
     let path = format!("/v1/{}/{}", kind.name, escape(name));
     let (stored, tag) = client.get_with_etag(&format!("{path}?format=toml"))?;
-    let stored = stored
-        .get("toml")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
+    let stored = &typed::<TomlText>(&stored)?.toml.unwrap_or_default();
     let refused = |error: std::io::Error| {
         Failure::General(format!(
             "cannot create a temporary file for the editor: {error}"

@@ -1,11 +1,12 @@
 //! `get`, `describe`: print resources and other objects of the cluster.
 
+use api::response::{Named, Page, RefusalList, TomlText};
 use clap::Args;
 use serde_json::Value;
 
 use crate::calls::cdrs::records;
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, print_text};
@@ -112,20 +113,13 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         } else {
             String::new()
         };
-        let items = client.get(&format!("/v1/{}{query}", kind.name))?;
-        for node in items
-            .get("silent_nodes")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-        {
-            eprintln!("node {node} does not answer: its entries are missing from this list");
+        let list = client.get(&format!("/v1/{}{query}", kind.name))?;
+        if kind.name == "refused" {
+            for node in typed::<RefusalList>(&list)?.silent_nodes {
+                eprintln!("node {node} does not answer: its entries are missing from this list");
+            }
         }
-        let items = items
-            .get("items")
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap_or_default();
+        let Page { items, .. } = typed(&list)?;
         return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
@@ -144,9 +138,8 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
 fn find(client: &Client, kind: &Kind, name: &str) -> Result<Option<Value>> {
     // The API has these only as lists.
     if ["users", "tokens"].contains(&kind.name) {
-        let list = client.get(&format!("/v1/{}", kind.name))?;
-        let mut items = list["items"].as_array().into_iter().flatten();
-        return Ok(items.find(|item| item["name"] == name).cloned());
+        let mut items = client.items(&format!("/v1/{}", kind.name))?.into_iter();
+        return Ok(items.find(|item| typed(item).is_ok_and(|item: Named| item.name == name)));
     }
     client.find(&format!("/v1/{}/{}", kind.name, escape(name)))
 }
@@ -231,13 +224,9 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
         // A long list takes longer than other answers may.
         None => serde_json::from_slice(&client.download(&path)?).ok(),
     };
-    match response
-        .as_ref()
-        .and_then(|response| response.get("toml"))
-        .and_then(Value::as_str)
-    {
+    match typed::<TomlText>(&response.unwrap_or_default())?.toml {
         Some(text) => {
-            print_text(text);
+            print_text(&text);
             Ok(())
         }
         None => Err(Failure::General(format!(

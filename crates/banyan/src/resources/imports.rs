@@ -3,12 +3,13 @@
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
+use api::response::{NumberImport, ProblemDocument, RateImport, Reading};
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{self, Client, escape};
+use crate::client::{self, Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column, print_text};
 
@@ -171,20 +172,14 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("unit", args.unit.clone()),
                 ("forget_options", flag(args.forget_options)),
             ];
-            import(client, "rates", &query, &args.file, (RATES, rate_summary))
+            import(client, "rates", &query, &args.file, print_rates)
         }
         ImportCommand::Numbers(args) => {
             let query = [
                 ("country", args.country.clone()),
                 ("trunk", args.trunk.clone()),
             ];
-            import(
-                client,
-                "numbers",
-                &query,
-                &args.file,
-                (NUMBERS, number_summary),
-            )
+            import(client, "numbers", &query, &args.file, print_numbers)
         }
     }
 }
@@ -201,15 +196,12 @@ pub fn export_tariff(client: &Client, name: &str) -> Result {
     Ok(())
 }
 
-/// The columns of a summary's examples, and its last line.
-type Summary = (&'static [Column], fn(&Value) -> String);
-
 fn import(
     client: &Client,
     what: &str,
     query: &[(&str, Option<String>)],
     args: &FileArgs,
-    summary: Summary,
+    print_result: fn(&Value, &str) -> Result,
 ) -> Result {
     if !matches!(args.output, Format::Table | Format::Json) {
         return Err(Failure::Usage(
@@ -234,20 +226,24 @@ fn import(
         &args.file,
     )?;
     let name = args.file.display().to_string();
-    match args.output {
-        Format::Json => output::item("import", &report, Format::Json, &[])?,
-        _ => print(&report, &name, summary),
+    let problem: ProblemDocument = typed(&report)?;
+    // The response has begun with 200, so only its body shows a refusal.
+    let is_refused = problem.status != 0;
+    if args.output == Format::Json {
+        output::item("import", &report, Format::Json, &[])?;
+    } else if !is_refused {
+        print_result(&report, &name)?;
+    } else if let Some(file) = &problem.file {
+        print_reading(file, &name, &[]);
     }
-    match report.get("status") {
-        None => Ok(()),
-        Some(_) if report.get("file").is_some() => {
-            let doubts = report["detail"].as_str().unwrap_or_default().lines();
-            let lines: Vec<String> = doubts
-                .map(|doubt| format!("{name}: {}", doubt.replace(char::is_control, " ")))
-                .collect();
+    match problem.file {
+        _ if !is_refused => Ok(()),
+        Some(_) => {
+            let doubts = problem.detail.lines().map(text);
+            let lines: Vec<String> = doubts.map(|doubt| format!("{name}: {doubt}")).collect();
             Err(Failure::Usage(lines.join("\nbanyan: ")))
         }
-        Some(_) => Err(client::failure(&report)),
+        None => Err(client::failure(&problem)),
     }
 }
 
@@ -263,161 +259,119 @@ fn send(client: &Client, path: &str, file: &Path) -> Result<Value> {
         )));
     }
     let spinner = ProgressBar::new_spinner();
-    let mut last = Value::Null;
+    let mut last = String::new();
     let report = client.upload_with_progress(path, &body, &mut |progress| {
-        let rows = match progress["total"].as_u64() {
-            Some(total @ 1..) => format!(": {} of {total} rows", progress["done"]),
+        let rows = match progress.total {
+            total @ 1.. => format!(": {} of {total} rows", progress.done),
             _ => String::new(),
         };
-        let line = format!("{}{rows}", text(&progress["step"]));
+        let line = format!("{}{rows}", text(&progress.step));
         if std::io::stderr().is_terminal() {
             spinner.set_message(format!("{line} ({} s)", spinner.elapsed().as_secs()));
             spinner.tick();
-        } else if body.len() >= QUIET_BYTES && *progress != last {
+        } else if body.len() >= QUIET_BYTES && line != last {
             eprintln!("{line}");
         }
-        last = progress.clone();
+        last = line;
     });
     spinner.finish_and_clear();
     report
 }
 
-/// Prints a result, or what a refusal has of one.
-fn print(report: &Value, name: &str, (columns, summary): Summary) {
-    let file = &report["file"];
-    if !items(&file["columns"]).is_empty() {
-        let sheet = file["sheet"]
-            .as_str()
-            .map(|sheet| format!(", sheet {sheet}"))
-            .unwrap_or_default();
-        let header = file["header_line"]
-            .as_u64()
-            .map_or("no headings".to_owned(), |line| {
-                format!("headings in line {line}")
-            });
-        print_text(&format!(
-            "{name}: {}{sheet}, {header}",
-            text(&file["format"])
-        ));
-        print_text(&output::table(items(&file["columns"]), COLUMNS));
+/// Prints how a file was read.
+fn print_reading(file: &Reading, name: &str, more_warnings: &[String]) {
+    if !file.columns.is_empty() {
+        let sheet = match &file.sheet {
+            Some(sheet) => format!(", sheet {sheet}"),
+            None => String::new(),
+        };
+        let header = match file.header_line {
+            Some(line) => format!("headings in line {line}"),
+            None => "no headings".to_owned(),
+        };
+        print_text(&format!("{name}: {}{sheet}, {header}", text(&file.format)));
+        print_text(&output::table_of(&file.columns, COLUMNS));
     }
-    let assumptions = items(&file["assumptions"]);
-    if !assumptions.is_empty() {
-        print_text(&format!("\n{}", output::table(assumptions, ASSUMPTIONS)));
-    }
-    let ignored: Vec<String> = items(&file["ignored_lines"])
-        .iter()
-        .map(Value::to_string)
-        .collect();
+    print_rows(&file.assumptions, ASSUMPTIONS);
+    let ignored: Vec<String> = file.ignored_lines.iter().map(u32::to_string).collect();
     if !ignored.is_empty() {
         print_text(&format!("lines without data: {}", ignored.join(", ")));
     }
-    let problems = items(&file["problems"]);
-    for problem in problems {
+    for problem in &file.problems {
         eprintln!("{name}: {}", text(problem));
     }
-    let bad_rows = file["bad_rows"].as_u64().unwrap_or(0);
-    if bad_rows > problems.len() as u64 {
-        eprintln!("{name}: {} more bad rows", bad_rows - problems.len() as u64);
+    if let more @ 1.. = file.bad_rows.saturating_sub(file.problems.len()) {
+        eprintln!("{name}: {more} more bad rows");
     }
-    let warnings = items(&file["warnings"])
-        .iter()
-        .chain(items(&report["summary"]["warnings"]));
-    for warning in warnings {
+    for warning in file.warnings.iter().chain(more_warnings) {
         eprintln!("warning: {}", text(warning));
     }
-    if report.get("summary").is_none() {
-        return;
+}
+
+fn print_rows<T: serde::Serialize>(rows: &[T], columns: &[Column]) {
+    if !rows.is_empty() {
+        print_text(&format!("\n{}", output::table_of(rows, columns)));
     }
-    let examples = items(&report["summary"]["examples"]);
-    if !examples.is_empty() {
-        print_text(&format!("\n{}", output::table(examples, columns)));
+}
+
+fn row_count(file: &Reading) -> String {
+    match file.bad_rows {
+        0 => format!("{} rows", file.rows),
+        bad => format!("{} rows, {bad} skipped", file.rows),
     }
-    let skipped = if bad_rows > 0 {
-        format!(", {bad_rows} skipped")
-    } else {
-        String::new()
-    };
+}
+
+fn print_rates(response: &Value, name: &str) -> Result {
+    let report: RateImport = typed(response)?;
+    let summary = &report.summary;
+    print_reading(&report.file, name, &summary.warnings);
+    print_rows(&summary.examples, RATES);
     print_text(&format!(
-        "\n{} rows{skipped}: {}",
-        file["rows"],
-        summary(report)
+        "\n{}: {} new, {} dearer, {} cheaper, {} removed, {} blocked, {} changed, {} unchanged",
+        row_count(&report.file),
+        summary.new,
+        summary.dearer,
+        summary.cheaper,
+        summary.removed,
+        summary.blocked,
+        summary.changed,
+        summary.unchanged
     ));
+    if let kept @ 1.. = summary.kept {
+        print_text(&format!(
+            "{kept} kept: hand-made blocks, rates of the other direction, and rates without a plus"
+        ));
+    }
+    if let Some(at) = &summary.first_scheduled {
+        let count = summary.scheduled;
+        print_text(&format!("{count} take effect later, the first at {at}"));
+    }
+    let is_pending = report.dry_run && report.change != "unchanged";
+    let would = if is_pending { "would be " } else { "" };
+    print_text(&text(&format!(
+        "tariff/{} {would}{}: {} rates in {}",
+        report.tariff, report.change, summary.rates, summary.currency
+    )));
+    Ok(())
 }
 
-fn rate_summary(report: &Value) -> String {
-    let summary = &report["summary"];
-    let counts = counts(
-        summary,
-        &[
-            "new",
-            "dearer",
-            "cheaper",
-            "removed",
-            "blocked",
-            "changed",
-            "unchanged",
-        ],
-    );
-    let scheduled = summary["first_scheduled"].as_str();
-    let scheduled = scheduled.map(|at| {
-        format!(
-            "\n{} take effect later, the first at {at}",
-            summary["scheduled"]
-        )
-    });
-    let kept = match summary["kept"].as_u64() {
-        Some(kept @ 1..) => {
-            format!(
-                "\n{kept} kept: hand-made blocks, rates of the other direction, and rates without a plus"
-            )
-        }
-        _ => String::new(),
-    };
-    let change = text(&report["change"]);
-    let would = if report["dry_run"] == true && change != "unchanged" {
-        "would be "
-    } else {
-        ""
-    };
-    format!(
-        "{counts}{kept}{}\ntariff/{} {would}{change}: {} rates in {}",
-        scheduled.unwrap_or_default(),
-        text(&report["tariff"]),
-        summary["rates"],
-        text(&summary["currency"])
-    )
+fn print_numbers(response: &Value, name: &str) -> Result {
+    let report: NumberImport = typed(response)?;
+    let summary = &report.summary;
+    print_reading(&report.file, name, &summary.warnings);
+    print_rows(&summary.examples, NUMBERS);
+    let rows = row_count(&report.file);
+    let all = summary.new + summary.changed + summary.unchanged;
+    let would = if report.dry_run { "would be " } else { "" };
+    print_text(&format!(
+        "\n{rows}: {} new, {} changed, {} unchanged\n{all} numbers {would}imported",
+        summary.new, summary.changed, summary.unchanged
+    ));
+    Ok(())
 }
 
-fn number_summary(report: &Value) -> String {
-    let summary = &report["summary"];
-    let kinds = ["new", "changed", "unchanged"];
-    let all: u64 = kinds.iter().filter_map(|kind| summary[kind].as_u64()).sum();
-    let would = if report["dry_run"] == true {
-        "would be "
-    } else {
-        ""
-    };
-    format!("{}\n{all} numbers {would}imported", counts(summary, &kinds))
-}
-
-fn counts(summary: &Value, kinds: &[&str]) -> String {
-    kinds
-        .iter()
-        .map(|kind| format!("{} {kind}", summary[kind]))
-        .collect::<Vec<_>>()
-        .join(", ")
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text(value: &Value) -> String {
-    value
-        .as_str()
-        .unwrap_or_default()
-        .replace(char::is_control, " ")
+fn text(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
 fn flag(is_set: bool) -> Option<String> {

@@ -1,9 +1,10 @@
 //! Filters of `get numbers`, and `delete numbers`.
 
+use api::response::DeletedNumbers;
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::print_text;
 use crate::output::report::Report;
@@ -80,8 +81,8 @@ pub fn delete(
     let body = json!({"numbers": numbers, "trunk": trunk, "tenant": tenant, "prefix": prefix, "unassigned": unassigned});
     let path = format!("/v1/numbers/delete?dry_run={dry_run}");
     let response = client.post(&path, "application/json", body.to_string().as_bytes())?;
-    warn(&response);
-    let deleted: Vec<&str> = texts(&response, "deleted").collect();
+    let DeletedNumbers { deleted, warnings } = typed(&response)?;
+    warn(Some(warnings));
     if *dry_run && !report.is_json() {
         for number in &deleted {
             print_text(number);
@@ -96,8 +97,8 @@ pub fn delete(
 }
 
 /// Prints the warnings of a deletion.
-pub fn warn(response: &Value) {
-    for warning in texts(response, "warnings") {
+pub fn warn(warnings: Option<Vec<String>>) {
+    for warning in warnings.into_iter().flatten() {
         eprintln!("warning: {warning}");
     }
 }
@@ -115,13 +116,4 @@ pub fn query(args: &GetArgs) -> Vec<String> {
     texts
         .chain(args.unassigned.then(|| "unassigned=true".to_owned()))
         .collect()
-}
-
-fn texts<'a>(response: &'a Value, key: &str) -> impl Iterator<Item = &'a str> {
-    response
-        .get(key)
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
 }

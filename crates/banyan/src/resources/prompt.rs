@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use api::response::PromptRow;
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::{self, Column, column};
 
@@ -81,12 +81,7 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
             output::item("prompts", &stored, options.output, COLUMNS)
         }
         PromptCommand::List(options) => {
-            let response = client.get(&path(None, options.tenant.as_deref()))?;
-            let items = response
-                .get("items")
-                .and_then(Value::as_array)
-                .cloned()
-                .unwrap_or_default();
+            let items = client.items(&path(None, options.tenant.as_deref()))?;
             output::list("prompts", &items, options.output, COLUMNS)
         }
         PromptCommand::Get { name, file, tenant } => {
@@ -104,7 +99,7 @@ pub fn prompt(client: &Client, command: &PromptCommand) -> Result {
                 path.push_str("dry_run=true");
             }
             let deleted = client.delete(&path)?;
-            super::numbers::warn(&deleted);
+            super::numbers::warn(typed::<PromptRow>(&deleted)?.warnings);
             output::item("prompts", &deleted, options.output, COLUMNS)
         }
     }

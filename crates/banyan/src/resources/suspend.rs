@@ -1,10 +1,10 @@
 //! `suspend` and `resume`.
 
+use api::response::Suspension;
 use clap::Args;
-use serde_json::Value;
 
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::Result;
 use crate::output::{self, print_text};
 
@@ -59,7 +59,7 @@ fn post_action(
     done: &str,
 ) -> Result {
     let response = client.post_empty(&format!("/v1/{kind}s/{}/{action}", escape(name)))?;
-    if response.get("tenant_suspended") == Some(&Value::Bool(true)) && action == "resume" {
+    if typed::<Suspension>(&response)?.tenant_suspended && action == "resume" {
         eprintln!("warning: its tenant is suspended, so its calls are still rejected");
     }
     if *output != Format::Table {

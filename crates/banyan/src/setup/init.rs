@@ -72,10 +72,11 @@ pub(super) fn init(args: &InitArgs) -> Result {
     let client = service::client(&file)?;
     let at = service::start(&file)?;
     let status = service::retry("founding the cluster", service::WAIT_MAX, || {
-        let status = client.get("/v1/status")?;
+        let status = service::status(&client)?;
         // A new cluster takes a moment to reach the version that has join tokens.
-        let is_new = status["voters"] == 1 && status["apply_version"] != cluster::APPLY_VERSION;
-        if is_new || status["quorum"] != true {
+        let is_new =
+            status.voters == Some(1) && status.apply_version != Some(cluster::APPLY_VERSION);
+        if is_new || !status.quorum {
             return Err(Failure::Unreachable(
                 "the node is not ready: `banyan node status` shows why. Then repeat this command"
                     .to_owned(),
@@ -95,7 +96,7 @@ pub(super) fn init(args: &InitArgs) -> Result {
         at.ip(),
         args.vip
     );
-    let members = status["nodes"].as_array().map_or(1, Vec::len);
+    let members = status.nodes.len();
     let missing = args
         .nodes
         .saturating_sub(u16::try_from(members).unwrap_or(u16::MAX));

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::Invitation;
+use api::response::NodeRow;
 use clap::Args;
 use cluster::link::{Certificates, ClusterKey, join_tls};
 use config::NodeFile;
@@ -18,6 +19,7 @@ use super::node_file::{self, NewNode};
 use super::protocol::{Admission, Grant, Offer, Step};
 use super::sponsor::VOTERS_MIN;
 use super::{MachineArgs, service};
+use crate::client::typed;
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::package;
@@ -89,10 +91,10 @@ pub(super) fn join(args: &JoinArgs) -> Result {
             "node {id} of this machine was removed from the cluster"
         )));
     }
-    let row = client.get(&format!("/v1/nodes/{id}"))?;
+    let row: NodeRow = typed(&client.get(&format!("/v1/nodes/{id}"))?)?;
     args.report.print(
         &format!("Node {id} is a member already."),
-        &json!({"id": id, "voter": row["voter"], "change": "unchanged"}),
+        &json!({"id": id, "voter": row.voter, "change": "unchanged"}),
     );
     Ok(())
 }

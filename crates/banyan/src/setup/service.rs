@@ -5,13 +5,13 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use api::response::Status;
 use config::NodeFile;
 use env::Clock as _;
 use indicatif::{ProgressBar, ProgressFinish};
 use node::SystemClock;
-use serde_json::Value;
 
-use crate::client::{Client, local};
+use crate::client::{Client, local, typed};
 use crate::failure::{Failure, Result};
 use crate::package;
 
@@ -63,18 +63,21 @@ pub(super) fn client(file: &NodeFile) -> Result<Client> {
     })
 }
 
+pub(super) fn status(client: &Client) -> Result<Status> {
+    typed(&client.get("/v1/status")?)
+}
+
 /// Waits until the node serves its API, and returns the cluster's status.
-pub(super) fn await_status(client: &Client, limit: Duration) -> Result<Value> {
-    retry("waiting for the node", limit, || client.get("/v1/status"))
+pub(super) fn await_status(client: &Client, limit: Duration) -> Result<Status> {
+    retry("waiting for the node", limit, || status(client))
 }
 
 /// Waits until a new node has the reports of the others, so that its status does not call them silent.
 pub(super) fn await_reports(client: &Client) {
     // The join is complete even if another node has just failed.
     let _ = retry("waiting for the other nodes", REPORTS_MAX, || {
-        let status = client.get("/v1/status")?;
-        let mut nodes = status["nodes"].as_array().into_iter().flatten();
-        if nodes.any(|node| node["state"] == "silent") {
+        let nodes = status(client)?.nodes;
+        if nodes.iter().any(|node| node.state == "silent") {
             return Err(Failure::Unreachable("a node is silent".to_owned()));
         }
         Ok(())

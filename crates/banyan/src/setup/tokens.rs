@@ -4,12 +4,13 @@ use std::fs;
 use std::path::PathBuf;
 
 use api::Invitation;
+use api::response::MadeJoinToken;
 use clap::Args;
 use serde_json::{Value, json};
 
 use super::host;
 use crate::cli::Format;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::output::{self, Column, column};
@@ -47,15 +48,11 @@ pub(super) fn invite(client: &Client, nodes: u16, expires: &str, output: &TokenO
     output.check()?;
     let body = json!({"nodes": nodes, "expires": expires}).to_string();
     let mut made = client.post(PATH, "application/json", body.as_bytes())?;
-    let field = |name: &str| match made[name].as_str() {
-        Some(text) => Ok(text.to_owned()),
-        None => Err(Failure::General(format!(
-            "the response has no `{name}`: check --endpoint"
-        ))),
-    };
-    let name = field("name")?;
-    let until = field("expires_at")?;
-    let mut argument = field("token")?;
+    let MadeJoinToken { row, token } = typed(&made)
+        .map_err(|_| Failure::General("the response has no token: check --endpoint".to_owned()))?;
+    let name = row.name;
+    let until = row.expires_at;
+    let mut argument = token;
     if let Some(path) = &output.token_file {
         host::write(path, format!("{argument}\n").as_bytes(), |_| Ok(()))?;
         argument = format!("--token-file {}", path.display());
@@ -70,12 +67,7 @@ pub(super) fn invite(client: &Client, nodes: u16, expires: &str, output: &TokenO
 }
 
 pub(super) fn list(client: &Client, format: Format) -> Result {
-    let mut items = Vec::new();
-    client.each_item(PATH, &mut |item| {
-        items.push(item);
-        true
-    })?;
-    output::list("join-tokens", &items, format, COLUMNS)
+    output::list("join-tokens", &client.items(PATH)?, format, COLUMNS)
 }
 
 pub(super) fn revoke(client: &Client, name: &str, report: Report) -> Result {

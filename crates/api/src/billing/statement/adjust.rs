@@ -36,16 +36,16 @@ pub(crate) struct NewAdjustment {
 }
 
 /// A stored charge or credit.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct AdjustmentStored {
-    tenant_id: String,
-    id: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AdjustmentStored {
+    pub tenant_id: String,
+    pub id: String,
     /// The month whose statement has it
-    month: String,
-    amount: String,
-    currency: String,
+    pub month: String,
+    pub amount: String,
+    pub currency: String,
     /// Whether an earlier request has stored it
-    repeated: bool,
+    pub repeated: bool,
 }
 
 /// POST /v1/statements/{tenant}/adjustments.

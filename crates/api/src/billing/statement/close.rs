@@ -24,6 +24,7 @@ use crate::access::Client;
 use crate::billing::usage::{Calendar, Queries};
 use crate::commit::{await_commit, fenced};
 use crate::http::{JsonBody, blocking};
+use crate::json::Rows;
 use crate::problem::Problem;
 
 /// An order to close a month.
@@ -54,36 +55,39 @@ pub(crate) struct CloseMonth {
 }
 
 /// The result of an order to close a month.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub(crate) struct MonthClosed {
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct MonthClosed {
     /// The new statements
-    items: Vec<StatementRow>,
+    #[schema(value_type = Vec<StatementRow>)]
+    pub items: Rows<StatementRow>,
     /// With `dry_run`: the statements that would be stored
     #[serde(skip_serializing_if = "Option::is_none")]
-    preview: Option<Vec<StatementPreview>>,
+    #[schema(value_type = Option<Vec<StatementPreview>>)]
+    pub preview: Option<Rows<StatementPreview>>,
     /// The number of tenants whose month was closed before
-    already_closed: usize,
+    pub already_closed: usize,
     /// The tenants whose month stays open
-    refused: Vec<TenantNotClosed>,
+    #[schema(value_type = Vec<TenantNotClosed>)]
+    pub refused: Rows<TenantNotClosed>,
     /// The number of answered calls on the new statements that have no price, and are not in the totals
-    unrated: u64,
+    pub unrated: u64,
     /// The number of tenants that follow `next`
-    remaining: usize,
+    pub remaining: usize,
     /// Set if `limit` has ended the work: send it as `after`
-    next: Option<String>,
+    pub next: Option<String>,
 }
 
 /// A statement that a close would store, in short.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct StatementPreview {
-    tenant_id: String,
-    zone: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct StatementPreview {
+    pub tenant_id: String,
+    pub zone: String,
     /// One for each currency
-    totals: Vec<StatementTotal>,
+    pub totals: Vec<StatementTotal>,
     /// The number of answered calls that have no price
-    unrated: u64,
+    pub unrated: u64,
     /// The first 100 of them whose records exist, or 10,000 if the order names the tenant
-    unrated_calls: Vec<StatementCall>,
+    pub unrated_calls: Vec<StatementCall>,
 }
 
 /// The close that `limit` has interrupted last. Its next request need not sum the month again.
@@ -129,10 +133,10 @@ impl Unfinished {
 }
 
 /// A tenant whose month stays open.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TenantNotClosed {
-    tenant_id: String,
-    reason: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TenantNotClosed {
+    pub tenant_id: String,
+    pub reason: String,
 }
 
 /// POST /v1/statements.
@@ -152,7 +156,7 @@ pub(crate) async fn close(
     let statements = node.cluster().read(|state| state.statements().clone());
     let terms = Arc::new(Terms::read(&order, &statements, now)?);
     let mut result = MonthClosed {
-        preview: order.dry_run.then(Vec::new),
+        preview: order.dry_run.then(Rows::default),
         ..MonthClosed::default()
     };
     let position = |after: &Option<String>| Position {

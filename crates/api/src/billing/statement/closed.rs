@@ -39,37 +39,37 @@ pub(crate) struct StatementListQuery {
 }
 
 /// Closed statements, in the order of their numbers.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct StatementList {
-    items: Vec<StatementRow>,
-    next: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct StatementList {
+    pub items: Vec<StatementRow>,
+    pub next: Option<String>,
     /// The provider's name on the last statement
-    provider: Option<String>,
+    pub provider: Option<String>,
     /// The time zone of the last statement
-    zone: Option<String>,
+    pub zone: Option<String>,
 }
 
 /// A closed statement, in short.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct StatementRow {
-    number: u64,
-    tenant: String,
-    tenant_id: String,
-    month: String,
-    zone: String,
-    closed_at: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct StatementRow {
+    pub number: u64,
+    pub tenant: String,
+    pub tenant_id: String,
+    pub month: String,
+    pub zone: String,
+    pub closed_at: String,
     /// One for each currency
-    totals: Vec<RoundedTotal>,
+    pub totals: Vec<RoundedTotal>,
 }
 
 /// Fees, calls and adjustments in one currency.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RoundedTotal {
-    currency: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RoundedTotal {
+    pub currency: String,
     /// In the currency's minor unit, such as cents
-    total_minor: i64,
+    pub total_minor: i64,
     /// The same as a decimal number
-    total_rounded: String,
+    pub total_rounded: String,
 }
 
 impl StatementRow {
@@ -140,9 +140,9 @@ pub(crate) struct StatementDeletionQuery {
 }
 
 /// The result of a deletion.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct StatementsDeleted {
-    deleted: usize,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct StatementsDeleted {
+    pub deleted: usize,
 }
 
 /// DELETE /v1/statements.

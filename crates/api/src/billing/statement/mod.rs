@@ -4,7 +4,7 @@ pub(crate) mod adjust;
 mod calls;
 pub(crate) mod close;
 pub(crate) mod closed;
-mod document;
+pub(crate) mod document;
 mod fees;
 mod month;
 mod page;

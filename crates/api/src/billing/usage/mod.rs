@@ -17,6 +17,7 @@ use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::http::{Query, blocking};
+use crate::json::Rows;
 use crate::problem::Problem;
 use crate::view::{self, TenantView};
 pub(crate) use calendar::{Calendar, Unit};
@@ -43,13 +44,14 @@ pub(crate) struct UsageParameters {
 }
 
 /// Usage, one item for each group and currency.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct UsageList {
-    items: Vec<UsageItem>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct UsageList {
+    #[schema(value_type = Vec<UsageItem>)]
+    pub items: Rows<UsageItem>,
     /// The items are the sums of the records up to this one
-    last_seq: u64,
+    pub last_seq: u64,
     /// If set, records of calls that ended before this time were deleted before they were summed
-    complete_since: Option<String>,
+    pub complete_since: Option<String>,
 }
 
 /// Permits to run a query, so that other requests still find a blocking thread.

@@ -1,7 +1,7 @@
 //! One item of a usage response.
 
 use cluster::{Dimension, UsageRow};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::{Money, Sum, TenantId};
 use utoipa::ToSchema;
 
@@ -9,59 +9,59 @@ use super::calendar::{Calendar, Unit};
 use crate::view::TenantView;
 
 /// The usage of one group in one currency. It has the groups that were asked for. Amounts are decimal numbers in text.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub(crate) struct UsageItem {
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct UsageItem {
     /// Its start, with the zone's offset, as are the next two
     #[serde(skip_serializing_if = "Option::is_none")]
-    minute: Option<String>,
+    pub minute: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    quarter: Option<String>,
+    pub quarter: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    hour: Option<String>,
+    pub hour: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    day: Option<String>,
+    pub day: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    month: Option<String>,
+    pub month: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    tenant: Option<Option<String>>,
+    pub tenant: Option<Option<String>>,
     /// With `tenant`: its id
     #[serde(skip_serializing_if = "Option::is_none")]
-    tenant_id: Option<Option<String>>,
+    pub tenant_id: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    trunk: Option<Option<String>>,
+    pub trunk: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    gateway: Option<Option<String>>,
+    pub gateway: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    destination: Option<Option<String>>,
+    pub destination: Option<Option<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    direction: Option<Option<String>>,
+    pub direction: Option<Option<String>>,
     /// Records
-    calls: u64,
-    answered: u64,
-    duration_ms: u64,
-    billed_s: u64,
-    amount: Option<String>,
-    currency: Option<String>,
+    pub calls: u64,
+    pub answered: u64,
+    pub duration_ms: u64,
+    pub billed_s: u64,
+    pub amount: Option<String>,
+    pub currency: Option<String>,
     /// Answered calls whose tariff has no rate for them
-    unrated: u64,
+    pub unrated: u64,
     /// What the carriers charge; null for a tenant's token, as are the next five
-    cost: Option<String>,
-    cost_currency: Option<String>,
-    cost_billed_s: Option<u64>,
+    pub cost: Option<String>,
+    pub cost_currency: Option<String>,
+    pub cost_billed_s: Option<u64>,
     /// `amount` less `cost`, if they have the same currency
-    margin: Option<String>,
+    pub margin: Option<String>,
     /// Answered calls to gateways whose cost is unknown
-    uncosted: Option<u64>,
+    pub uncosted: Option<u64>,
     /// INVITEs to gateways
-    attempts: Option<u64>,
+    pub attempts: Option<u64>,
     /// The answered calls in percent; of a gateway, the answered attempts
-    asr: Option<f64>,
+    pub asr: Option<f64>,
     /// The mean duration of answered calls
-    acd_s: Option<f64>,
+    pub acd_s: Option<f64>,
     /// The mean post-dial delay; of a gateway, that of its attempts
-    pdd_ms: Option<u64>,
+    pub pdd_ms: Option<u64>,
     /// The mean MOS of the calls that have one
-    mos: Option<f64>,
+    pub mos: Option<f64>,
 }
 
 /// How the rows of one response are presented.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ::trace::{Head, Line, MessageDirection};
 use call::{NodeId, Side};
 use node::{NodeHandle, TraceReply};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::Word;
 use utoipa::ToSchema;
 
@@ -13,59 +13,59 @@ use super::legs::{Leg, legs};
 use super::{TracedMessage, node_name, rfc3339_us};
 
 /// The SIP trace of one or more calls.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Trace {
-    calls: Vec<TraceCall>,
-    nodes: Vec<TraceNode>,
-    messages: Vec<TraceMessage>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Trace {
+    pub calls: Vec<TraceCall>,
+    pub nodes: Vec<TraceNode>,
+    pub messages: Vec<TraceMessage>,
 }
 
 /// A call summary: caller, callee, and the final response to the caller.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TraceCall {
-    id: String,
-    at: String,
-    source: String,
-    from: String,
-    to: String,
-    status: Option<u16>,
-    reason: Option<String>,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TraceCall {
+    pub id: String,
+    pub at: String,
+    pub source: String,
+    pub from: String,
+    pub to: String,
+    pub status: Option<u16>,
+    pub reason: Option<String>,
 }
 
 /// The state of one node's trace.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TraceNode {
-    node: u64,
-    name: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TraceNode {
+    pub node: u64,
+    pub name: String,
     /// kept, off or silent
-    state: &'static str,
-    since: Option<String>,
+    pub state: String,
+    pub since: Option<String>,
     /// Whether there was more
-    cut: bool,
+    pub cut: bool,
 }
 
 /// A SIP message. Passwords, keys and typed digits are masked.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct TraceMessage {
-    call: Option<String>,
-    at: String,
-    after_us: u64,
-    node: u64,
-    direction: &'static str,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TraceMessage {
+    pub call: Option<String>,
+    pub at: String,
+    pub after_us: u64,
+    pub node: u64,
+    pub direction: String,
     /// Whether it left
-    sent: bool,
-    transport: &'static str,
-    source: String,
-    destination: String,
-    leg: &'static str,
-    call_id: String,
-    method: String,
-    status: Option<u16>,
-    phrase: Option<String>,
-    cseq: Option<u32>,
-    sdp: bool,
-    reason: Option<String>,
-    message: String,
+    pub sent: bool,
+    pub transport: String,
+    pub source: String,
+    pub destination: String,
+    pub leg: String,
+    pub call_id: String,
+    pub method: String,
+    pub status: Option<u16>,
+    pub phrase: Option<String>,
+    pub cseq: Option<u32>,
+    pub sdp: bool,
+    pub reason: Option<String>,
+    pub message: String,
 }
 
 pub(super) fn build(
@@ -88,18 +88,18 @@ pub(super) fn build(
             after_us: traced.head.at_us - began,
             node: traced.node.0,
             direction: if traced.head.direction == MessageDirection::In {
-                "in"
+                "in".to_owned()
             } else {
-                "out"
+                "out".to_owned()
             },
             sent: traced.head.direction != MessageDirection::Unsent,
-            transport: traced.head.transport.word(),
+            transport: traced.head.transport.word().to_owned(),
             source: source.to_string(),
             destination: destination.to_string(),
             leg: if leg.is_some_and(|leg| leg.side == Side::Egress) {
-                "egress"
+                "egress".to_owned()
             } else {
-                "ingress"
+                "ingress".to_owned()
             },
             call_id: line.call_id.clone(),
             method: line.method.clone(),
@@ -120,7 +120,7 @@ pub(super) fn build(
         TraceNode {
             node: id.0,
             name: node_name(node, *id),
-            state,
+            state: state.to_owned(),
             since,
             cut,
         }

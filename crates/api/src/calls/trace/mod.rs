@@ -1,6 +1,6 @@
 //! A call's SIP trace, collected from all nodes.
 
-mod document;
+pub(crate) mod document;
 mod legs;
 mod tenant;
 

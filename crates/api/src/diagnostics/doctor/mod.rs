@@ -5,19 +5,20 @@ mod calls;
 mod majority;
 mod probes;
 mod targets;
-pub(super) mod whole_cluster;
+pub(crate) mod whole_cluster;
 
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::settings::{MediaMode, Reinvite};
 use trunk::{Resources, TargetSpec, Trunk};
 use utoipa::ToSchema;
 
 use crate::access::Client;
 use crate::http::blocking;
+use crate::json::Rows;
 use crate::problem::Problem;
 use crate::resources::dead_ends;
 use crate::resources::precedence::{self, Warning};
@@ -43,23 +44,24 @@ struct Finding {
 }
 
 /// One check and its finding.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct FindingRow {
-    check: &'static str,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct FindingRow {
+    pub check: String,
     /// ok, failed, unknown or todo
-    result: &'static str,
-    found: String,
+    pub result: String,
+    pub found: String,
     /// The suggested fix
-    advice: Option<String>,
+    pub advice: Option<String>,
 }
 
 /// The results of all checks of a trunk.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct Diagnosis {
-    trunk: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Diagnosis {
+    pub trunk: String,
     /// Whether nothing failed
-    well: bool,
-    findings: Vec<FindingRow>,
+    pub well: bool,
+    #[schema(value_type = Vec<FindingRow>)]
+    pub findings: Rows<FindingRow>,
 }
 
 impl Finding {
@@ -90,8 +92,8 @@ impl Finding {
             Outcome::Todo => "todo",
         };
         FindingRow {
-            check: self.check,
-            result,
+            check: self.check.to_owned(),
+            result: result.to_owned(),
             found: self.found,
             advice: self.advice,
         }

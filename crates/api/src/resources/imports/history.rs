@@ -21,14 +21,14 @@ pub(crate) struct HistoryQuery {
 }
 
 /// A page of a tariff's history.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct HistoryPage {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct HistoryPage {
     /// The rates before this time are no longer known
-    known_from: Option<String>,
+    pub known_from: Option<String>,
     /// Former rates with their periods. An item without `effective_until` has no price: it says when the present rate
     /// without a date began
-    items: Vec<Value>,
-    next: Option<usize>,
+    pub items: Vec<Value>,
+    pub next: Option<usize>,
 }
 
 pub(crate) async fn page(

@@ -2,7 +2,7 @@
 
 pub(crate) mod history;
 pub(crate) mod numbers;
-mod progress;
+pub(crate) mod progress;
 pub(crate) mod rates;
 
 use axum::response::{IntoResponse, Response};

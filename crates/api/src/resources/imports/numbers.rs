@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Json, Response};
 use config::{Notation, Passwords, ResourceSet, Source};
 use import::{NumberOptions, NumberRow, Reading};
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use thiserror::Error;
 use trunk::{Change, Kind, Name, Number, Resource, Resources};
@@ -25,35 +25,35 @@ use crate::resources::apply::put_all;
 use crate::uploads::{FilePermit, Upload};
 
 /// The result of importing a list of numbers.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct NumberImport {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NumberImport {
     /// Whether nothing was stored
-    dry_run: bool,
-    file: Reading,
-    summary: NumberChanges,
+    pub dry_run: bool,
+    pub file: Reading,
+    pub summary: NumberChanges,
 }
 
 /// What an import does to the numbers.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub(crate) struct NumberChanges {
-    new: usize,
-    changed: usize,
-    unchanged: usize,
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct NumberChanges {
+    pub new: usize,
+    pub changed: usize,
+    pub unchanged: usize,
     /// The first 20 new and the first 20 changed numbers
-    examples: Vec<NumberChange>,
+    pub examples: Vec<NumberChange>,
     /// Likely surprises, such as a number that moves to another tenant
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The change of one number.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct NumberChange {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NumberChange {
     /// new or changed
-    change: &'static str,
-    e164: String,
-    trunk: Option<String>,
+    pub change: String,
+    pub e164: String,
+    pub trunk: Option<String>,
     /// Of a changed number, the settings that change
-    keys: Vec<String>,
+    pub keys: Vec<String>,
 }
 
 pub(crate) async fn post(
@@ -241,11 +241,12 @@ impl NumberChanges {
             let old = resources.get(Kind::Number, number.name());
             let differences = old.iter().flat_map(|old| config::diff(Some(old), number));
             self.examples.push(NumberChange {
-                change,
+                change: change.to_owned(),
                 e164: number.name().to_owned(),
-                trunk: config::resource_to_json(number)["trunk"]
-                    .as_str()
-                    .map(str::to_owned),
+                trunk: match number {
+                    Resource::Number(number) => number.trunk.as_ref().map(Name::to_string),
+                    _ => None,
+                },
                 keys: differences.map(|difference| difference.key).collect(),
             });
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -15,18 +15,24 @@ use tokio::sync::watch;
 #[derive(Clone)]
 pub(super) struct Progress(Arc<watch::Sender<Step>>);
 
-#[derive(Clone, Copy, Serialize)]
-pub(super) struct Step {
-    step: &'static str,
-    done: usize,
+/// A line of an import's response. The last has its result instead.
+#[derive(Serialize, Deserialize)]
+pub struct ProgressLine {
+    pub progress: Option<Step>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Step {
+    pub step: String,
+    pub done: usize,
     /// Zero if the step has no measure.
-    total: usize,
+    pub total: usize,
 }
 
 impl Progress {
     pub(super) fn new() -> Progress {
         Progress(Arc::new(watch::Sender::new(Step {
-            step: "waiting",
+            step: "waiting".to_owned(),
             done: 0,
             total: 0,
         })))
@@ -34,7 +40,7 @@ impl Progress {
 
     pub(super) fn begin(&self, step: &'static str) {
         self.0.send_replace(Step {
-            step,
+            step: step.to_owned(),
             done: 0,
             total: 0,
         });
@@ -42,7 +48,7 @@ impl Progress {
 
     pub(super) fn rows(&self, done: usize, total: usize) {
         self.0.send_replace(Step {
-            step: "reading",
+            step: "reading".to_owned(),
             done,
             total,
         });
@@ -72,11 +78,9 @@ impl Progress {
                     None,
                 ),
                 Err(_) => {
-                    let step = *progress.0.borrow();
-                    (
-                        json!({"progress": step}).to_string().into_bytes(),
-                        Some((work, progress)),
-                    )
+                    let step = Some(progress.0.borrow().clone());
+                    let line = json!(ProgressLine { progress: step });
+                    (line.to_string().into_bytes(), Some((work, progress)))
                 }
             };
             line.push(b'\n');

@@ -11,7 +11,7 @@ use cluster::Refused;
 use import::{RateChanges, RateOptions, Reading, Target};
 use machine::WallTime;
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::declare::Declared as _;
 use trunk::{Change, Name, Resource, Tariff};
 use utoipa::ToSchema;
@@ -26,15 +26,15 @@ use crate::resources::apply::refusal;
 use crate::uploads::{FilePermit, Upload};
 
 /// The result of importing a rate deck.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct RateImport {
-    tariff: String,
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RateImport {
+    pub tariff: String,
     /// created, changed or unchanged
-    change: String,
+    pub change: String,
     /// Whether nothing was stored
-    dry_run: bool,
-    file: Reading,
-    summary: RateChanges,
+    pub dry_run: bool,
+    pub file: Reading,
+    pub summary: RateChanges,
 }
 
 pub(crate) async fn post(

@@ -5,6 +5,7 @@ mod tariffs;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use api::response::Record;
 use clap::Args;
 use serde_json::{Value, json};
 use trunk::Money;
@@ -13,7 +14,7 @@ use self::tariffs::{Basis, Tariffs};
 use crate::billing::usage;
 use crate::calls::cdrs;
 use crate::cli::Format;
-use crate::client::Client;
+use crate::client::{Client, typed_record};
 use crate::failure::Result;
 use crate::output::{self, Column, column};
 use crate::resources::get::GetArgs;
@@ -61,25 +62,27 @@ pub fn rate(client: &Client, args: &RateArgs) -> Result {
     } else {
         Basis::Past
     };
-    cdrs::each_record(client, &filter, &mut |record| {
+    let mut read = Ok(Record::default());
+    cdrs::each_record(client, &filter, &mut |item| {
+        read = typed_record(item);
+        let Ok(record) = &read else { return false };
         found += 1;
         // The called trunk's view of a call that another trunk pays for.
-        if text_of(&record, "callee_trunk")
-            .is_some_and(|callee| text_of(&record, "trunk") == Some(callee))
-        {
+        if record.callee_trunk.is_some() && record.callee_trunk == record.trunk {
             return true;
         }
-        let recorded = recorded(&record);
-        let now = tariffs.charge(&record, basis);
-        if tariffs.charge(&record, current).text() != now.text() {
+        let recorded = recorded(record);
+        let now = tariffs.charge(record, basis);
+        if tariffs.charge(record, current).text() != now.text() {
             totals.differing_today += 1;
         }
         totals.add(&recorded, &now);
         if recorded.text() != now.text() {
-            differing.push(difference(&record, &recorded, &now));
+            differing.push(difference(record, &recorded, &now));
         }
         true
     })?;
+    read?;
     if args.output != Format::Table || !differing.is_empty() {
         output::list("rate", &differing, args.output, COLUMNS)?;
     }
@@ -245,42 +248,35 @@ fn cdr_filter(args: &RateArgs) -> GetArgs {
     }
 }
 
-fn recorded(record: &Value) -> Charge {
+fn recorded(record: &Record) -> Charge {
     match (
-        text_of(record, "amount").and_then(Money::parse),
-        text_of(record, "currency"),
+        record.amount.as_deref().and_then(Money::parse),
+        record.currency.as_deref(),
     ) {
         (Some(amount), Some(currency)) if amount.0 > 0 => {
             Charge::Amount(currency.to_owned(), amount)
         }
-        (None, _) if text_of(record, "tariff").is_some() => {
-            Charge::Unknown("the tariff had no price for it")
-        }
+        (None, _) if record.tariff.is_some() => Charge::Unknown("the tariff had no price for it"),
         _ => Charge::Nothing,
     }
 }
 
-fn difference(record: &Value, recorded: &Charge, now: &Charge) -> Value {
+fn difference(record: &Record, recorded: &Charge, now: &Charge) -> Value {
     let unknown = match (recorded, now) {
         (_, Charge::Unknown(why)) | (Charge::Unknown(why), _) => Some(why),
         _ => None,
     };
-    let member = |name: &str| record.get(name).cloned().unwrap_or_default();
     json!({
-        "seq": member("seq"),
-        "id": member("id"),
-        "ended_at": member("ended_at"),
-        "trunk": member("trunk"),
-        "to": member("to"),
-        "duration_ms": member("duration_ms"),
+        "seq": record.seq,
+        "id": record.id,
+        "ended_at": record.ended_at,
+        "trunk": record.trunk,
+        "to": record.to,
+        "duration_ms": record.duration_ms,
         "recorded": recorded.text(),
         "now": now.text(),
         "unknown": unknown,
     })
-}
-
-fn text_of<'v>(value: &'v Value, name: &str) -> Option<&'v str> {
-    value.get(name)?.as_str()
 }
 
 /// An amount in millionths that may be more than one call can cost.

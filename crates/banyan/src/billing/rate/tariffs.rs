@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api::response::{HistoryPage, Named, Record, TomlText};
 use config::{Notation, Passwords, Source};
 use machine::WallTime;
-use serde_json::Value;
+use serde::Deserialize;
 use trunk::{
     Direction, Money, Pricing, Rate, RateHistory, Rated, Resource, Resources, UnitPrice, Word as _,
 };
 
-use super::{Charge, text_of};
+use super::Charge;
 use crate::billing::rate::RateArgs;
-use crate::client::{Client, escape};
+use crate::client::{Client, escape, typed};
 use crate::failure::{Failure, Result};
 use crate::resources::files::read;
 
@@ -65,25 +66,25 @@ impl Tariffs {
         {
             return Err(Failure::Usage(format!("no tariff is called {name}")));
         }
-        let trunks = client.get("/v1/trunks")?;
-        let tariff_of = |trunk: &Value| {
-            Some((
-                text_of(trunk, "name")?.to_owned(),
-                text_of(trunk, "tariff")?.to_owned(),
-            ))
-        };
+        let mut of_trunks = BTreeMap::new();
+        for trunk in client.items("/v1/trunks")? {
+            let Named { name, tariff } = typed(&trunk)?;
+            of_trunks.extend(tariff.map(|tariff| (name, tariff)));
+        }
         Ok(Tariffs {
             timeline: timeline(&present),
             present,
-            of_trunks: items(&trunks).filter_map(tariff_of).collect(),
+            of_trunks,
             chosen: args.tariff.clone(),
         })
     }
 
     /// The price of a record's call.
-    pub(super) fn charge(&self, record: &Value, basis: Basis) -> Charge {
-        let recorded = text_of(record, "tariff");
-        let of_trunk = text_of(record, "trunk")
+    pub(super) fn charge(&self, record: &Record, basis: Basis) -> Charge {
+        let recorded = record.tariff.as_deref();
+        let of_trunk = record
+            .trunk
+            .as_deref()
             .and_then(|trunk| self.of_trunks.get(trunk))
             .map(String::as_str);
         let name = match basis {
@@ -97,10 +98,7 @@ impl Tariffs {
             return Charge::Nothing;
         };
         // A transfer or a placed call has no incoming rate.
-        if call.direction == Direction::In
-            && recorded.is_none()
-            && text_of(record, "gateway").is_none()
-        {
+        if call.direction == Direction::In && recorded.is_none() && record.gateway.is_none() {
             return Charge::Nothing;
         }
         match (self.present.pricing(name), basis) {
@@ -148,7 +146,7 @@ fn stored(client: &Client, kind: &str) -> Result<Source> {
     let list = client.get(&format!("/v1/{kind}?format=toml"))?;
     Ok(Source {
         path: format!("the cluster's {kind}"),
-        text: text_of(&list, "toml").unwrap_or_default().to_owned(),
+        text: typed::<TomlText>(&list)?.toml.unwrap_or_default(),
     })
 }
 
@@ -178,14 +176,14 @@ fn charge(tariff: Pricing<'_>, call: Rated<'_>) -> Charge {
     }
 }
 
-fn answered_call(record: &Value) -> Option<Rated<'_>> {
+fn answered_call(record: &Record) -> Option<Rated<'_>> {
     Some(Rated {
-        direction: Direction::from_word(text_of(record, "direction")?)?,
-        to: text_of(record, "routing_number").or(text_of(record, "to"))?,
-        canonical: text_of(record, "canonical_number"),
-        caller: text_of(record, "presented_caller_id").unwrap_or_default(),
-        at: trunk::parse_time(text_of(record, "answered_at")?)?,
-        lasted_ms: Some(record.get("duration_ms")?.as_u64()?),
+        direction: Direction::from_word(&record.direction)?,
+        to: record.routing_number.as_deref().unwrap_or(&record.to),
+        canonical: record.canonical_number.as_deref(),
+        caller: record.presented_caller_id.as_deref().unwrap_or_default(),
+        at: trunk::parse_time(record.answered_at.as_deref()?)?,
+        lasted_ms: Some(record.duration_ms),
         matching: trunk::Matching::default(),
     })
 }
@@ -233,7 +231,7 @@ fn history(client: &Client, tariff: &str) -> Result<RateHistory> {
             "/v1/tariffs/{}/history?after={after}&limit={PAGE}",
             escape(tariff)
         )) {
-            Ok(page) => page,
+            Ok(page) => typed::<HistoryPage>(&page)?,
             // A node of release 0.4 lacks the route.
             Err(Failure::General(why) | Failure::Usage(why)) if after == 0 => {
                 eprintln!("warning: the former rates of {tariff} are not available: {why}");
@@ -241,61 +239,59 @@ fn history(client: &Client, tariff: &str) -> Result<RateHistory> {
             }
             Err(other) => return Err(other),
         };
-        for item in items(&page) {
-            let rate = rate_of(item).ok_or_else(|| {
-                Failure::General(format!("a former rate of {tariff} can't be read"))
-            })?;
+        for item in &page.items {
+            let rate = rate_of(typed(item)?);
             if rate.effective_until.is_some() {
                 history.ended.extend([rate]);
             } else {
                 history.starts.extend([rate]);
             }
         }
-        history.known_from = text_of(&page, "known_from").and_then(trunk::parse_time);
-        next = page.get("next").and_then(Value::as_u64);
+        history.known_from = page.known_from.as_deref().and_then(trunk::parse_time);
+        next = page.next;
     }
     Ok(history)
 }
 
-fn rate_of(item: &Value) -> Option<Rate> {
-    let price = |key: &str| text_of(item, key).and_then(UnitPrice::parse);
-    let time = |key: &str| text_of(item, key).and_then(trunk::parse_time);
-    let is_set = |key: &str| item.get(key).and_then(Value::as_bool).unwrap_or(false);
-    let origins = item
-        .get("origins")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten();
-    Some(Rate {
-        prefix: text_of(item, "prefix")?.into(),
-        incoming: is_set("incoming"),
-        blocked: is_set("blocked"),
-        per_minute: price("per_minute").unwrap_or_default(),
-        setup: price("setup").unwrap_or_default(),
-        rare: trunk::Rare::new(trunk::RareRateSettings {
-            band: text_of(item, "band").and_then(|band| trunk::Name::new(band).ok()),
-            minimum: price("minimum"),
-            intrastate: price("intrastate"),
-            indeterminate: price("indeterminate"),
-            increments: item
-                .get("increments")
-                .and_then(|pair| serde_json::from_value(pair.clone()).ok()),
-            effective_from: time("effective_from"),
-            effective_until: time("effective_until"),
-            origins: origins
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect(),
-        }),
-        ..Rate::default()
-    })
+/// A rate as `config` prints it. Its reader of files would refuse one without a price, or with a later release's keys.
+#[derive(Deserialize)]
+struct FormerRate {
+    prefix: String,
+    incoming: bool,
+    blocked: bool,
+    per_minute: Option<String>,
+    setup: Option<String>,
+    band: Option<String>,
+    minimum: Option<String>,
+    intrastate: Option<String>,
+    indeterminate: Option<String>,
+    increments: Option<[u32; 2]>,
+    effective_from: Option<String>,
+    effective_until: Option<String>,
+    origins: Vec<String>,
 }
 
-fn items(page: &Value) -> impl Iterator<Item = &Value> {
-    page.get("items")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+fn rate_of(item: FormerRate) -> Rate {
+    let price = |text: Option<String>| UnitPrice::parse(&text?);
+    let time = |text: Option<String>| trunk::parse_time(&text?);
+    Rate {
+        prefix: item.prefix.as_str().into(),
+        incoming: item.incoming,
+        blocked: item.blocked,
+        per_minute: price(item.per_minute).unwrap_or_default(),
+        setup: price(item.setup).unwrap_or_default(),
+        rare: trunk::Rare::new(trunk::RareRateSettings {
+            band: item.band.and_then(|band| trunk::Name::new(&band).ok()),
+            minimum: price(item.minimum),
+            intrastate: price(item.intrastate),
+            indeterminate: price(item.indeterminate),
+            increments: item.increments,
+            effective_from: time(item.effective_from),
+            effective_until: time(item.effective_until),
+            origins: item.origins,
+        }),
+        ..Rate::default()
+    }
 }
 
 /// The number of former rates that one request fetches.

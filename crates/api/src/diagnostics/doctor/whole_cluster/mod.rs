@@ -9,26 +9,28 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::Json;
 use node::NodeHandle;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use trunk::Trunk;
 use utoipa::ToSchema;
 
 use super::{Finding, FindingRow, Outcome, majority};
 use crate::access::Client;
 use crate::http::blocking;
+use crate::json::Rows;
 use crate::nodes::status;
 use crate::problem::Problem;
 use crate::resources::dead_ends;
 use crate::resources::precedence::Warning;
 
 /// The results of all checks of the cluster.
-#[derive(Debug, Serialize, ToSchema)]
-pub(crate) struct ClusterDiagnosis {
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ClusterDiagnosis {
     /// The cluster's SIP domain
-    domain: String,
+    pub domain: String,
     /// Whether nothing failed
-    well: bool,
-    findings: Vec<FindingRow>,
+    pub well: bool,
+    #[schema(value_type = Vec<FindingRow>)]
+    pub findings: Rows<FindingRow>,
 }
 
 /// GET /v1/doctor.

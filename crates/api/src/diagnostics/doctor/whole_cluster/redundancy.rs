@@ -64,7 +64,7 @@ fn majority(status: &Status, voters: usize) -> Finding {
 /// What the nodes report about themselves, such as clocks, disks and certificates.
 fn nodes(status: &Status) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for row in &status.nodes {
+    for row in status.nodes.iter() {
         if row.state != "ready" {
             let found = format!("node {} is {}", row.id, row.state);
             let advice = "start, resume or remove it; `banyan node status` has details";
