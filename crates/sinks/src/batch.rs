@@ -1,6 +1,6 @@
 //! Records on their way to a sink: whole lines of JSON, in the order of their numbers.
 
-use serde_json::Value;
+use serde::Deserialize;
 
 /// A batch of at least one record.
 #[derive(Debug)]
@@ -21,6 +21,15 @@ pub(crate) struct Record<'a> {
     pub(crate) id: String,
     /// The hour in which its call ended: `2026-12-20T02`.
     pub(crate) hour: String,
+}
+
+/// The fields of a line that a sink needs.
+#[derive(Deserialize)]
+struct Head {
+    seq: u64,
+    #[serde(default)]
+    id: String,
+    ended_at: String,
 }
 
 impl Batch {
@@ -64,22 +73,12 @@ impl Batch {
         self.lines
             .split_inclusive(|byte| *byte == b'\n')
             .filter_map(|line| {
-                let value: Value = serde_json::from_slice(line).ok()?;
-                let hour = value
-                    .get("ended_at")?
-                    .as_str()?
-                    .get(..HOUR_PREFIX_LEN)?
-                    .to_owned();
-                let id = value
-                    .get("id")
-                    .and_then(Value::as_str)
-                    .unwrap_or_default()
-                    .to_owned();
+                let Head { seq, id, ended_at } = serde_json::from_slice(line).ok()?;
                 Some(Record {
                     line,
-                    number: value.get("seq")?.as_u64()?,
+                    number: seq,
                     id,
-                    hour,
+                    hour: ended_at.get(..HOUR_PREFIX_LEN)?.to_owned(),
                 })
             })
     }
@@ -127,7 +126,7 @@ pub(crate) mod tests {
                 (9, "2026-12-20T03".to_owned())
             ]
         );
-        let array: Value = serde_json::from_slice(&batch.to_array()).expect("JSON");
+        let array: serde_json::Value = serde_json::from_slice(&batch.to_array()).expect("JSON");
         assert_eq!(array.as_array().map(Vec::len), Some(2));
         assert_eq!(array[1]["seq"], 9);
         assert!(Batch::new(Vec::new()).is_none());
