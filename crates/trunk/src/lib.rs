@@ -45,6 +45,7 @@ pub use billing::tariff::imports::{DeckOptions, Imports};
 pub use billing::tariff::price_list::PriceList;
 pub use billing::tariff::rates::Rates;
 pub use billing::tariff::terms::{EEA, is_origin_name, is_valid_origin_name};
+pub use billing::tariff::warnings::TariffWarning;
 pub use billing::tariff::{RareRateSettings, RareTariffSettings, parse_time};
 pub use change::capacity::{NUMBERS_MAX, RATES_MAX, TRUNKS_MAX, check_capacity};
 pub use change::draft::{Draft, Row};

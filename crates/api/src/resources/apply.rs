@@ -257,7 +257,7 @@ pub(crate) async fn put_all(
         report.warnings.extend(reused_names);
         report.warnings.extend(handover_warnings);
         report.warnings.extend(overwritten);
-        let effects = effect_warnings(node, client, resources, &set.resources, dry_run).await;
+        let effects = effect_warnings(node, client, resources, &set, dry_run).await;
         report.warnings.extend(effects);
         report.warnings.extend(set.kept_key_warnings(version));
         report
@@ -276,9 +276,10 @@ async fn effect_warnings(
     node: &NodeHandle,
     client: &Client,
     before: Arc<Resources>,
-    set: &[Resource],
+    file: &config::ResourceSet,
     dry_run: bool,
 ) -> Vec<String> {
+    let set = &file.resources[..];
     let after = if dry_run {
         let mut after = Resources::clone(&before);
         let set = set.to_vec();
@@ -290,6 +291,9 @@ async fn effect_warnings(
         node.cluster().read(|state| state.resources().clone())
     };
     let mut warnings = precedence::of_set(after.clone(), client, set).await;
+    if client.tenant.is_none() {
+        warnings.extend(super::rates::warnings(&before, after.clone(), file).await);
+    }
     warnings.extend(dead_ends::of_change(node, client, before, after, set).await);
     warnings
 }

@@ -272,7 +272,7 @@ fn overlaps(all: &Resources, trunks: &[&Trunk]) -> Vec<Warning> {
         }
         if let Some(name) = &trunk.tariff
             && tariffs.insert((name, plan.country))
-            && let Some(tariff) = all.tariffs.get(name)
+            && let Some(tariff) = all.pricing(name)
             && let Some(overlap) = PrefixOverlap::in_tariff(tariff, plan)
         {
             warn(&format!("tariff `{name}`"), overlap);

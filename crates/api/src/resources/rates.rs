@@ -1,6 +1,7 @@
 //! A tariff's rates, a page at a time: a whole deck is too large to read or send for one price.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
@@ -11,7 +12,9 @@ use node::NodeHandle;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use trunk::{Change, Kind, PriceList, Pricing, Rate, Rates, Resource, Resources, Tariff};
+use trunk::{
+    Change, Kind, PriceList, Pricing, Rate, Rates, Resource, Resources, Tariff, TariffWarning,
+};
 use utoipa::ToSchema;
 
 use crate::access::Client;
@@ -266,6 +269,35 @@ pub(crate) async fn amend(
         )));
     }
     Err(busy())
+}
+
+/// The warnings about the tariffs that a file affects, except those that the file has by itself.
+pub(super) async fn warnings(
+    before: &Resources,
+    after: Arc<Resources>,
+    file: &config::ResourceSet,
+) -> Vec<String> {
+    let mut names = trunk::changed_tariffs(before, &after);
+    names.retain(|name| {
+        after
+            .pricing(name)
+            .is_some_and(|tariff| !tariff.is_self_contained())
+    });
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let known: String = file.warnings.iter().map(ToString::to_string).collect();
+    let search = move || -> Vec<String> {
+        names
+            .iter()
+            .filter_map(|name| after.pricing(name))
+            .flat_map(TariffWarning::all)
+            .filter(|warning| !known.contains(&warning.found))
+            .map(|TariffWarning { found, advice }| format!("{found}: {advice}"))
+            .take(super::LISTED_MAX)
+            .collect()
+    };
+    blocking::run(search).await.unwrap_or_default()
 }
 
 /// The body with the tariff's keys that it lacks. They are appended, so that mistakes keep their places.

@@ -205,3 +205,32 @@ async fn a_tenant_reads_final_prices_and_neither_base_nor_margin() {
         "+49"
     );
 }
+
+#[tokio::test]
+async fn apply_warns_once_of_what_a_stored_schedule_or_base_does_to_a_tariff() {
+    let api = start_api().await;
+    let day = "[[schedule]]\nname = 'day'\ntime_zone = 'UTC'\nhours = ['08:00-18:00']\n";
+    let deck = "[[tariff]]\nname = 'deck'\ncurrency = 'EUR'\nbands = ['day']\n\
+        rates = [{ prefix = '+52', per_minute = 1, band = 'day', increments = [60, 60] }]";
+    let retail = "[[tariff]]\nname = 'retail'\ncurrency = 'EUR'\nbase = 'deck'\nrates = [{ prefix = '+521', per_minute = 2 }]";
+    for (file, warning) in [
+        (
+            format!("{day}{deck}"),
+            "no band of +52 is open on mon 18:00",
+        ),
+        (
+            day.replace("18:", "17:"),
+            "no band of +52 is open on mon 17:00",
+        ),
+        (
+            retail.to_owned(),
+            "+521 is charged by the second, but in steps of 60/60",
+        ),
+    ] {
+        let body = api
+            .request("POST", "/v1/apply", "application/toml", &file)
+            .await
+            .body;
+        assert_eq!(body.matches(warning).count(), 1, "{body}");
+    }
+}

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use trunk::{Rate, Rates, Tariff};
+use trunk::{Rate, Rates, Resource, Tariff, TariffWarning};
 
-use crate::load::Item;
+use crate::load::{Item, Loaded};
 use crate::syntax::problem::{Problems, Severity};
 use crate::syntax::tree::Value;
 
@@ -90,6 +90,28 @@ pub(crate) fn check(item: &Item, tariff: &Tariff, problems: &mut Problems<'_>) {
         {
             problems.warning(item.file, &span, message, Some(hint));
         }
+    }
+}
+
+/// Warns of a time that a prefix's bands leave out, if their schedules are in the files.
+pub(crate) fn check_bands(
+    item: &Item,
+    tariff: &Tariff,
+    loaded: &Loaded,
+    problems: &mut Problems<'_>,
+) {
+    if tariff.bands.is_empty() {
+        return;
+    }
+    let mut schedules = Vec::new();
+    for other in &loaded.items {
+        if let Resource::Schedule(schedule) = &other.resource {
+            schedules.push(&**schedule);
+        }
+    }
+    if let Some(TariffWarning { found, advice }) = TariffWarning::band_gap(tariff, &schedules) {
+        let span = item.node.span_at(&["bands"], None);
+        problems.warning(item.file, &span, found, Some(advice.to_owned()));
     }
 }
 

@@ -91,7 +91,10 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                     Some("add `steps`".to_owned()),
                 );
             }
-            Resource::Tariff(tariff) => rates::check(item, tariff, problems),
+            Resource::Tariff(tariff) => {
+                rates::check(item, tariff, problems);
+                rates::check_bands(item, tariff, loaded, problems);
+            }
             Resource::Stir(stir) => check_certificate_url(item, &stir.certificate_url, problems),
             Resource::Number(number) => check_stored_name(
                 item,

@@ -225,3 +225,38 @@ fn printed_terms_are_read_as_the_same() {
         assert_eq!(read(&text).unwrap(), [resource]);
     }
 }
+
+#[test]
+fn a_time_that_the_bands_of_a_prefix_leave_out_is_a_warning() {
+    for (rest, expected) in [
+        ("hours = ['18:00-08:00']", Some("sat 08:00")),
+        ("hours = ['19:00-08:00', 'sat,sun']", Some("mon 18:00")),
+        ("hours = ['18:00-08:00', 'sat,sun']", Some("easter+1")),
+        ("", None),
+    ] {
+        let text = format!(
+            "{TARIFFS}[[schedule]]\nname = 'rest'\ntime_zone = 'Europe/Amsterdam'\n{rest}
+            [[tariff]]\nname = 'uk'\ncurrency = 'EUR'\nbands = ['peak', 'rest']
+            rates = [
+              {{ prefix = '+449', blocked = true, band = 'peak' }},
+              {{ prefix = '+447', per_minute = 2, band = 'peak' }},
+              {{ prefix = '+447', per_minute = 1, band = 'rest' }},
+            ]"
+        );
+        let source = Source {
+            path: "t.toml".into(),
+            text,
+        };
+        let set = read_resources(&[source], Notation::Toml, &Passwords::Refuse).unwrap();
+        let warnings: String = set.warnings.iter().map(ToString::to_string).collect();
+        let when = warnings
+            .split_once("no band of ")
+            .and_then(|(_, rest)| rest.split(',').next());
+        assert_eq!(
+            when,
+            expected
+                .map(|time| format!("+447 is open on {time}"))
+                .as_deref()
+        );
+    }
+}

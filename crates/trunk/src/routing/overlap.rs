@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use smol_str::SmolStr;
 
+use crate::billing::rating::pricing::Pricing;
 use crate::model::index::carriers::{Carriers, PrefixTable, PstnRoutes};
-use crate::model::resource::Tariff;
 use crate::model::resources::Resources;
 use crate::numbering::national::NationalPlan;
 use crate::numbering::number::{is_dialled_form, is_service_number};
@@ -21,16 +21,16 @@ pub struct PrefixOverlap {
 }
 
 impl PrefixOverlap {
-    /// The first among the rates of a tariff, for callers in a country.
-    pub fn in_tariff(tariff: &Tariff, plan: &NationalPlan) -> Option<PrefixOverlap> {
-        if !tariff.rates.has_dialled_form() {
+    /// The first among the rates of a tariff and its bases, for callers in a country.
+    pub fn in_tariff(tariff: Pricing<'_>, plan: &NationalPlan) -> Option<PrefixOverlap> {
+        if !tariff.chain().any(|link| link.rates.has_dialled_form()) {
             return None;
         }
         // A block of either form always counts.
         let prefixes = || {
             let priced = tariff
-                .rates
-                .iter()
+                .chain()
+                .flat_map(|link| link.tariff().rates.iter())
                 .filter(|rate| !rate.incoming && !rate.blocked);
             priced.map(|rate| rate.prefix.as_str())
         };
@@ -73,7 +73,7 @@ impl PrefixOverlap {
             .filter_map(|name| {
                 Some((
                     name,
-                    PrefixOverlap::in_tariff(resources.tariffs.get(name)?, plan)?,
+                    PrefixOverlap::in_tariff(resources.pricing(name)?, plan)?,
                 ))
             })
             .collect()

@@ -55,8 +55,7 @@ impl Schedule {
         {
             return Opening::Holiday(*holiday);
         }
-        let is_open = self.hours.is_empty() || self.hours.iter().any(|hours| hours.includes(local));
-        if is_open {
+        if self.has_hours_at(local) {
             Opening::Open
         } else {
             Opening::Closed
@@ -71,6 +70,36 @@ impl Schedule {
         let later = boundaries.map(i64::from).filter(|other| *other > minute);
         let next = later.min().unwrap_or(24 * 60);
         WallTime((now.0.div_euclid(60_000) + next - minute) * 60_000)
+    }
+
+    /// A time of the week at which none of these is within its hours, such as `sat 00:00`. Holidays are ignored.
+    pub(crate) fn gap_in(schedules: &[&Schedule]) -> Option<String> {
+        // A week of January and one of July, since zones change their clocks differently.
+        for monday in [
+            WallTime::midnight(2027, 1, 4)?,
+            WallTime::midnight(2027, 7, 5)?,
+        ] {
+            let mut now = monday;
+            while now.0 <= monday.0 + 7 * 86_400_000 {
+                now = schedules
+                    .iter()
+                    .map(|schedule| schedule.next_boundary(now))
+                    .min()?;
+                if !schedules
+                    .iter()
+                    .any(|schedule| schedule.has_hours_at(schedule.time_zone.local(now)))
+                {
+                    let local = schedules.first()?.time_zone.local(now);
+                    let day = name_of(&WEEKDAYS, weekday(local.date()));
+                    return Some(format!("{day} {:02}:{:02}", local.hour(), local.minute()));
+                }
+            }
+        }
+        None
+    }
+
+    fn has_hours_at(&self, local: jiff::civil::DateTime) -> bool {
+        self.hours.is_empty() || self.hours.iter().any(|hours| hours.includes(local))
     }
 
     /// A time in its zone, as `mon 2027-01-04 09:30`.

@@ -5,6 +5,7 @@ pub(crate) mod imports;
 pub(crate) mod price_list;
 pub(crate) mod rates;
 pub(crate) mod terms;
+pub(crate) mod warnings;
 
 use std::collections::BTreeMap;
 
