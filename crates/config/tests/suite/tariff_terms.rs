@@ -52,6 +52,13 @@ margin_percent = 25
 margin_per_minute = 0.001
 
 [[tariff]]
+name = "office"
+currency = "EUR"
+base = "cost"
+bands = ["peak"]
+rates = [{ prefix = "+49", per_minute = 0.06, band = "peak" }]
+
+[[tariff]]
 name = "friend"
 currency = "EUR"
 base = "retail"
@@ -170,6 +177,9 @@ retail -         +4990012345 2027-03-26 60 3.001  # 0.5 + 2.501
 retail -         +5255123456 2027-03-26 61 0.252  # 2 x 0.126
 retail -         +3180012345 2027-03-26 60 0
 retail -         +5371234567 2027-03-26 60 -
+office +35312345 +4930123456 2027-03-26T12:00:00 60 0.06 # its own band before an inherited origin
+office +41123456 +4930123456 2027-03-26T12:00:00 60 0.06
+office +35312345 +4930123456 2027-03-26T20:00:00 60 0.01
 friend -         +3120123456 2027-03-26T12:00:00 1 0.0909 # a minute at 0.101 x 0.9
 friend +35312345 +4930123456 2027-02-26 60 0.05   # its minimum, not 0.0135 x 0.9
 friend +35312345 +4930123456 2027-03-26 60 0.07   # its own price

@@ -175,16 +175,16 @@ impl<'a> Pricing<'a> {
         self.pinned_with(|link| {
             std::iter::once(number)
                 .chain(canonical)
-                .flat_map(|number| link.rates.matching(number, matching))
+                .flat_map(|number| link.tariff.rates.matching(number, matching))
                 .cloned()
                 .collect()
         })
     }
 
     /// A copy that contains its bases and schedules, with these rates of each tariff.
-    pub(crate) fn pinned_with(self, rates: impl Fn(&Tariff) -> Rates) -> Tariff {
+    pub(crate) fn pinned_with(self, rates: impl Fn(Pricing<'_>) -> Rates) -> Tariff {
         let copy = |link: Pricing<'_>| Tariff {
-            rates: rates(link.tariff),
+            rates: rates(link),
             imports: None,
             ..link.tariff.clone()
         };

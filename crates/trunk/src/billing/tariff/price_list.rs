@@ -6,6 +6,7 @@ use machine::WallTime;
 
 use crate::billing::rating::money::UnitPrice;
 use crate::billing::rating::pricing::Pricing;
+use crate::billing::tariff::rates::Rates;
 use crate::billing::tariff::{Rate, Tariff};
 
 /// The final prices of a tariff. Each is calculated when it is read, so the list takes no memory for its rates.
@@ -21,7 +22,7 @@ struct Period {
 impl PriceList {
     /// The list of a tariff.
     pub fn of(tariff: Pricing<'_>) -> PriceList {
-        PriceList(Arc::new(tariff.pinned_with(|link| link.rates.clone())))
+        PriceList(Arc::new(tariff.pinned_with(listed_rates)))
     }
 
     /// The tariff without rates, and with only the keys that its payer may read.
@@ -159,6 +160,33 @@ impl PriceList {
         }
         Some(Period { from, until })
     }
+}
+
+/// A tariff's own rates. One for a band comes before inherited ones for origins, but in a single list an origin comes first.
+/// So it is repeated for those origins.
+fn listed_rates(tariff: Pricing<'_>) -> Rates {
+    let mut rates = tariff.rates.clone();
+    if tariff.base.is_none() || tariff.bands.is_empty() {
+        return rates;
+    }
+    for own in tariff
+        .rates
+        .iter()
+        .filter(|own| own.band.is_some() && own.origins.is_empty())
+    {
+        for base in tariff.chain().skip(1) {
+            for inherited in base.rates.of_prefix(&own.prefix, own.incoming) {
+                let mut repeated = own.clone();
+                repeated.origins = origins_without_groups(&base, inherited);
+                let mut others = tariff.rates.of_prefix(&own.prefix, own.incoming);
+                let has_own_rate = others.any(|other| other.origins == repeated.origins);
+                if !has_own_rate && rates.same(&repeated).is_none() {
+                    rates.extend([repeated]);
+                }
+            }
+        }
+    }
+    rates
 }
 
 /// Whether a rate, while it is in force, takes all calls of an inherited one whose prefix it covers.
