@@ -110,6 +110,12 @@ fn rates(node: &Node) {
         &exported,
     );
     assert_eq!(report(&again)["change"], "unchanged", "{again:?}");
+
+    node.apply("[[tariff]]\nname = 'terms'\ncurrency = 'EUR'\nminimum = '0.02'");
+    let [plain, terms] =
+        ["a", "terms"].map(|name| node.banyan(["get", "tariff", name, "-o", "csv"]).stderr);
+    assert_eq!(text(&plain), "");
+    assert!(text(&terms).contains("with `minimum` written into each rate"));
 }
 
 fn numbers(node: &Node) {

@@ -71,6 +71,14 @@ pub(crate) async fn get(
     }
     let kind = parse_kind(&kind)?;
     let resources = node.cluster().read(|state| state.resources().clone());
+    if kind == Kind::Tariff && rates::is_charged_by(&client, &resources, &name) {
+        return match (resources.pricing(&name), query.format.as_deref()) {
+            (Some(tariff), Some("csv")) => Ok(lists::rate_deck(tariff)),
+            _ => Err(Problem::not_found(format!(
+                "only the provider reads a tariff's definition: your prices are at /v1/tariffs/{name}/rates"
+            ))),
+        };
+    }
     let found = resources
         .get(kind, &name)
         .filter(|resource| client.can_see_resource(resource, &resources));

@@ -72,12 +72,7 @@ pub(crate) async fn page(
     Query(query): Query<RatesQuery>,
 ) -> Result<Json<RatePage>, Problem> {
     let all = node.cluster().read(|state| state.resources().clone());
-    let is_charged = || {
-        all.trunks
-            .values()
-            .any(|trunk| trunk.tenant == client.tenant && trunk.tariff.as_deref() == Some(&*name))
-    };
-    if client.tenant.is_some() && !is_charged() {
+    if client.tenant.is_some() && !is_charged_by(&client, &all, &name) {
         return Err(unknown(&name));
     }
     // A base and a margin would show a tenant the provider's cost.
@@ -94,6 +89,15 @@ pub(crate) async fn page(
         .await?
         .map(Json)
         .map_err(|name| unknown(&name))
+}
+
+/// Whether the client is a tenant with a trunk that has this tariff.
+pub(super) fn is_charged_by(client: &Client, all: &Resources, tariff: &str) -> bool {
+    client.tenant.is_some()
+        && all
+            .trunks
+            .values()
+            .any(|trunk| trunk.tenant == client.tenant && trunk.tariff.as_deref() == Some(tariff))
 }
 
 fn select(tariff: Pricing<'_>, query: &RatesQuery) -> RatePage {

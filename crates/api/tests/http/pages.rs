@@ -197,7 +197,18 @@ async fn a_tenant_reads_final_prices_and_neither_base_nor_margin() {
     let expected = json!({"name": "retail", "currency": "EUR", "increments": [1, 1], "trunk_fee": "0", "number_fee": "0", "rate_count": 3});
     assert_eq!(page.json()["tariff"], expected);
     assert_eq!(column(&get("retail/rates?after=2").await, "prefix"), "+316");
-    for path in ["nl/rates", "retail", "retail?format=csv", "retail/history"] {
+    let deck = get("retail?format=csv").await.body;
+    assert!(
+        deck.contains(",0.075,") && !deck.contains(",0.05,"),
+        "{deck}"
+    );
+    assert!(
+        get("retail")
+            .await
+            .body
+            .contains("/v1/tariffs/retail/rates")
+    );
+    for path in ["nl/rates", "retail", "nl?format=csv", "retail/history"] {
         assert!(matches!(get(path).await.status, 403 | 404), "{path}");
     }
     assert_eq!(

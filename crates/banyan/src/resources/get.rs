@@ -123,14 +123,48 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
-        return imports::export_tariff(client, name);
+        imports::export_tariff(client, name)?;
+        warn_of_flattened_terms(client, name);
+        return Ok(());
     }
     match find(client, kind, name)? {
         Some(found) => output::item(kind.name, &found, args.output, kind.columns),
+        None if kind.name == "tariffs" && tariff_terms(client, name).is_some() => {
+            Err(Failure::General(format!(
+                "only the provider reads a tariff's definition; `banyan get tariff {name} -o csv` prints your prices"
+            )))
+        }
         None => Err(Failure::General(format!(
             "no {} is called {name}; `banyan get {}` lists them",
             args.kind, kind.name
         ))),
+    }
+}
+
+/// A tariff without its rates, as far as the client may read it.
+fn tariff_terms(client: &Client, name: &str) -> Option<Value> {
+    let page = client.get(&format!("/v1/tariffs/{}/rates?limit=0", escape(name)));
+    page.ok()?.get("tariff").cloned()
+}
+
+/// A rate deck has no place for terms of the whole tariff.
+fn warn_of_flattened_terms(client: &Client, name: &str) {
+    let Some(terms) = tariff_terms(client, name) else {
+        return;
+    };
+    let mut keys = vec!["base", "minimum", "origin_groups", "country_increments"];
+    keys.retain(|key| terms.get(key).is_some());
+    if !keys.is_empty() {
+        eprintln!(
+            "warning: the file has final prices, with `{}` written into each rate. Rates that are imported from it no longer \
+             follow these terms: to edit the tariff, use -o toml",
+            keys.join("`, `")
+        );
+    }
+    if keys.contains(&"country_increments") {
+        eprintln!(
+            "warning: `country_increments` for only a part of a rate's numbers are not in the file"
+        );
     }
 }
 
