@@ -141,6 +141,8 @@ impl RightsChange {
         delete_recordings: Option<bool>,
     ) -> Result<RightsChange, Problem> {
         let own = Rights::grantable(node, client);
+        // A new token gets the client's expiry, and a new user is refused.
+        let outlasts_client = principal.is_some_and(|principal| outlasts(node, client, principal));
         let mut changes = Vec::new();
         for (right, wanted) in Right::ALL
             .into_iter()
@@ -156,6 +158,12 @@ impl RightsChange {
             if !has_it && !own.has(right) {
                 return Err(Problem::forbidden(format!(
                     "`{}`: only a user or token with this right can grant it; ask the provider, or use the token of http.token_file",
+                    key(right)
+                )));
+            }
+            if !has_it && outlasts_client {
+                return Err(Problem::forbidden(format!(
+                    "`{}`: your token expires, so it grants rights only to tokens that expire no later",
                     key(right)
                 )));
             }
@@ -191,6 +199,18 @@ impl RightsChange {
         }
         Ok(())
     }
+}
+
+/// Whether a user or token is still valid when the client, a tenant's token, has expired.
+fn outlasts(node: &NodeHandle, client: &Client, principal: &Principal) -> bool {
+    let Some(own_end) = accounts::expiry(node, client) else {
+        return false;
+    };
+    let end = match principal {
+        Principal::User(..) => None,
+        Principal::Token(name, _) => node.cluster().read(|state| state.token(name)?.ends_at),
+    };
+    end.is_none_or(|end| end > own_end)
 }
 
 /// A right's field in requests and responses.

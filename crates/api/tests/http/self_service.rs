@@ -161,6 +161,23 @@ async fn a_tenant_gains_no_right_and_no_time_through_a_new_secret() {
     let made = admin.send("POST tokens", player, 200).await;
     assert_eq!(made["expires_at"], brief["expires_at"]);
     assert_eq!(made["play_recordings"], true);
+
+    let lasting = json!({"name": "lasting", "role": "read", "tenant": "house"});
+    admin.provider_adds("tokens", lasting).await;
+    admin.send("POST tokens", account("house.short"), 200).await;
+    for (path, status) in [
+        ("users/eve", 403),
+        ("tokens/lasting", 403),
+        ("tokens/house.short", 200),
+    ] {
+        admin
+            .send(
+                &format!("PATCH {path}"),
+                json!({"play_recordings": true}),
+                status,
+            )
+            .await;
+    }
 }
 
 #[tokio::test]
