@@ -67,7 +67,9 @@ test("a month is closed for one customer, and then for all", async () => {
   await staff.click("Preview");
   await staff.sees("+4930123454");
   await examine(staff, "the preview of a close");
+  const closing = staff.page.waitForResponse((response) => response.request().method() === "POST" && response.url().endsWith("/v1/statements"));
   await staff.click("Close the month");
+  assert.equal((await (await closing).json()).unrated_ids.length, 1);
   await staff.page.getByRole("link", { name: "2", exact: true }).waitFor();
   await examine(staff, "closed statements");
   await staff.click("2");

@@ -182,6 +182,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     let mut refused = Rows::default();
     let mut already_closed = 0;
     let mut unrated = 0;
+    let mut unrated_ids = Vec::new();
     loop {
         let response = client
             .post_repeatable("/v1/statements", &request)
@@ -199,6 +200,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         refused.add_page(page.refused);
         already_closed += page.already_closed;
         unrated += page.unrated;
+        unrated_ids.extend(page.unrated_ids.unwrap_or_default());
         let done = items.len() + previews.len() + refused.len() + already_closed;
         progress.set_length((done + page.remaining) as u64);
         progress.set_position(done as u64);
@@ -233,6 +235,9 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         eprintln!(
             "warning: {unrated} answered call(s) have no price, and are not in the totals. Bill them with `banyan month charge{month}`"
         );
+    }
+    for id in unrated_ids {
+        eprintln!("without a price: call {id}");
     }
     for tenant in refused.iter().take(REFUSALS_SHOWN) {
         eprintln!("{}: {}", tenant.tenant_id, tenant.reason);

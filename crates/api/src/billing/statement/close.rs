@@ -71,6 +71,9 @@ pub struct MonthClosed {
     pub refused: Rows<TenantNotClosed>,
     /// The number of answered calls on the new statements that have no price, and are not in the totals
     pub unrated: u64,
+    /// Without `dry_run`: the ids of those calls, up to 100 of a tenant, if their records exist
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unrated_ids: Option<Vec<String>>,
     /// The number of tenants that follow `next`
     pub remaining: usize,
     /// Set if `limit` has ended the work: send it as `after`
@@ -90,12 +93,11 @@ pub struct StatementPreview {
     pub unrated_calls: Vec<StatementCall>,
 }
 
-/// The close that `limit` has interrupted last. Its next request need not sum the month again.
+/// The closes that `limit` has interrupted lately. Their next requests need not sum the month again.
 #[derive(Clone, Default)]
-pub(crate) struct Unfinished(Arc<Mutex<Option<(Position, Run)>>>);
+pub(crate) struct Unfinished(Arc<Mutex<Vec<(Position, Run)>>>);
 
 /// What the request that continues a close must have.
-#[derive(PartialEq)]
 struct Position {
     times: std::ops::Range<WallTime>,
     is_preview: bool,
@@ -112,23 +114,22 @@ struct Run {
 
 impl Unfinished {
     fn take(&self, wanted: Position) -> Option<Run> {
-        let (position, run) = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()?;
-        let is_recent = wanted.at.0.abs_diff(position.at.0) < PAUSE_MS_MAX;
-        (is_recent
-            && position
-                == Position {
-                    at: position.at,
-                    ..wanted
-                })
-        .then_some(run)
+        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        runs.retain(|(position, _)| wanted.at.0.abs_diff(position.at.0) < PAUSE_MS_MAX);
+        let index = runs.iter().rposition(|(position, _)| {
+            position.times == wanted.times
+                && position.is_preview == wanted.is_preview
+                && position.after == wanted.after
+        })?;
+        Some(runs.remove(index).1)
     }
 
     fn keep(&self, position: Position, run: Run) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((position, run));
+        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if runs.len() >= UNFINISHED_MAX {
+            runs.remove(0);
+        }
+        runs.push((position, run));
     }
 }
 
@@ -327,6 +328,7 @@ async fn commit(
     let mut tenants = Vec::new();
     for Draft {
         packed: draft,
+        unrated_ids,
         unrated,
         adjustments,
     } in drafts.statements
@@ -335,6 +337,12 @@ async fn commit(
             Some(stored) if stored.document == draft.document => {
                 result.items.push(StatementRow::of(stored));
                 result.unrated += unrated;
+                if unrated > 0 {
+                    result
+                        .unrated_ids
+                        .get_or_insert_default()
+                        .extend(unrated_ids);
+                }
                 tenants.push(draft.tenant);
             }
             Some(_) => result.already_closed += 1,
@@ -377,6 +385,7 @@ struct Terms {
 struct Draft {
     packed: ClosedStatement,
     unrated: u64,
+    unrated_ids: Vec<String>,
     adjustments: usize,
 }
 
@@ -526,11 +535,16 @@ impl Terms {
                 continue;
             }
             let adjustments = statement.adjustments.len();
-            let unrated = statement.usage.iter().map(|usage| usage.unrated).sum();
+            let unrated: u64 = statement.usage.iter().map(|usage| usage.unrated).sum();
+            let limit = unrated.min(UNRATED_MAX as u64) as usize;
+            // The statement needs no records, so those that can't be read don't keep the month open.
+            let unpriced = calls::unpriced(cluster, account.id(), &self.month.times, limit)
+                .unwrap_or_default();
             let packed = closed::pack(account.id(), statement, &self.provider, self.now);
             bytes += packed.document.len();
             drafts.statements.push(Draft {
                 packed,
+                unrated_ids: unpriced.into_iter().map(|call| call.id).collect(),
                 unrated,
                 adjustments,
             });
@@ -541,6 +555,8 @@ impl Terms {
 
 const UNRATED_MAX: usize = 100;
 const UNRATED_OF_ONE_MAX: usize = 10_000;
+/// Each holds the usage of a month.
+const UNFINISHED_MAX: usize = 4;
 const PAUSE_MS_MAX: u64 = 10_000;
 const PROVIDER_MAX: usize = 200;
 /// A command takes no further statement once it has this size, so that calls are committed in between.
