@@ -96,3 +96,14 @@ fn no_charge_is_stored_while_a_node_runs_an_earlier_release() {
         response.body
     );
 }
+
+#[test]
+fn a_charge_in_the_currency_of_another_tenant_is_refused() {
+    let ladder = Ladder::new(
+        1,
+        "[[tenant]]\nname = 'shop'\n[[trunk]]\nname = 'shop'\ntenant = 'shop'\ntariff = 'us'
+        [[tariff]]\nname = 'us'\ncurrency = 'USD'\n[[tariff]]\nname = 'eu'\ncurrency = 'EUR'",
+    );
+    let body = ladder.api().request("POST", ADJUSTMENTS, CHARGE).body;
+    assert!(body.contains("is billed in USD, not in EUR"), "{body}");
+}

@@ -1,5 +1,7 @@
 //! POST /v1/statements/{tenant}/adjustments: puts a one-off charge or credit on an open statement.
 
+use std::collections::BTreeSet;
+
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
@@ -176,28 +178,49 @@ fn check_plausible(state: &cluster::State, new: &Adjustment) -> Result<(), Probl
             ),
         ));
     }
-    let tariffs = &state.resources().tariffs;
-    let last = statements
-        .last_month(&new.tenant)
-        .and_then(|month| statements.get(&new.tenant, month));
-    let is_in_use = tariffs
-        .values()
-        .any(|tariff| tariff.currency == new.currency)
-        || last.is_some_and(|last| {
-            last.totals
-                .iter()
-                .any(|(currency, _)| *currency == new.currency)
-        });
-    if !is_in_use && tariffs.values().next().is_some() {
+    let currencies = likely_currencies(state, &new.tenant);
+    if !currencies.is_empty() && !currencies.contains(new.currency.as_str()) {
+        let known = Vec::from_iter(currencies).join(" or ");
         return Err(Problem::field(
             "currency",
             format!(
-                "currency: neither a tariff nor the tenant's last statement has {}",
-                new.currency
+                "currency: {} is billed in {known}, not in {}",
+                new.tenant, new.currency
             ),
         ));
     }
     Ok(())
+}
+
+/// The currencies of a tenant's trunks and of its last statement; without any, those of all tariffs.
+fn likely_currencies<'a>(state: &'a cluster::State, tenant: &TenantId) -> BTreeSet<&'a str> {
+    let resources = state.resources();
+    let mut currencies = BTreeSet::new();
+    for trunk in resources.trunks.values() {
+        if trunk.tenant.as_ref() == Some(tenant.name())
+            && let Some(tariff) = trunk
+                .tariff
+                .as_ref()
+                .and_then(|name| resources.tariffs.get(name))
+        {
+            currencies.insert(tariff.currency.as_str());
+        }
+    }
+    let statements = state.statements();
+    if let Some(month) = statements.last_month(tenant)
+        && let Some(last) = statements.get(tenant, month)
+    {
+        currencies.extend(last.totals.iter().map(|(currency, _)| currency.as_str()));
+    }
+    if currencies.is_empty() {
+        currencies.extend(
+            resources
+                .tariffs
+                .values()
+                .map(|tariff| tariff.currency.as_str()),
+        );
+    }
+    currencies
 }
 
 /// The month after a tenant's last closed one.
