@@ -322,6 +322,56 @@ fn a_required_recorder_gets_forwarded_and_placed_calls_and_no_other_replaces_it(
     providers.is_called();
 }
 
+#[test]
+fn a_tenants_recorder_leads_to_no_other_customer_by_a_redirect_or_a_host_name() {
+    for is_foreign in [true, false] {
+        let ladder = cluster();
+        let address = if is_foreign {
+            "192.0.2.2"
+        } else {
+            "192.0.2.11"
+        };
+        ladder.outside().host("moved.example.net", address);
+        let [shop, bank, carrier] = peers(&ladder);
+        let [front, member, moved] =
+            ["192.0.2.9", "192.0.2.10", "192.0.2.11"].map(|at| ladder.udp(at));
+        tenant_changes(&ladder, |trunk| {
+            let target = SipTarget::parse("sip:192.0.2.9;transport=udp").expect("a URI");
+            trunk.settings.recording.siprec.insert(
+                0,
+                RecorderUri {
+                    target,
+                    is_restricted: true,
+                },
+            );
+        });
+        let a = carrier.calls(SHOP);
+        let b = shop.answers(a);
+        front
+            .is_called()
+            .response(302)
+            .with("Contact: <sip:192.0.2.2;transport=udp>, <sip:192.0.2.10;transport=udp>;q=0.5")
+            .send();
+        let session = member.is_called();
+        bank.is_not_called();
+        let streams = "m=audio PORT RTP/AVP 8\na=recvonly\n".repeat(2);
+        session.response(200).media(&streams).send().receives("ACK");
+        session
+            .request("UPDATE")
+            .with("Contact: <sip:moved.example.net:5060>")
+            .send()
+            .receives(200);
+        // The look-up takes a moment.
+        ladder.wait(Duration::from_secs(1));
+        a.hangs_up_on(b);
+        if is_foreign {
+            session.receives("BYE").responds(200);
+        } else {
+            moved.receives("BYE").responds(200);
+        }
+    }
+}
+
 /// Gives the shop a flow that connects to a target, as its tenant, past the API's early refusals.
 fn tenant_connects_to(ladder: &Ladder, target: &str) {
     let step = FlowValue::Table(vec![(

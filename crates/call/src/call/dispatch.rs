@@ -53,7 +53,7 @@ impl Call {
             Input::PeerLocated(name, hops) => {
                 dialogs.peer_located(cx, &name, &hops);
                 if let Some(services) = &mut self.services {
-                    services.located(&name, &hops);
+                    services.located(cx, &name, &hops);
                 }
             }
             Input::Hangup(reason) => self.hang_up(Hangup::ours(reason)),

@@ -20,7 +20,7 @@ use crate::dialogs::exchange::SentRequest;
 use crate::dialogs::lost_acks::LostAcks;
 use crate::dialogs::message::Request;
 use crate::media::Described;
-use crate::wire::next_hop::{NextHopName, follow_connection, next_hop_name};
+use crate::wire::next_hop::{NextHopName, follow_connection};
 
 /// The number of a leg in its call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -196,10 +196,7 @@ impl Leg {
 
     /// The host of the name in the peer's Route or Contact, once DNS has answered.
     fn found(&self) -> Option<Hop> {
-        if self.next_hop_name.entry.as_ref() != Some(next_hop_name(self.dialog.state())) {
-            return None;
-        }
-        self.next_hop_name.hop.as_deref().copied()
+        self.next_hop_name.found(self.dialog.state())
     }
 
     /// The next hop of a request, if the peer's last message came along `known`.
@@ -233,22 +230,17 @@ impl Leg {
     /// Starts a DNS lookup for a new host name in the peer's Route or Contact.
     pub(super) fn look_up(&mut self, cx: &mut CallContext) {
         let dialog = self.dialog.state();
-        let name = next_hop_name(self.dialog.state());
-        if self.next_hop_name.entry.as_ref() == Some(name) {
+        let Some(name) = self.next_hop_name.update(dialog) else {
             return;
-        }
+        };
         let uri = Uri::parse(dialog.next_hop()).ok();
         if let Some(wanted) = uri.and_then(|uri| cx.source(self.side(), self.flow).wanted(&uri)) {
             cx.output(Output::LocatePeer {
-                name: name.clone(),
+                name,
                 wanted,
                 draw: cx.seed(),
             });
         }
-        self.next_hop_name = NextHopName {
-            entry: Some(name.clone()),
-            hop: None,
-        };
     }
 
     /// DNS has answered.

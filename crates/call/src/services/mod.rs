@@ -168,9 +168,9 @@ impl Services {
     }
 
     /// The host of a recorder's name has been looked up.
-    pub fn located(&mut self, name: &str, hops: &[Hop]) {
+    pub fn located(&mut self, cx: &CallContext, name: &str, hops: &[Hop]) {
         for recorder in &mut self.recorders {
-            recorder.located(name, hops);
+            recorder.located(cx, name, hops);
         }
     }
 

@@ -308,6 +308,27 @@ pub(crate) struct NextHopName {
     pub hop: Option<Box<Hop>>,
 }
 
+impl NextHopName {
+    /// The host of the name in a dialog's present Route or Contact, once DNS has answered.
+    pub fn found(&self, dialog: &DialogState) -> Option<Hop> {
+        if self.entry.as_ref() != Some(next_hop_name(dialog)) {
+            return None;
+        }
+        self.hop.as_deref().copied()
+    }
+
+    /// Takes a dialog's present Route or Contact, and returns it if it is new.
+    pub fn update(&mut self, dialog: &DialogState) -> Option<Arc<str>> {
+        let name = next_hop_name(dialog);
+        if self.entry.as_ref() == Some(name) {
+            return None;
+        }
+        self.entry = Some(name.clone());
+        self.hop = None;
+        Some(name.clone())
+    }
+}
+
 /// The entry that decides a dialog's next hop: the first Route, or else the remote target.
 pub(crate) fn next_hop_name(dialog: &DialogState) -> &Arc<str> {
     dialog.route_set.first().unwrap_or(&dialog.remote_target)

@@ -262,6 +262,37 @@ fn a_recorder_redirects_challenges_and_moves_across_a_takeover() {
 }
 
 #[test]
+fn host_names_in_a_recorders_redirect_and_contact_are_resolved_also_by_a_successor() {
+    for has_takeover in [false, true] {
+        let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");
+        ladder.outside().host("member.example.net", "192.0.2.41");
+        ladder.outside().host("moved.example.net", "192.0.2.42");
+        let [front, member, moved] =
+            [40, 41, 42].map(|host| ladder.udp(&format!("192.0.2.{host}")));
+        let [caller, agent] = connect(&ladder);
+        front
+            .is_called()
+            .response(302)
+            .with("Contact: <sip:a@member.example.net:5060>")
+            .send();
+        let session = member.is_called();
+        accept(session);
+        session
+            .request("UPDATE")
+            .with("Contact: <sip:b@moved.example.net:5060>")
+            .send()
+            .receives(200);
+        if has_takeover {
+            ladder.take_over();
+        }
+        // The look-up takes a moment.
+        ladder.wait(seconds(1));
+        caller.hangs_up_on(agent);
+        moved.receives("BYE").responds(200);
+    }
+}
+
+#[test]
 fn a_recorder_fails_by_its_fourth_redirect_or_by_refusing_the_password() {
     for is_redirect in [true, false] {
         let ladder = cluster(WITH_ACCOUNT);

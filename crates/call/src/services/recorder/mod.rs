@@ -22,6 +22,7 @@ use trunk::Hop;
 use super::offer::Offer;
 use crate::base::call_context::CallContext;
 use crate::base::io::{Event, RelayChange};
+use crate::wire::next_hop::NextHopName;
 pub(super) use error::RecorderError;
 use requests::{Client, Requests};
 pub(super) use targets::is_last;
@@ -58,6 +59,8 @@ pub(super) struct Recorder {
     challenges: u8,
     /// The number of Contacts that were put last for their silence.
     skipped: usize,
+    /// It is not in the record, so a successor looks the name up again.
+    next_hop_name: NextHopName,
 }
 
 /// It waits for a commit: a successor that repeats an acknowledged INVITE would get no response (RFC 3261 §17.2.1).
@@ -124,6 +127,7 @@ impl Recorder {
             retry_acks: Vec::new(),
             challenges: 0,
             skipped: 0,
+            next_hop_name: NextHopName::default(),
         }
     }
 
@@ -204,9 +208,13 @@ impl Recorder {
                 || message.to_tag().ok().flatten() == Some(&requests.tag()[..]))
     }
 
-    pub fn located(&mut self, name: &str, hops: &[Hop]) {
+    /// DNS has answered, for the initial INVITE or for the dialog's next hop.
+    pub fn located(&mut self, cx: &CallContext, name: &str, hops: &[Hop]) {
         if matches!(self.state, State::Locating(_)) && name == self.leg.target().to_string() {
             self.state = State::Located(hops.to_vec());
+        }
+        if self.next_hop_name.entry.as_deref() == Some(name) {
+            self.next_hop_name.hop = targets::choose(cx, &self.leg, hops).map(Box::new);
         }
     }
 

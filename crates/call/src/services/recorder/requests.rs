@@ -6,6 +6,7 @@ use machine::{Instant, Machine};
 use record::{Flow, RecorderLeg, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage, Uri, Writer};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
+use trunk::Hop;
 
 use super::digest::with_credentials;
 use crate::base::call_context::CallContext;
@@ -20,11 +21,21 @@ use crate::wire::route::{self, Branch, Tag};
 pub(super) struct Requests<'a> {
     profile: &'a CallProfile,
     leg: &'a RecorderLeg,
+    /// The host of the name in the dialog's Route or Contact.
+    found: Option<Hop>,
 }
 
 impl<'a> Requests<'a> {
     pub const fn of(profile: &'a CallProfile, leg: &'a RecorderLeg) -> Requests<'a> {
-        Requests { profile, leg }
+        Requests {
+            profile,
+            leg,
+            found: None,
+        }
+    }
+
+    pub const fn with_found(self, found: Option<Hop>) -> Requests<'a> {
+        Requests { found, ..self }
     }
 
     pub fn call_id(&self) -> [u8; 32] {
@@ -119,14 +130,14 @@ impl<'a> Requests<'a> {
         let session = self.leg.session.as_ref()?;
         let context = self.profile.context();
         let kind = content_type();
-        let named = if self.leg.uri.is_restricted {
+        // A tenant's recorder gets requests only at addresses that have been checked: its flow's, or the one that was found.
+        let named = if self.leg.uri.is_restricted && self.found.is_none() {
             None
         } else {
             Uri::parse(session.dialog.next_hop()).ok()
         };
-        // A tenant's recorder gets every request at the address that has been checked.
         let flow = named.map_or(session.flow, |uri| {
-            PeerSource::of(context, None, session.flow).request(context, &uri, None)
+            PeerSource::of(context, None, session.flow).request(context, &uri, self.found)
         });
         let via = self
             .profile

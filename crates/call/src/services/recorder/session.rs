@@ -4,15 +4,16 @@ use bytes::Bytes;
 use dialog::Dialog;
 use env::Attachment;
 use record::{Flow, RecorderSession};
-use sip::{Message, Method, OwnedMessage};
+use sip::{Message, Method, OwnedMessage, Uri};
 
 use super::requests::Requests;
 use super::{PROBE, Recorder, RecorderError, State, targets, uncommitted_max};
 use crate::base::call_context::CallContext;
-use crate::base::io::RelayChange;
+use crate::base::io::{Output, RelayChange};
 use crate::dialogs::message::invite_sent;
 use crate::services::offer::{Offer, received_tracks};
 use crate::wire::description::description;
+use crate::wire::next_hop::PeerSource;
 
 impl Recorder {
     /// Sends a re-INVITE or a probe, if one is due.
@@ -23,6 +24,7 @@ impl Recorder {
     ) -> Result<(), RecorderError> {
         let now = cx.now();
         self.attach(cx, offer)?;
+        self.look_up(cx);
         match &mut self.state {
             State::Up {
                 reinvite_at,
@@ -59,6 +61,29 @@ impl Recorder {
         Ok(())
     }
 
+    /// Starts a DNS lookup for a new host name in the recorder's Route or Contact (RFC 3261 §12.2.1.1).
+    fn look_up(&mut self, cx: &mut CallContext) {
+        let Some(session) = &self.leg.session else {
+            return;
+        };
+        let Some(name) = self.next_hop_name.update(&session.dialog) else {
+            return;
+        };
+        let source = PeerSource::of(cx.context(), None, session.flow);
+        let uri = Uri::parse(session.dialog.next_hop()).ok();
+        if let Some(wanted) = uri.and_then(|uri| source.wanted(&uri)) {
+            let draw = cx.seed();
+            cx.output(Output::LocatePeer { name, wanted, draw });
+        }
+    }
+
+    /// The writer of requests in the dialog.
+    fn requests<'a>(&'a self, cx: &'a CallContext) -> Requests<'a> {
+        let session = self.leg.session.as_ref();
+        let found = session.and_then(|session| self.next_hop_name.found(&session.dialog));
+        Requests::of(cx, &self.leg).with_found(found)
+    }
+
     fn send_in_dialog(
         &mut self,
         cx: &mut CallContext,
@@ -73,8 +98,9 @@ impl Recorder {
             .flow;
         let body = (method == Method::Invite).then(|| offer.body(cx, &self.leg, flow));
         let cseq = self.leg.cseq + self.uncommitted;
-        let request =
-            Requests::of(cx, &self.leg).in_dialog(cx.now(), method, cseq, body.as_deref());
+        let request = self
+            .requests(cx)
+            .in_dialog(cx.now(), method, cseq, body.as_deref());
         self.request = request.map(|request| (request, offer.digest(cx, &self.leg, flow)));
         self.state = State::Up {
             reinvite_at: None,
@@ -102,14 +128,16 @@ impl Recorder {
     }
 
     pub(super) fn send_ack(&self, cx: &mut CallContext, cseq: u32) {
-        if let Some((flow, ack)) = Requests::of(cx, &self.leg).ack(cseq) {
+        if let Some((flow, ack)) = self.requests(cx).ack(cseq) {
             cx.send(flow, ack);
         }
     }
 
     pub(super) fn send_bye(&mut self, cx: &CallContext) {
         self.leg.cseq += std::mem::take(&mut self.uncommitted) + 1;
-        let bye = Requests::of(cx, &self.leg).in_dialog(cx.now(), Method::Bye, self.leg.cseq, None);
+        let bye = self
+            .requests(cx)
+            .in_dialog(cx.now(), Method::Bye, self.leg.cseq, None);
         self.request = bye.map(|bye| (bye, 0));
     }
 

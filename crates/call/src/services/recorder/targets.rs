@@ -167,6 +167,14 @@ pub(super) fn refresh(
     Some(())
 }
 
+/// Chooses among the hosts of the name in the dialog's Route or Contact.
+pub(super) fn choose(profile: &CallProfile, leg: &RecorderLeg, hops: &[Hop]) -> Option<Hop> {
+    let session = leg.session.as_ref()?;
+    let mut allowed = hops.to_vec();
+    allowed.retain(|hop| barred(profile, leg, hop.address).is_none());
+    PeerSource::of(profile.context(), None, session.flow).choose(profile.context(), &allowed)
+}
+
 const REDIRECTS_MAX: u8 = 3;
 const CONTACTS_MAX: usize = 8;
 /// Contacts are stored in the call's record.
