@@ -251,7 +251,11 @@ impl Playback {
     /// The storage fails, or refuses with `PermissionDenied`.
     pub fn delete(&self, recording: &str) -> io::Result<()> {
         let _reader = self.acquire_reader()?;
-        self.index.announce(recording);
+        // In a directory, the index would take the change for that of another program, and read the day again. A bucket
+        // shows no change, and each page would ask it in vain for the announced file.
+        if self.store.folder_version("").is_some() {
+            self.index.announce(recording);
+        }
         erasure::erase(&self.store, recording)
     }
 

@@ -108,6 +108,23 @@ fn the_first_page_reads_neither_the_day_nor_its_new_files() {
 }
 
 #[test]
+fn a_deletion_makes_a_page_neither_read_the_day_nor_search_a_bucket() {
+    for lacks_versions in [true, false] {
+        let storage = day_of_calls(1_000);
+        *lock(&storage.lacks_versions) = lacks_versions;
+        let playback = indexed(&storage);
+        playback.index().refresh(&*storage);
+        playback.delete(&name(5)).unwrap();
+        lock(&storage.requests).clear();
+        assert_eq!(newest_file(&playback), name(999));
+        assert_eq!(scans(&storage), 0);
+        if lacks_versions {
+            assert!(!lock(&storage.requests).contains(&format!("find {}", name(5))));
+        }
+    }
+}
+
+#[test]
 fn a_table_that_is_outdated_or_damaged_is_made_again_and_goes_with_its_day() {
     let storage = day_of_calls(1_000);
     for (call, lacks_versions) in [(1_000, true), (1_001, false)] {
