@@ -104,7 +104,7 @@ frozen! { Rehome = record::Rehome { local: SocketAddr, ports: Option<Ports> } }
 
 frozen! { IvrState = record::IvrState {
     flow: Name, owner: Name, step: u16, typed: String, tries: u8, flows: u8, connecting: bool, since: ClusterTime
-} + queue, without_flow, offer, queued_at, granted_place, queue_name, note }
+} + queue, without_flow, offer, queued_at, granted_place, queue_name, lost_attempt, note }
 
 frozen! { End = record::End {
     status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,

@@ -52,6 +52,9 @@ pub struct IvrState {
     /// The name of the queue at `step`, once the caller has joined it. Since version 17, before which no queue has a name.
     #[serde(index = 14, skip_serializing_if = "Option::is_none")]
     pub queue_name: Option<Name>,
+    /// The number of an attempt that was cancelled because the call had lost its address. Since version 17.
+    #[serde(index = 15, skip_serializing_if = "Option::is_none")]
+    pub lost_attempt: Option<u16>,
     /// What has led to this state. The record keeps it until the next attempt. Since version 17.
     #[serde(index = 30, skip_serializing_if = "Option::is_none")]
     pub note: Option<Box<FlowNote>>,
@@ -84,6 +87,7 @@ impl IvrState {
             granted_place: None,
             note: None,
             queue_name: None,
+            lost_attempt: None,
         }
     }
 }

@@ -321,7 +321,7 @@ impl Call {
         let Some(mut runner) = self.runner() else {
             return;
         };
-        if runner.dialogs.is_rehoming() {
+        if runner.dialogs.is_rehoming() || has_lost_its_attempt(record) {
             runner.begin_step_again(record);
         } else if !runner.app.is_connecting() {
             self.run(|runner| runner.receive(IvrEvent::Begun));
@@ -431,6 +431,14 @@ pub(super) fn stored_invite(record: &CallRecord) -> Option<OwnedMessage> {
 /// Whether the callee made the offer, and the record lacks our answer, which follows from the caller's ACK.
 pub(super) fn lacks_answer_to_callee(confirm: &Confirm) -> bool {
     confirm.delayed_offer && confirm.egress.local_sdp.is_empty()
+}
+
+/// Whether a previous owner has cancelled the attempt of a flow that is still dialling.
+fn has_lost_its_attempt(record: &CallRecord) -> bool {
+    record
+        .ivr
+        .as_ref()
+        .is_some_and(|ivr| ivr.connecting && ivr.lost_attempt == Some(record.attempt))
 }
 
 /// Whether the last attempt of a record is still the one that has led to its flow, or one to a member that it has released.

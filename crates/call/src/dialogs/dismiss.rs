@@ -158,7 +158,7 @@ impl Dialogs {
     pub fn restore_dismissals(&mut self, cx: &mut CallContext, record: &CallRecord) {
         // A CANCEL is proposed before the change that gives its attempt up, and that change may be lost.
         let is_calling = match &record.ivr {
-            Some(ivr) => ivr.connecting,
+            Some(ivr) => ivr.connecting && ivr.lost_attempt != Some(record.attempt),
             None => matches!(record.phase, Phase::Ringing { .. }),
         };
         let mut is_changed = false;

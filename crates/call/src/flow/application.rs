@@ -728,7 +728,11 @@ impl Runner<'_> {
     /// INVITE is cancelled; it is called again once the caller has our new address. A queue begins a new round instead.
     pub fn begin_step_again(&mut self, record: &CallRecord) {
         if self.app.is_connecting() {
-            self.dialogs.cancel_previous_invite(self.cx, record);
+            // Otherwise the CANCEL is among the record's dismissals, or has been accepted.
+            if self.app.ivr.state.lost_attempt != Some(record.attempt) {
+                self.dialogs.cancel_previous_invite(self.cx, record);
+                self.record_lost_attempt(record.attempt);
+            }
             let was_ringing = self.app.ended.is_none()
                 && record
                     .target()
@@ -748,5 +752,17 @@ impl Runner<'_> {
             self.app.ivr.state.offer = None;
         }
         self.app.ivr.answered = false;
+    }
+
+    /// Once the new ports are committed, a successor at this home would otherwise take the attempt for one of its own, and
+    /// repeat the INVITE with other SDP (I-12).
+    fn record_lost_attempt(&mut self, number: u16) {
+        if planted("lost-attempt-resumed") {
+            return;
+        }
+        if self.cx.context().features().records_flow_notes {
+            self.app.ivr.state.lost_attempt = Some(number);
+            self.record(Waiting::Lazy);
+        }
     }
 }

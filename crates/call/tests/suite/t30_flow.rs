@@ -446,6 +446,34 @@ fn a_flows_target_is_called_again_from_the_new_home() {
 }
 
 #[test]
+fn a_successor_of_the_new_home_does_not_repeat_the_cancelled_invite() {
+    let steps = [
+        table(&[("answer", table(&[]))]),
+        table(&[("connect", text("sip:198.51.100.1:5060"))]),
+    ];
+    let mut w = world(&invite(OFFER, ""), None, &steps);
+    answered(&mut w);
+    let lost = w.expect(CALLEE, "INVITE");
+    w.adopt_at(ELSEWHERE);
+    w.expect(CALLEE, "CANCEL");
+    w.commit_all();
+    let again = w.expect(CALLER, "INVITE");
+    let contact = "Contact: <sip:al@192.0.2.1:5060>\r\n";
+    let answer = OFFER
+        .replace("o=a 1 1", "o=a 1 2")
+        .replace("8 0 101", "8 101");
+    w.receive(CALLER, &response(&again, "200 OK", "", contact, &answer));
+    // The caller's move is committed, and the next attempt is not.
+    w.take_over_after(w.proposed.len());
+    w.commit_all();
+    // RFC 3261 §9.1: the CANCEL has the Via of its INVITE.
+    assert_eq!(w.expect(CALLEE, "CANCEL").get("Via"), lost.get("Via"));
+    let second = w.expect(CALLEE, "INVITE");
+    assert_ne!(second.get("Via"), lost.get("Via"));
+    assert_ne!(second.get("Call-ID"), lost.get("Call-ID"));
+}
+
+#[test]
 fn a_digit_may_come_by_info() {
     let mut w = menu();
     let mut resources = trunk::Resources::clone(&w.context.resources);

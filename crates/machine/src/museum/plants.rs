@@ -485,6 +485,8 @@ pub static PLANTS: &[Plant] = &[
     )
     .by_test("a_third_home_uses_an_unused_sdp_version"),
     plant("newcomer-votes", "a node with an empty disk votes before it has the log", "I-32"),
+    plant("lost-attempt-resumed", "a flow's cancelled INVITE is repeated with other SDP", "I-12")
+        .by_test("a_successor_of_the_new_home_does_not_repeat_the_cancelled_invite"),
     plant(
         "rehomed-before-the-attempt",
         "a ringing call commits its new home apart from its next attempt",
