@@ -283,6 +283,7 @@ impl Call {
         dialogs.check_liveness(cx, last_alive, to_rehome);
         dialogs.follow_bindings(cx, media, Sides::from_fn(|_| true));
         dialogs.repeat_recent_acks(cx, media, Side::Egress);
+        lost_acks::repeat_first(dialogs, cx, media, record, to_rehome.egress);
         if let Some(pending) = &record.reinvite {
             pending_invite::resume(
                 dialogs,
@@ -298,7 +299,7 @@ impl Call {
         if !confirm.delayed_offer {
             dialogs.request_sdp(cx, media);
         }
-        if let Some(hangup) = dialogs.begin_rehoming(cx, media, to_rehome, !answer.is_acked) {
+        if let Some(hangup) = dialogs.begin_rehoming(cx, media, to_rehome) {
             self.hang_up(hangup);
         }
     }

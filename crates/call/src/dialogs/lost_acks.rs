@@ -116,6 +116,37 @@ pub(crate) fn resume(
     }
 }
 
+/// Acknowledges the callee's answer, if the previous owner may have died before it did. The next copy of the 2xx can come
+/// after our BYE or re-INVITE, and it goes to the lost address if the leg `has_moved`. A second ACK is harmless.
+pub(crate) fn repeat_first(
+    dialogs: &Dialogs,
+    cx: &mut CallContext,
+    media: &Media,
+    record: &CallRecord,
+    has_moved: bool,
+) {
+    let Phase::Answered { confirm, acked } = &record.phase else {
+        return;
+    };
+    let Some(leg) = dialogs.legs.get(Side::Egress) else {
+        return;
+    };
+    // `repeat_recent_acks` serves a stream that has kept its address.
+    if leg.flow.is_reliable() && !has_moved {
+        return;
+    }
+    // The caller's ACK proves that ours has left, unless ours carries its answer or goes to the target of a flow.
+    let is_target_of_flow = record.moments.attempt > record.moments.answered;
+    // After a later exchange or a move, our SDP is not that answer; `repeat_answer` precedes a move's offer.
+    let has_late_answer =
+        confirm.delayed_offer && !has_moved && record.moments.egress == record.moments.answered;
+    let may_be_unsent = !acked || has_late_answer || is_target_of_flow;
+    let state = leg.dialog.state();
+    if may_be_unsent && state.role == dialog::Role::Uac && cx.now() < dialogs.ack_wanted_until {
+        dialogs.repeat_ack(cx, media, state.invite_cseq);
+    }
+}
+
 /// Whether the previous owner of a call may have died between a peer's 2xx and its ACK.
 pub(crate) fn may_be_owed(cx: &CallContext, record: &CallRecord, time: ClusterTime) -> bool {
     let Phase::Answered { confirm, acked } = &record.phase else {

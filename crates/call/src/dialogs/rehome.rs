@@ -75,14 +75,12 @@ impl Dialogs {
         self.propose_update(cx, media, Side::Ingress, true, waiting);
     }
 
-    /// Starts moving the peers. `fresh`: the caller's ACK is not committed, so the ACK to the callee may have been lost
-    /// with the old home. Returns a hangup if a peer is unreachable from here.
+    /// Starts moving the peers. Returns a hangup if a peer is unreachable from here.
     pub fn begin_rehoming(
         &mut self,
         cx: &mut CallContext,
         media: &Media,
         to_rehome: Sides<bool>,
-        fresh: bool,
     ) -> Option<Hangup> {
         for side in Side::BOTH.into_iter().filter(|side| *to_rehome.of(*side)) {
             let (flow, state) = self
@@ -90,7 +88,6 @@ impl Dialogs {
                 .get(side)
                 .map(|leg| (leg.flow, leg.dialog.state()))?;
             let role = state.role;
-            let cseq = state.invite_cseq;
             if cx.flow_of(side, flow).is_none() {
                 return Some(Hangup::ours(PEER_UNREACHABLE));
             }
@@ -105,10 +102,6 @@ impl Dialogs {
                 self.rehome_later(cx, side, INTERNAL_WAIT);
             } else {
                 self.queued.push((side, Queued::Rehome));
-            }
-            if fresh && side == Side::Egress {
-                // A retransmitted 2xx would go to the lost address; a second ACK is harmless.
-                self.repeat_ack(cx, media, cseq);
             }
         }
         self.finish_rehoming(cx);

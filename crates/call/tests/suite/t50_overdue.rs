@@ -220,5 +220,6 @@ fn a_successor_ends_an_answer_that_was_not_acknowledged_for_as_long_as_a_caller_
     assert_eq!((w.cdrs.len(), w.cdrs[0].sip_status), (1, 200));
     let mut w = restored_after(Duration::from_secs(31));
     w.expect(CALLER, "SIP/2.0 200");
+    w.expect(CALLEE, "ACK");
     w.expect_silence();
 }

@@ -120,6 +120,7 @@ fn a_late_answer_that_died_with_its_node_precedes_the_next_offer() {
     let lost = w.expect(CALLEE, "ACK");
     w.take_over();
     w.commit_all();
+    assert_eq!(w.expect(CALLEE, "ACK").body(), lost.body());
     w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &hold()));
     assert_eq!(w.expect(CALLEE, "ACK").body(), lost.body());
     w.expect_reinvite(CALLER, CALLEE);

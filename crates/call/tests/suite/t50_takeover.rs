@@ -121,6 +121,7 @@ fn a_200_without_its_ack_is_repeated_by_the_successor_but_not_for_ever() {
     w.take_over();
     let again = w.expect(CALLER, "SIP/2.0 200");
     assert_eq!((again.get("To"), again.body()), (ok.get("To"), ok.body()));
+    w.expect(CALLEE, "ACK");
     w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
     w.after(Duration::from_secs(10));
     w.expect_silence();
@@ -200,6 +201,21 @@ fn a_callee_whose_ack_died_with_the_node_gets_it_from_the_successor() {
     w.expect_silence();
 }
 
+/// RFC 3261 §13.2.2.4: every 2xx gets an ACK. A callee stops repeating its 2xx when it gets a BYE.
+#[test]
+fn a_callee_gets_its_ack_before_the_bye_of_a_caller_that_hangs_up_at_once() {
+    let mut w = World::new();
+    let invite = ringing(&mut w);
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.take_over_after(w.proposed.len());
+    let ok = w.expect(CALLER, "SIP/2.0 200");
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+    w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
+    w.commit_all();
+    assert_eq!(w.expect(CALLEE, "ACK").get("CSeq"), "1 ACK");
+    w.expect(CALLEE, "BYE");
+}
+
 #[test]
 fn a_session_that_nobody_refreshes_ends_when_it_would_have_without_the_takeover() {
     // RFC 4028 §10; kamailio/kamailio#4938: deadlines are replicated state. 600 s, the caller refreshes: BYE is due
@@ -226,6 +242,7 @@ fn a_successor_awaits_the_ack_before_its_bye() {
     let (_, ok) = up(&mut w, false);
     w.take_over();
     w.expect(CALLER, "SIP/2.0 200");
+    w.expect(CALLEE, "ACK");
     w.commit_all();
     w.input(call::Input::Hangup("drain"));
     w.expect(CALLEE, "BYE");
