@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use simulation::agent::is_authorized;
 use tests::ladder::{Ladder, Peer};
 use trunk::{
     Flow, FlowValue, Kind, ListChange, ListId, ListKind, Name, Party, Pattern, RecorderUri,
@@ -370,6 +371,36 @@ fn a_tenants_recorder_leads_to_no_other_customer_by_a_redirect_or_a_host_name() 
             moved.receives("BYE").responds(200);
         }
     }
+}
+
+/// A tenant could guess the provider's password from its digest.
+#[test]
+fn a_tenants_recorder_gets_no_digest_of_the_providers_account() {
+    let ladder = cluster();
+    ladder.set(
+        "trunk shop",
+        "siprec_credentials = { username = 'src', password = 'quince-71' }
+        credentials = { username = 'own', password = 'medlar-38' }",
+    );
+    let [shop, _, carrier] = peers(&ladder);
+    let recorder = ladder.udp("192.0.2.9");
+    tenant_changes(&ladder, |trunk| {
+        let target = SipTarget::parse("sip:192.0.2.9;transport=udp").expect("a URI");
+        trunk.settings.recording.siprec.push(RecorderUri {
+            target,
+            is_restricted: true,
+        });
+    });
+    shop.answers(carrier.calls(SHOP));
+    let repeated = recorder
+        .is_called()
+        .response(401)
+        .with(r#"WWW-Authenticate: Digest realm="srs", nonce="one", qop="auth""#)
+        .send()
+        .receives("INVITE")
+        .last();
+    let has = |password| is_authorized(&repeated, "Authorization", "one", password);
+    assert!(has("medlar-38") && !has("quince-71"));
 }
 
 /// Gives the shop a flow that connects to a target, as its tenant, past the API's early refusals.
