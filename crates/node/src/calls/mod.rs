@@ -436,11 +436,16 @@ impl Calls {
     pub(crate) fn failed(self: &Arc<Calls>, actor: ActorId, error: &ActorProcessingErr) {
         let call = lock(&self.table).by_actor(actor);
         let affected = call.or_else(|| self.restart_media(actor));
-        let party = affected.and_then(|id| Some(lock(&self.table).get(id)?.party.clone()));
-        tracing::error!(party = party.as_ref().map(tracing::field::display), %error, "a call or media actor failed and is restarted; please report this bug");
+        self.log_failure(affected, &error.to_string());
         if let Some(call) = call {
             self.restore(call);
         }
+    }
+
+    /// Logs the failure of an actor of this call.
+    fn log_failure(&self, affected: Option<CallId>, error: &str) {
+        let party = affected.and_then(|id| Some(lock(&self.table).get(id)?.party.clone()));
+        tracing::error!(party = party.as_ref().map(tracing::field::display), %error, "a call or media actor failed and is restarted; please report this bug");
     }
 
     /// Starts new actors for the media sessions that had this actor or supervisor. Returns the call of one of them.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use call::{CallId, NodeId};
 use config::{Notation, Passwords, Source};
+use env::AttachmentServices;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 use trunk::Transport;
@@ -16,7 +17,7 @@ use crate::world::disk::FileDisk;
 use crate::{Documents, Node, NodeConfig, NodeHandle, SystemClock, World};
 
 /// Nothing on loopback takes this long, on however busy a machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A running node and its peers.
 pub(crate) struct Bench {
@@ -54,10 +55,26 @@ impl Bench {
         documents: Option<Arc<dyn Documents>>,
         passivate_after: std::time::Duration,
     ) -> Bench {
+        Bench::build(documents, passivate_after, None).await
+    }
+
+    /// A node without resources, whose relay passes recordings to these services.
+    pub(crate) async fn recording(services: Arc<dyn AttachmentServices>) -> Bench {
+        Bench::build(None, Duration::from_secs(3_600), Some(services)).await
+    }
+
+    async fn build(
+        documents: Option<Arc<dyn Documents>>,
+        passivate_after: Duration,
+        services: Option<Arc<dyn AttachmentServices>>,
+    ) -> Bench {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
-        let relay = SocketRelay::start(1, clock.clone()).expect("a thread");
+        let mut relay = SocketRelay::start(1, clock.clone()).expect("a thread");
+        if let Some(services) = services {
+            relay = relay.with_services(services);
+        }
         // The first call goes to this thread, the second stays on the main one, and so on.
         let thread = CallThread::start(1, clock.clone()).expect("a thread");
         let world = World {
@@ -126,17 +143,24 @@ impl Bench {
 
     /// Places a call and has it answered. Returns its dialog.
     pub(crate) async fn answered(&self, name: &str) -> Dialog {
+        self.answered_with(name, SDP, SDP).await
+    }
+
+    /// The same, with this SDP from the caller and from the callee.
+    pub(crate) async fn answered_with(&self, name: &str, offer: &str, answer: &str) -> Dialog {
         let invite = request(
             "INVITE",
             name,
             1,
             self.caller.at,
             "<sip:+493012345678@127.0.0.1>",
-            SDP,
+            offer,
         );
         self.caller.send(self.sip, &invite).await;
         let offered = self.callee.expect("INVITE ").await;
-        self.callee.answer(self.sip, &offered, "200 OK", SDP).await;
+        self.callee
+            .answer(self.sip, &offered, "200 OK", answer)
+            .await;
         let answer = self.caller.expect("SIP/2.0 200").await;
         self.callee.expect("ACK ").await;
         let to = header(&answer, "To").to_owned();

@@ -3,6 +3,7 @@
 mod bench;
 mod digest;
 mod failure;
+mod media_actor;
 mod passivation;
 mod providers;
 mod settings;

@@ -63,7 +63,7 @@ async fn crash(bench: &Bench, party: &PartyId) {
         .await;
 }
 
-fn media(bench: &Bench, call: CallId) -> MediaHandle {
+pub(super) fn media(bench: &Bench, call: CallId) -> MediaHandle {
     let calls = bench.node.parts.calls.of(call).expect("live");
     lock(&calls.table)
         .get(call)
@@ -241,7 +241,7 @@ async fn a_media_session_whose_actor_panics_keeps_its_streams_and_its_commands()
             .is_some()
     };
 
-    // The second command waits behind the first when the actor dies, and the successor executes it.
+    // The second command waits behind the first when the actor panics, and is not lost.
     let thread = parts.calls.of(failing.call).expect("live");
     let failing_session = session.clone();
     thread.run_on_thread(move |_| {
@@ -250,12 +250,12 @@ async fn a_media_session_whose_actor_panics_keeps_its_streams_and_its_commands()
         }
     });
     bench
-        .until("two actors have failed", || {
+        .until("both commands have failed", || {
             parts.site.metrics.failed.load(Ordering::Relaxed) == 2
         })
         .await;
     bench
-        .until("the third finds no command, and stops", || {
+        .until("the actor has no command, and stops", || {
             session.actor().is_none()
         })
         .await;

@@ -1,25 +1,29 @@
 //! The actor of one anchored media session. It controls playback, DTMF and SRTP index marks, reports relay events to the call,
 //! and removes the session's streams at the end. It never sees packets.
 //!
-//! It runs only while commands are waiting. Their queue outlives it, and its streams stay in the relay when it fails. So a
-//! successor continues with the next command, and audio has no gap. Entries, attachments, pauses and statistics bypass the queue.
+//! Its streams stay in the relay when it fails, so audio has no gap. Entries, attachments, pauses and statistics bypass it.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+mod handle;
+mod session;
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use ::call::{ForeignStream, Input, LegQuality, Mark, Side};
 use env::{Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
-use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, ActorRuntime};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
 
 use crate::calls::Calls;
 use crate::calls::actor::call;
-use crate::lock;
 use crate::observe::metrics::{add, add_many, sub};
 use crate::site::Site;
 
-/// The commands of a media session.
+pub(crate) use handle::MediaHandle;
+pub(crate) use session::{MediaSessions, STREAMS_MAX, Session};
+
+/// The messages of a media actor.
 #[derive(Debug)]
 pub(crate) enum Msg {
     /// Starts playback on a stream, or stops it.
@@ -37,247 +41,38 @@ pub(crate) enum Msg {
     Panic,
 }
 
-/// The address of a media session. It stays valid when the actor is replaced.
-#[derive(Clone)]
-pub(crate) struct MediaHandle(Arc<Mutex<Inbox>>);
-
-struct Inbox {
-    session: Session,
-    commands: VecDeque<Msg>,
-    /// The calls of its thread.
-    calls: Weak<Calls>,
-    /// The running actor and its supervisor.
-    actor: Option<(ActorId, ActorId)>,
-}
-
-impl MediaHandle {
-    /// Queues a command, and starts an actor unless one runs. To be called on the session's thread.
-    pub(crate) fn send(&self, msg: Msg) {
-        let mut inbox = lock(&self.0);
-        inbox.commands.push_back(msg);
-        if inbox.actor.is_none() {
-            self.spawn(&mut inbox);
-        }
-    }
-
-    /// Replaces an actor that has failed.
-    pub(crate) fn restart(&self) {
-        self.spawn(&mut lock(&self.0));
-    }
-
-    /// While the node stops there is no supervisor, and no actor starts.
-    fn spawn(&self, inbox: &mut Inbox) {
-        inbox.actor = inbox.calls.upgrade().and_then(|calls| {
-            let supervisor = calls.supervisors.current()?;
-            let parent = supervisor.get_id();
-            let spawned = ActorRuntime::spawn_linked_instant(
-                None,
-                MediaActor { calls },
-                self.clone(),
-                supervisor,
-            );
-            let (actor, _) = spawned.ok()?;
-            actor.send_message(()).ok()?;
-            Some((actor.get_id(), parent))
-        });
-    }
-
-    /// The ids of the running actor and of its supervisor.
-    pub(crate) fn actor(&self) -> Option<(ActorId, ActorId)> {
-        lock(&self.0).actor
-    }
-
-    pub(crate) fn session(&self) -> Session {
-        lock(&self.0).session
-    }
-
-    /// The next command for the running actor. Without one, the actor must stop.
-    fn next_command(&self) -> Option<(Session, Msg)> {
-        let mut inbox = lock(&self.0);
-        let Some(command) = inbox.commands.pop_front() else {
-            inbox.actor = None;
-            inbox.commands = VecDeque::new();
-            return None;
-        };
-        Some((inbox.session, command))
-    }
-}
-
-/// The maximum number of streams of one call.
-pub(crate) const STREAMS_MAX: u8 = 16;
-
-/// Identifies the streams of one call in the relay.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Session {
-    /// The call.
-    pub(crate) call: ::call::CallId,
-    /// Its number on this node.
-    pub(crate) number: u64,
-}
-
-impl Session {
-    /// The relay's id for a stream.
-    pub(crate) fn stream(self, index: u8) -> RelayId {
-        RelayId(u64::from(index & 0xF) << 56 | self.number)
-    }
-
-    /// The stream index in a relay id.
-    pub(crate) const fn index_of(id: RelayId) -> u8 {
-        (id.0 >> 56) as u8 & 0xF
-    }
-
-    /// The session number in a relay id.
-    pub(crate) const fn number_of(id: RelayId) -> u64 {
-        id.0 & 0xFF_FFFF_FFFF_FFFF
-    }
-}
-
-/// The media sessions of all threads, by number.
-#[derive(Default)]
-pub(crate) struct MediaSessions {
-    handles: Mutex<BTreeMap<u64, MediaHandle>>,
-    last_number: AtomicU64,
-}
-
-impl MediaSessions {
-    /// Allocates the id of a new session.
-    pub(crate) fn allocate(&self, call: ::call::CallId) -> Session {
-        Session {
-            call,
-            number: self.last_number.fetch_add(1, Ordering::Relaxed) + 1,
-        }
-    }
-
-    /// Adds a session of a thread.
-    pub(crate) fn insert(&self, session: Session, calls: &Arc<Calls>) -> MediaHandle {
-        let inbox = Inbox {
-            session,
-            commands: VecDeque::new(),
-            calls: Arc::downgrade(calls),
-            actor: None,
-        };
-        let handle = MediaHandle(Arc::new(Mutex::new(inbox)));
-        lock(&self.handles).insert(session.number, handle.clone());
-        handle
-    }
-
-    /// Removes a session. False if it was removed before.
-    fn remove(&self, session: Session) -> bool {
-        lock(&self.handles).remove(&session.number).is_some()
-    }
-
-    /// The sessions that have this actor, or this supervisor. A linear search, used only after a failure.
-    pub(crate) fn under(&self, id: ActorId) -> Vec<MediaHandle> {
-        let is_under = |handle: &&MediaHandle| {
-            handle
-                .actor()
-                .is_some_and(|(actor, parent)| actor == id || parent == id)
-        };
-        lock(&self.handles)
-            .values()
-            .filter(is_under)
-            .cloned()
-            .collect()
-    }
-
-    /// Routes an event of the relay to its session.
-    pub(crate) fn handle_event(&self, event: RelayEvent) {
-        use RelayEvent::{
-            Attachment, Digit, Dropped, Foreign, Forged, InfoDigit, Latched, Mark,
-            PlaybackFinished, Silent,
-        };
-        let (Latched { id, .. }
-        | Silent { id, .. }
-        | Foreign { id, .. }
-        | Dropped { id, .. }
-        | Forged { id, .. }
-        | Mark { id, .. }
-        | PlaybackFinished { id, .. }
-        | InfoDigit { id, .. }
-        | Attachment { id, .. }
-        | Digit { id, .. }) = event
-        else {
-            // No call uses `Resumed`.
-            return;
-        };
-        let handle = lock(&self.handles).get(&Session::number_of(id)).cloned();
-        if let Some(handle) = handle
-            && let Some(calls) = { lock(&handle.0).calls.upgrade() }
-        {
-            calls.run_on_thread(move |_| handle.send(Msg::Event(event)));
-        }
-    }
-
-    /// Whether no media is relayed.
-    pub(crate) fn is_empty(&self) -> bool {
-        lock(&self.handles).is_empty()
-    }
-
-    /// The calls that have a session.
-    pub(crate) fn calls(&self) -> Vec<::call::CallId> {
-        lock(&self.handles)
-            .values()
-            .map(|handle| handle.session().call)
-            .collect()
-    }
-
-    /// The number of sessions.
-    pub(crate) fn len(&self) -> usize {
-        lock(&self.handles).len()
-    }
-}
-
-/// The actor. At its only message it executes the waiting commands, and stops.
+/// The actor.
 struct MediaActor {
     calls: Arc<Calls>,
+    address: MediaHandle,
 }
 
 impl Actor for MediaActor {
-    type Msg = ();
-    type State = MediaHandle;
-    type Arguments = MediaHandle;
+    type Msg = Msg;
+    type State = ();
+    type Arguments = ();
 
-    async fn pre_start(
-        &self,
-        _: ActorRef<()>,
-        handle: MediaHandle,
-    ) -> Result<MediaHandle, ActorProcessingErr> {
-        Ok(handle)
+    async fn pre_start(&self, _: ActorRef<Msg>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
     }
 
     async fn handle(
         &self,
-        me: ActorRef<()>,
-        (): (),
-        handle: &mut MediaHandle,
+        _: ActorRef<Msg>,
+        msg: Msg,
+        (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        let relay = &self.calls.site.world.relay;
-        // A command leaves the queue before it runs, so one that panics is not repeated by the successor.
-        while let Some((session, msg)) = handle.next_command() {
-            match msg {
-                Msg::Play(index, playback) => {
-                    self.play(session.stream(index), playback.map(|playback| *playback))
-                }
-                Msg::Dtmf(index, side, digit, ms) => {
-                    if planted("info-digit-twice") {
-                        relay.press(session.stream(index), side.into(), digit, ms);
-                    }
-                    relay.press(session.stream(index), side.into(), digit, ms);
-                }
-                Msg::Recorded(mark) => {
-                    relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into())
-                }
-                Msg::Event(event) => self.handle_event(session, event),
-                Msg::Remove(call) => {
-                    self.remove(session, call);
-                    // Later commands have no streams, and stay in the queue.
-                    break;
-                }
-                #[cfg(test)]
-                Msg::Panic => std::panic::panic_any("planted"),
-            }
+        let is_last = matches!(msg, Msg::Remove(_));
+        // ractor drops the mailbox of an actor that fails. The digits and events in it are in no record, so the actor
+        // recovers in place. The message that has panicked is not repeated.
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.execute(msg))) {
+            self.recover(&*panic);
         }
-        me.stop(None);
+        if is_last {
+            self.address.close();
+        } else {
+            self.address.finish_message();
+        }
         Ok(())
     }
 }
@@ -314,6 +109,40 @@ pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
 }
 
 impl MediaActor {
+    fn new(calls: Arc<Calls>, address: MediaHandle) -> MediaActor {
+        MediaActor { calls, address }
+    }
+
+    fn execute(&self, msg: Msg) {
+        let relay = &self.calls.site.world.relay;
+        let session = self.address.session();
+        match msg {
+            Msg::Play(index, playback) => {
+                self.play(session.stream(index), playback.map(|playback| *playback));
+            }
+            Msg::Dtmf(index, side, digit, ms) => {
+                if planted("info-digit-twice") {
+                    relay.press(session.stream(index), side.into(), digit, ms);
+                }
+                relay.press(session.stream(index), side.into(), digit, ms);
+            }
+            Msg::Recorded(mark) => {
+                relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into());
+            }
+            Msg::Event(event) => self.handle_event(session, event),
+            Msg::Remove(call) => self.remove(session, call),
+            #[cfg(test)]
+            Msg::Panic => std::panic::panic_any("planted"),
+        }
+    }
+
+    /// Continues after a panic of `execute`.
+    fn recover(&self, panic: &(dyn Any + Send)) {
+        let call = self.address.session().call;
+        add(&self.calls.site.metrics.failed);
+        self.calls.log_failure(Some(call), panic_text(panic));
+    }
+
     fn play(&self, stream: RelayId, playback: Option<Playback>) {
         let site = &self.calls.site;
         let uploaded = match playback.as_ref().map(|playback| &playback.sound) {
@@ -384,6 +213,16 @@ impl MediaActor {
         if let Some(call) = call {
             let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
         }
+    }
+}
+
+fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    match panic.downcast_ref::<String>() {
+        Some(text) => text.as_str(),
+        None => panic
+            .downcast_ref::<&str>()
+            .copied()
+            .unwrap_or("a panic without a message"),
     }
 }
 

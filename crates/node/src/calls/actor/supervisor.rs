@@ -1,7 +1,7 @@
 //! The supervision of one thread's calls and media sessions.
 //!
-//! A call that fails is restored once from its committed record; after a second failure it is released. A media session that
-//! fails gets a new actor. If the supervisor itself fails, the root replaces it and all its actors.
+//! A call that fails is restored once from its committed record; after a second failure it is released. A media actor
+//! recovers from a panic by itself. If the supervisor itself fails, the root replaces it and all its actors.
 
 use std::sync::{Arc, Mutex, OnceLock};
 

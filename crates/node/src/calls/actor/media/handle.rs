@@ -1,0 +1,126 @@
+//! The address of a media session. An actor takes more memory than the session, so it runs only while it has messages.
+
+use std::sync::{Arc, Mutex, Weak};
+
+use ractor::{ActorId, ActorRef, ActorRuntime};
+
+use super::{MediaActor, Msg, Session};
+use crate::calls::Calls;
+use crate::lock;
+
+/// The address of a media session. It stays valid when the actor is replaced.
+#[derive(Clone)]
+pub(crate) struct MediaHandle(Arc<Address>);
+
+struct Address {
+    session: Session,
+    /// The calls of its thread.
+    calls: Weak<Calls>,
+    runner: Mutex<Runner>,
+}
+
+enum Runner {
+    /// The next message starts an actor.
+    Passivated,
+    /// Boxed, because most sessions have none.
+    Actor(Box<Running>),
+    /// The streams are removed, or the node is stopping.
+    Stopped,
+}
+
+/// An actor, and what is in its mailbox.
+struct Running {
+    actor: ActorRef<Msg>,
+    supervisor: ActorId,
+    /// The number of messages that it has not finished.
+    pending: u32,
+    /// Whether one of them is `Msg::Remove`.
+    is_removing: bool,
+}
+
+impl MediaHandle {
+    pub(super) fn new(session: Session, calls: &Arc<Calls>) -> MediaHandle {
+        MediaHandle(Arc::new(Address {
+            session,
+            calls: Arc::downgrade(calls),
+            runner: Mutex::new(Runner::Passivated),
+        }))
+    }
+
+    /// Sends a message, and starts an actor unless one runs. To be called on the session's thread.
+    pub(crate) fn send(&self, msg: Msg) {
+        let mut runner = lock(&self.0.runner);
+        if let Runner::Passivated = &*runner {
+            *runner = self.spawn().map_or(Runner::Stopped, Runner::Actor);
+        }
+        let Runner::Actor(running) = &mut *runner else {
+            return;
+        };
+        running.pending += 1;
+        running.is_removing |= matches!(msg, Msg::Remove(_));
+        // This fails only if the actor has ended with its supervisor, and then `restart` follows.
+        let _ = running.actor.send_message(msg);
+    }
+
+    /// Replaces an actor that has ended together with its mailbox.
+    pub(crate) fn restart(&self) {
+        let lost = std::mem::replace(&mut *lock(&self.0.runner), Runner::Passivated);
+        if matches!(lost, Runner::Actor(running) if running.is_removing) {
+            // The call has released the session, so nothing else would remove its streams.
+            self.send(Msg::Remove(None));
+        }
+    }
+
+    /// The ids of the running actor and of its supervisor.
+    pub(crate) fn actor(&self) -> Option<(ActorId, ActorId)> {
+        match &*lock(&self.0.runner) {
+            Runner::Actor(running) => Some((running.actor.get_id(), running.supervisor)),
+            Runner::Passivated | Runner::Stopped => None,
+        }
+    }
+
+    pub(crate) fn session(&self) -> Session {
+        self.0.session
+    }
+
+    /// The calls of the session's thread, unless the node has stopped.
+    pub(super) fn calls(&self) -> Option<Arc<Calls>> {
+        self.0.calls.upgrade()
+    }
+
+    /// Counts a message as finished, and stops the actor if no other is pending.
+    pub(super) fn finish_message(&self) {
+        let mut runner = lock(&self.0.runner);
+        let Runner::Actor(running) = &mut *runner else {
+            unreachable!("only a running actor handles messages");
+        };
+        running.pending -= 1;
+        if running.pending == 0 {
+            running.actor.stop(None);
+            *runner = Runner::Passivated;
+        }
+    }
+
+    /// Stops the actor for good. Later messages have no streams, and are dropped.
+    pub(super) fn close(&self) {
+        let last = std::mem::replace(&mut *lock(&self.0.runner), Runner::Stopped);
+        if let Runner::Actor(running) = last {
+            running.actor.stop(None);
+        }
+    }
+
+    /// While the node stops there is no supervisor, and no actor starts.
+    fn spawn(&self) -> Option<Box<Running>> {
+        let calls = self.calls()?;
+        let supervisor = calls.supervisors.current()?;
+        let supervisor_id = supervisor.get_id();
+        let actor = MediaActor::new(calls, self.clone());
+        let (actor, _) = ActorRuntime::spawn_linked_instant(None, actor, (), supervisor).ok()?;
+        Some(Box::new(Running {
+            actor,
+            supervisor: supervisor_id,
+            pending: 0,
+            is_removing: false,
+        }))
+    }
+}
