@@ -338,6 +338,13 @@ impl Calls {
             .map(|(session, _)| *session)
     }
 
+    /// The address of a call's media session, if it has one.
+    pub(crate) fn existing_media(&self, id: CallId) -> Option<MediaHandle> {
+        let table = lock(&self.table);
+        let (_, handle) = table.get(id)?.media.as_ref()?;
+        Some(handle.clone())
+    }
+
     /// Registers a media session.
     fn add_media(self: &Arc<Calls>, session: Session) -> MediaHandle {
         let handle = self.common.sessions.insert(session, self);

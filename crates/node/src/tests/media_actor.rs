@@ -225,3 +225,20 @@ async fn a_pause_holds_when_its_media_actor_panics() {
     call.order(Action::Pause(false)).await;
     call.expect_quiet_recording().await;
 }
+
+#[tokio::test]
+async fn a_waiting_resume_does_not_end_a_later_pause() {
+    let mut call = AudioCall::answered().await;
+    call.order(Action::Record(RecordingFormat::Wav, None)).await;
+    call.order(Action::Pause(true)).await;
+    let relay = call.bench.node.parts.site.world.relay.clone();
+    call.on_session(move |session| {
+        session.send(Msg::Resume(0));
+        session.pause(&*relay, 0, &[]);
+    })
+    .await;
+    call.talk(LOUD).await;
+    call.talk(QUIET).await;
+    call.order(Action::Pause(false)).await;
+    call.expect_quiet_recording().await;
+}

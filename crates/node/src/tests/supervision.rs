@@ -9,7 +9,6 @@ use trunk::Name;
 use super::bench::header;
 use super::{Bench, Peer};
 use crate::calls::actor::media::{MediaHandle, Msg};
-use crate::lock;
 use crate::trunks::PartyId;
 
 fn trunk(name: &str) -> PartyId {
@@ -65,11 +64,7 @@ async fn crash(bench: &Bench, party: &PartyId) {
 
 pub(super) fn media(bench: &Bench, call: CallId) -> MediaHandle {
     let calls = bench.node.parts.calls.of(call).expect("live");
-    lock(&calls.table)
-        .get(call)
-        .and_then(|live| live.media.clone())
-        .expect("anchored")
-        .1
+    calls.existing_media(call).expect("anchored")
 }
 
 #[tokio::test]

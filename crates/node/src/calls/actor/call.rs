@@ -742,14 +742,15 @@ impl CallActor {
         });
     }
 
-    /// Runs `change` on a stream at once: a pause must hold before its order is committed.
-    fn on_stream(&self, id: CallId, index: u8, change: impl FnOnce(&dyn env::Relay, env::RelayId)) {
-        if let Some(session) = self.calls.session(id) {
-            change(&*self.calls.site.world.relay, session.stream(index));
+    /// Sends a message to the call's media actor, if the call has a session.
+    fn send_to_media(&self, id: CallId, msg: media::Msg) {
+        if let Some(media) = self.calls.existing_media(id) {
+            media.send(msg);
         }
     }
 
     fn relay(&self, me: &ActorRef<Msg>, id: CallId, committer: &Committer, change: RelayChange) {
+        let relay = &*self.calls.site.world.relay;
         match change {
             RelayChange::Set(index, entry) => {
                 // Synchronous: the relay must have the change before a peer learns of it and sends media.
@@ -779,25 +780,31 @@ impl CallActor {
                 }
             }
             RelayChange::SendDigit(index, to, digit, ms) => {
-                self.on_stream(id, index, |relay, id| {
-                    relay.send_digit(id, to.into(), digit, ms)
-                })
+                self.send_to_media(id, media::Msg::SendDigit(index, to, digit, ms));
             }
-            RelayChange::Attach(index, number, what) => self.on_stream(id, index, |relay, id| {
-                relay.attach(id, number, what.as_deref())
-            }),
-            RelayChange::Pause(index, is_paused, except) => {
-                self.on_stream(id, index, |relay, id| {
-                    relay.set_paused(id, is_paused, &except)
-                })
+            RelayChange::Attach(index, number, attachment) => {
+                if let Some(media) = self.calls.existing_media(id) {
+                    media.attach(relay, index, number, attachment);
+                }
             }
-            RelayChange::Block(foreign) => self.on_stream(id, foreign.stream, |relay, id| {
-                let source = RtpSource {
-                    address: foreign.from,
-                    ssrc: foreign.ssrc,
-                };
-                relay.block(id, foreign.side.into(), source)
-            }),
+            RelayChange::Pause(index, true, except) => {
+                if let Some(media) = self.calls.existing_media(id) {
+                    media.pause(relay, index, &except);
+                }
+            }
+            RelayChange::Pause(index, false, _) => {
+                self.send_to_media(id, media::Msg::Resume(index));
+            }
+            RelayChange::Block(foreign) => {
+                // Synchronous: the entries that follow would admit the foreign stream.
+                if let Some(session) = self.calls.session(id) {
+                    let source = RtpSource {
+                        address: foreign.from,
+                        ssrc: foreign.ssrc,
+                    };
+                    relay.block(session.stream(foreign.stream), foreign.side.into(), source);
+                }
+            }
             RelayChange::Recorded(mark) => {
                 if let Some((_, media)) = self.calls.media(id) {
                     media.send(media::Msg::Recorded(mark));

@@ -1,7 +1,8 @@
-//! The actor of one anchored media session. It controls playback, DTMF and SRTP index marks, reports relay events to the call,
-//! and removes the session's streams at the end. It never sees packets.
+//! The actor of one anchored media session. It controls playback, DTMF, attachments, pauses and SRTP index marks, reports
+//! relay events to the call, and removes the session's streams at the end. It never sees packets.
 //!
-//! Its streams stay in the relay when it fails, so audio has no gap. Entries, attachments, pauses and statistics bypass it.
+//! Its streams stay in the relay when it fails, so audio has no gap. Entries and statistics bypass it, and the
+//! start of a pause or of a file is in effect before it gets the message.
 
 mod handle;
 mod session;
@@ -11,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use ::call::{ForeignStream, Input, LegQuality, Mark, Side};
-use env::{Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
+use env::{Attachment, Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 
@@ -30,6 +31,14 @@ pub(crate) enum Msg {
     Play(u8, Option<Box<Playback>>),
     /// Forwards a digit that a side sent by SIP INFO, with its duration in milliseconds.
     Dtmf(u8, Side, char, u16),
+    /// Sends a digit to a side, with its duration in milliseconds.
+    SendDigit(u8, Side, char, u16),
+    /// Adds or changes the attachment with this number on a stream; `None` removes it.
+    Attach(u8, u16, Option<Box<Attachment>>),
+    /// [`MediaHandle::pause`] has paused a stream.
+    Paused,
+    /// Ends the pause of a stream.
+    Resume(u8),
     /// An SRTP index mark that the relay requested is committed.
     Recorded(Mark),
     /// An event of the relay.
@@ -126,6 +135,14 @@ impl MediaActor {
                 }
                 relay.press(session.stream(index), side.into(), digit, ms);
             }
+            Msg::SendDigit(index, to, digit, ms) => {
+                relay.send_digit(session.stream(index), to.into(), digit, ms);
+            }
+            Msg::Attach(index, number, attachment) => {
+                relay.attach(session.stream(index), number, attachment.as_deref());
+            }
+            Msg::Paused => {}
+            Msg::Resume(index) => self.resume(index),
             Msg::Recorded(mark) => {
                 relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into());
             }
@@ -141,6 +158,15 @@ impl MediaActor {
         let call = self.address.session().call;
         add(&self.calls.site.metrics.failed);
         self.calls.log_failure(Some(call), panic_text(panic));
+    }
+
+    fn resume(&self, index: u8) {
+        // A later pause is in effect already, and this resume must not end it.
+        if self.address.has_pending_pause() {
+            return;
+        }
+        let stream = self.address.session().stream(index);
+        self.calls.site.world.relay.set_paused(stream, false, &[]);
     }
 
     fn play(&self, stream: RelayId, playback: Option<Playback>) {

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, Weak};
 
+use env::{Attachment, Relay};
 use ractor::{ActorId, ActorRef, ActorRuntime};
 
 use super::{MediaActor, Msg, Session};
@@ -34,6 +35,8 @@ struct Running {
     supervisor: ActorId,
     /// The number of messages that it has not finished.
     pending: u32,
+    /// The number of them up to and including the last `Msg::Paused`.
+    until_pause: u32,
     /// Whether one of them is `Msg::Remove`.
     is_removing: bool,
 }
@@ -57,9 +60,35 @@ impl MediaHandle {
             return;
         };
         running.pending += 1;
+        if matches!(msg, Msg::Paused) {
+            running.until_pause = running.pending;
+        }
         running.is_removing |= matches!(msg, Msg::Remove(_));
         // This fails only if the actor has ended with its supervisor, and then `restart` follows.
         let _ = running.actor.send_message(msg);
+    }
+
+    /// Pauses the attachments of a stream, other than those in `except`. It is in effect on return, because a pause must
+    /// hold before its order is committed.
+    pub(crate) fn pause(&self, relay: &dyn Relay, index: u8, except: &[u16]) {
+        relay.set_paused(self.session().stream(index), true, except);
+        self.send(Msg::Paused);
+    }
+
+    /// Adds, changes or removes an attachment. A file is attached on return: it must have the audio that follows the next
+    /// SDP, and its offset is that of this instant.
+    pub(crate) fn attach(
+        &self,
+        relay: &dyn Relay,
+        index: u8,
+        number: u16,
+        attachment: Option<Box<Attachment>>,
+    ) {
+        if let Some(file @ Attachment::Recording(_)) = attachment.as_deref() {
+            relay.attach(self.session().stream(index), number, Some(file));
+        } else {
+            self.send(Msg::Attach(index, number, attachment));
+        }
     }
 
     /// Replaces an actor that has ended together with its mailbox.
@@ -88,6 +117,11 @@ impl MediaHandle {
         self.0.calls.upgrade()
     }
 
+    /// Whether a pause has begun that the actor has not handled yet.
+    pub(super) fn has_pending_pause(&self) -> bool {
+        matches!(&*lock(&self.0.runner), Runner::Actor(running) if running.until_pause > 0)
+    }
+
     /// Counts a message as finished, and stops the actor if no other is pending.
     pub(super) fn finish_message(&self) {
         let mut runner = lock(&self.0.runner);
@@ -95,6 +129,7 @@ impl MediaHandle {
             unreachable!("only a running actor handles messages");
         };
         running.pending -= 1;
+        running.until_pause = running.until_pause.saturating_sub(1);
         if running.pending == 0 {
             running.actor.stop(None);
             *runner = Runner::Passivated;
@@ -120,6 +155,7 @@ impl MediaHandle {
             actor,
             supervisor: supervisor_id,
             pending: 0,
+            until_pause: 0,
             is_removing: false,
         }))
     }
