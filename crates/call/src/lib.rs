@@ -24,6 +24,7 @@ pub use base::order::{Action, Control, Order};
 pub use call::Call;
 pub use media::restored_ports::advertised_ports;
 pub use record::*;
+pub use services::RecordedMedia;
 pub use setup::admission::is_emergency;
 pub use setup::numbers::{called_number, called_user};
 pub use setup::portability::number_queries;

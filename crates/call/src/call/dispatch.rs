@@ -12,6 +12,7 @@ use crate::dialogs::exchange::Kind;
 use crate::dialogs::{lost_acks, lost_offer, pending_invite};
 use crate::flow::ivr::IvrEvent;
 use crate::media::Media;
+use crate::services::RecordedMedia;
 
 impl Call {
     /// Begins the handling of an input or timer. Gives whether the call still exists.
@@ -111,6 +112,17 @@ impl Call {
             }
         }
         self.settle();
+    }
+
+    /// The media actor has failed. Repeats the relay's commands that follow from the record, and returns what else the
+    /// record says about the session, if the call has services.
+    pub fn restore_media(&mut self, now: Instant, wall: WallTime) -> Option<RecordedMedia> {
+        if !self.cx.is_active() || !self.media.holds_ports() {
+            return None;
+        }
+        self.cx.set_time(now, wall);
+        self.media.repeat_marks(&mut self.cx);
+        Some(self.serving()?.restore_media())
     }
 
     /// Extends the attempt's timers after this node could neither send nor receive for a while. A callee that answered

@@ -423,6 +423,13 @@ impl Media {
         }
     }
 
+    /// Confirms all committed marks again. The relay stops sending at a mark whose confirmation it lacks.
+    pub fn repeat_marks(&self, cx: &mut CallContext) {
+        for mark in &self.marks {
+            cx.relay(RelayChange::Recorded(*mark));
+        }
+    }
+
     pub fn mark_committed(&mut self, cx: &mut CallContext, mark: Mark) {
         mark.note(&mut self.marks);
         cx.relay(RelayChange::Recorded(mark));

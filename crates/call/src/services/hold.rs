@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use env::Sound;
+use env::{Playback, Sound};
 use record::{Hold, Music, Side};
 use trunk::Name;
 
@@ -92,11 +92,17 @@ impl Serving<'_> {
         self.dialogs.relay_answered(self.cx, self.media);
     }
 
-    /// Plays the music of the record's hold, from where it is by now.
     pub(super) fn play_hold_music(&mut self) {
-        let Some(hold) = &self.state.record.hold else {
-            return;
-        };
+        if let Some((stream, playback)) = self.hold_music() {
+            self.state.music_stream = Some(stream);
+            self.cx
+                .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
+        }
+    }
+
+    /// The music of the record's hold, from where it is by now, with the index of its stream.
+    pub(super) fn hold_music(&self) -> Option<(u8, Playback)> {
+        let hold = self.state.record.hold.as_ref()?;
         let passed = self.state.passed(self.cx.now());
         let sound = match &hold.music {
             Some(Music { prompt, tenant }) => Sound::Music {
@@ -107,12 +113,7 @@ impl Serving<'_> {
             None => Sound::Ringing,
         };
         let number = PLAYBACKS + u32::from(hold.number);
-        let playback = playback::to(self.cx, self.media, hold.side, (number, sound), b"order");
-        if let Some((stream, playback)) = playback {
-            self.state.music_stream = Some(stream);
-            self.cx
-                .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
-        }
+        playback::to(self.cx, self.media, hold.side, (number, sound), b"order")
     }
 
     fn leg_number(&self, side: Side) -> u16 {

@@ -9,11 +9,12 @@ mod metadata;
 mod offer;
 mod orders;
 mod pause;
+mod recorded_media;
 mod recorder;
 
 use std::time::Duration;
 
-use env::{Attachment, AttachmentEvent, FileRecording, Sound};
+use env::{Attachment, AttachmentEvent, FileRecording, Playback, Sound};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use offer::Offer;
@@ -33,6 +34,8 @@ use crate::dialogs::Dialogs;
 use crate::media::samples::Samples;
 use crate::media::{Media, playback};
 use crate::wire::stream_facts::StreamFacts;
+
+pub use recorded_media::RecordedMedia;
 
 /// The services of a call. A call that has none has no such state.
 #[derive(Debug)]
@@ -186,7 +189,7 @@ impl Services {
 
     fn next_number(&mut self) -> u16 {
         self.is_changed = true;
-        self.record.numbered = (self.record.numbered + 1) & 0x7FFF;
+        self.record.numbered = (self.record.numbered + 1) & NUMBER_MAX;
         self.record.numbered
     }
 }
@@ -490,17 +493,43 @@ impl Serving<'_> {
             self.prepare();
         }
         self.play_hold_music();
+        self.attach_all(&record);
+        self.play();
+    }
+
+    /// Repeats the pause, the files and the listeners for a media actor that has failed. The relay continues those that
+    /// it has. A playback would begin again, so it is only described.
+    pub fn restore_media(&mut self) -> RecordedMedia {
+        let record = self.state.record.clone();
+        if record.is_paused {
+            self.relay_pause();
+        }
+        self.attach_all(&record);
+        RecordedMedia {
+            playback: self.prompt().or_else(|| self.hold_music()),
+            attachments: record.copies().map(|(number, _)| number).collect(),
+            is_paused: record.is_paused,
+        }
+    }
+
+    fn attach_all(&mut self, record: &ServiceRecord) {
         for file in &record.files {
             self.attach_file(file);
         }
         for listener in &record.listeners {
             self.attach_listener(listener);
         }
-        self.play();
     }
 
-    /// Plays the prompt of the record, from where it is by now.
     fn play(&mut self) -> Option<()> {
+        let (stream, playback) = self.prompt()?;
+        self.cx
+            .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
+        Some(())
+    }
+
+    /// The prompt of the record, from where it is by now, with the index of its stream.
+    fn prompt(&self) -> Option<(u8, Playback)> {
         let playing = self.state.record.playing.clone()?;
         let from = Duration::from_millis(
             millis(self.state.passed(self.cx.now())).saturating_sub(playing.began_ms),
@@ -511,11 +540,7 @@ impl Serving<'_> {
             from,
         };
         let number = PLAYBACKS + u32::from(playing.number);
-        let (stream, playback) =
-            playback::to(self.cx, self.media, playing.to, (number, sound), b"order")?;
-        self.cx
-            .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
-        Some(())
+        playback::to(self.cx, self.media, playing.to, (number, sound), b"order")
     }
 
     /// A playback has finished. `is_in_menu`: a flow has begun its own meanwhile, which must go on.
@@ -766,6 +791,8 @@ fn millis(time: Duration) -> u64 {
 
 /// Above the numbers of a flow's playbacks.
 const PLAYBACKS: u32 = 0x8000_0000;
+/// The numbers of a flow's bots are above it.
+const NUMBER_MAX: u16 = 0x7FFF;
 const EVENTS_MAX: usize = 64;
 /// A recorder may end a dialog on purpose, so it is not called again for ever.
 const RECALLS_MAX: usize = 3;

@@ -425,11 +425,12 @@ impl Calls {
 
     /// The supervisor has ended, and its actors with it. Replaces all of them.
     pub(crate) fn supervisor_lost(self: &Arc<Calls>, supervisor: ActorId) {
-        self.restart_media(supervisor);
         let calls = lock(&self.table).ids();
         for call in calls {
             self.restore(call);
         }
+        // Last, because this may start the actor of a passivated call, which has not failed.
+        self.restart_media(supervisor);
     }
 
     /// Replaces a call actor or media actor that has failed.

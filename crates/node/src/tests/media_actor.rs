@@ -242,3 +242,29 @@ async fn a_waiting_resume_does_not_end_a_later_pause() {
     call.order(Action::Pause(false)).await;
     call.expect_quiet_recording().await;
 }
+
+#[tokio::test]
+async fn a_failed_media_actor_ends_a_pause_that_the_record_lacks() {
+    let mut call = AudioCall::answered().await;
+    call.order(Action::Record(RecordingFormat::Wav, None)).await;
+    // As if the resume had panicked.
+    let relay = call.bench.node.parts.site.world.relay.clone();
+    call.on_session(move |session| session.pause(&*relay, 0, &[]))
+        .await;
+    call.crash_media_actor().await;
+    call.expect_quiet_recording().await;
+}
+
+#[tokio::test]
+async fn a_failed_media_actor_starts_the_playback_of_the_record() {
+    let mut call = AudioCall::answered().await;
+    call.order(Action::Hold(Side::Ingress, None)).await;
+    // As if the start had panicked.
+    call.on_session(|session| session.send(Msg::Play(0, None)))
+        .await;
+    while call.caller.try_recv(&mut [0; 2_048]).is_ok() {}
+    call.crash_media_actor().await;
+    for _ in 0..50 {
+        receive(&call.caller).await;
+    }
+}

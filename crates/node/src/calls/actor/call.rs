@@ -38,6 +38,8 @@ pub(crate) enum Msg {
     Slow,
     /// No input, but a passivated call gets an actor, and withheld commands are proposed.
     Wake,
+    /// The call's media actor has failed, and needs the record.
+    MediaFailed,
     /// Passivates the actor, unless it has been sent more than this number of messages.
     Passivate(u32),
     /// Fails the actor: the planted panic of the supervision test.
@@ -384,6 +386,11 @@ impl CallActor {
                     call.handle_timeout(now, wall);
                 }
                 Msg::Found(findings) => call.handle(now, wall, Input::Found(findings)),
+                Msg::MediaFailed => {
+                    if let Some(recorded) = call.restore_media(now, wall) {
+                        self.send_to_media(state.id, media::Msg::Restore(Box::new(recorded)));
+                    }
+                }
                 Msg::Slow | Msg::Wake | Msg::Passivate(_) => {}
                 #[cfg(test)]
                 Msg::Panic => std::panic::panic_any("planted"),

@@ -1,18 +1,20 @@
 //! The actor of one anchored media session. It controls playback, DTMF, attachments, pauses and SRTP index marks, reports
 //! relay events to the call, and removes the session's streams at the end. It never sees packets.
 //!
-//! Its streams stay in the relay when it fails, so audio has no gap. Entries and statistics bypass it, and the
-//! start of a pause or of a file is in effect before it gets the message.
+//! After a panic it is rebuilt from the call's record. Its streams stay in the relay meanwhile, so audio has no gap.
+//!
+//! Entries and statistics bypass it, and the start of a pause or of a file is in effect before it gets the message.
 
 mod handle;
 mod session;
+mod state;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use ::call::{ForeignStream, Input, LegQuality, Mark, Side};
-use env::{Attachment, Playback, RelayEntry, RelayEvent, RelayId, RelaySide, SideFigures, Sound};
+use ::call::{ForeignStream, Input, LegQuality, Mark, RecordedMedia, Side};
+use env::{Attachment, Playback, RelayEntry, RelayEvent, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 
@@ -20,6 +22,7 @@ use crate::calls::Calls;
 use crate::calls::actor::call;
 use crate::observe::metrics::{add, add_many, sub};
 use crate::site::Site;
+use state::State;
 
 pub(crate) use handle::MediaHandle;
 pub(crate) use session::{MediaSessions, STREAMS_MAX, Session};
@@ -35,14 +38,18 @@ pub(crate) enum Msg {
     SendDigit(u8, Side, char, u16),
     /// Adds or changes the attachment with this number on a stream; `None` removes it.
     Attach(u8, u16, Option<Box<Attachment>>),
+    /// [`MediaHandle::attach`] has attached the file with this number to a stream.
+    Attached(u8, u16),
     /// [`MediaHandle::pause`] has paused a stream.
-    Paused,
+    Paused(u8),
     /// Ends the pause of a stream.
     Resume(u8),
     /// An SRTP index mark that the relay requested is committed.
     Recorded(Mark),
     /// An event of the relay.
     Event(RelayEvent),
+    /// The call's record, after a failure of the actor.
+    Restore(Box<RecordedMedia>),
     /// Removes all streams and sends their statistics to this call actor.
     Remove(Option<ActorRef<call::Msg>>),
     /// Makes the handler panic, for the supervision tests.
@@ -58,29 +65,29 @@ struct MediaActor {
 
 impl Actor for MediaActor {
     type Msg = Msg;
-    type State = ();
-    type Arguments = ();
+    type State = State;
+    type Arguments = State;
 
-    async fn pre_start(&self, _: ActorRef<Msg>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
+    async fn pre_start(&self, _: ActorRef<Msg>, state: State) -> Result<State, ActorProcessingErr> {
+        Ok(state)
     }
 
     async fn handle(
         &self,
         _: ActorRef<Msg>,
         msg: Msg,
-        (): &mut (),
+        state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         let is_last = matches!(msg, Msg::Remove(_));
         // ractor drops the mailbox of an actor that fails. The digits and events in it are in no record, so the actor
         // recovers in place. The message that has panicked is not repeated.
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.execute(msg))) {
-            self.recover(&*panic);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| self.execute(msg, state))) {
+            self.recover(&*panic, state);
         }
         if is_last {
             self.address.close();
         } else {
-            self.address.finish_message();
+            self.address.finish_message(state);
         }
         Ok(())
     }
@@ -122,12 +129,12 @@ impl MediaActor {
         MediaActor { calls, address }
     }
 
-    fn execute(&self, msg: Msg) {
+    fn execute(&self, msg: Msg, state: &mut State) {
         let relay = &self.calls.site.world.relay;
         let session = self.address.session();
         match msg {
             Msg::Play(index, playback) => {
-                self.play(session.stream(index), playback.map(|playback| *playback));
+                self.play(state, index, playback.map(|playback| *playback));
             }
             Msg::Dtmf(index, side, digit, ms) => {
                 if planted("info-digit-twice") {
@@ -140,13 +147,16 @@ impl MediaActor {
             }
             Msg::Attach(index, number, attachment) => {
                 relay.attach(session.stream(index), number, attachment.as_deref());
+                state.set_attached(index, number, attachment.is_some());
             }
-            Msg::Paused => {}
-            Msg::Resume(index) => self.resume(index),
+            Msg::Attached(index, number) => state.set_attached(index, number, true),
+            Msg::Paused(index) => state.paused = Some(index),
+            Msg::Resume(index) => self.resume(state, index),
             Msg::Recorded(mark) => {
                 relay.recorded(session.stream(mark.stream), mark.side.into(), mark.into());
             }
             Msg::Event(event) => self.handle_event(session, event),
+            Msg::Restore(recorded) => self.restore(state, *recorded),
             Msg::Remove(call) => self.remove(session, call),
             #[cfg(test)]
             Msg::Panic => std::panic::panic_any("planted"),
@@ -154,27 +164,62 @@ impl MediaActor {
     }
 
     /// Continues after a panic of `execute`.
-    fn recover(&self, panic: &(dyn Any + Send)) {
+    fn recover(&self, panic: &(dyn Any + Send), state: &mut State) {
         let call = self.address.session().call;
         add(&self.calls.site.metrics.failed);
         self.calls.log_failure(Some(call), panic_text(panic));
+        // Only once, because a command of the record may be what panics.
+        if !state.is_restored {
+            state.is_restored = true;
+            self.calls.send(call, call::Msg::MediaFailed);
+        }
     }
 
-    fn resume(&self, index: u8) {
+    /// Ends what the record no longer has, and starts its playback. What is in effect and in the record is not touched.
+    /// The call repeats its marks, attachments and pause in the messages that follow.
+    fn restore(&self, state: &mut State, recorded: RecordedMedia) {
+        for attachment in state.attachments.clone() {
+            if recorded.has_ended(attachment.number) {
+                self.execute(
+                    Msg::Attach(attachment.stream, attachment.number, None),
+                    state,
+                );
+            }
+        }
+        if !recorded.is_paused
+            && let Some(index) = state.paused
+        {
+            self.resume(state, index);
+        }
+        match (state.playback, recorded.playback) {
+            // A flow or a transfer has the player.
+            (Some(playing), _) if !RecordedMedia::is_ordered_playback(playing.number) => {}
+            // To start it again would repeat a part of its audio.
+            (Some(playing), Some((_, playback))) if playing.number == playback.number => {}
+            (_, Some((index, playback))) => self.play(state, index, Some(playback)),
+            (Some(playing), None) => self.play(state, playing.stream, None),
+            (None, None) => {}
+        }
+    }
+
+    fn resume(&self, state: &mut State, index: u8) {
         // A later pause is in effect already, and this resume must not end it.
         if self.address.has_pending_pause() {
             return;
         }
         let stream = self.address.session().stream(index);
         self.calls.site.world.relay.set_paused(stream, false, &[]);
+        state.paused = None;
     }
 
-    fn play(&self, stream: RelayId, playback: Option<Playback>) {
+    fn play(&self, state: &mut State, index: u8, playback: Option<Playback>) {
+        let stream = self.address.session().stream(index);
+        let number = playback.as_ref().map(|playback| playback.number);
         let site = &self.calls.site;
         let uploaded = match playback.as_ref().map(|playback| &playback.sound) {
             Some(Sound::Prompt { name, tenant, .. } | Sound::Music { name, tenant, .. }) => {
-                site.cluster.read(|state| {
-                    let prompt = state.prompts().played(tenant.as_deref(), name)?;
+                site.cluster.read(|cluster| {
+                    let prompt = cluster.prompts().played(tenant.as_deref(), name)?;
                     Some(prompt.audio().clone())
                 })
             }
@@ -185,6 +230,7 @@ impl MediaActor {
             (Some(playback), Some(audio)) => relay.set_uploaded_playback(stream, playback, audio),
             (playback, _) => relay.set_playback(stream, playback),
         }
+        state.set_playback(index, number);
     }
 
     fn handle_event(&self, session: Session, event: RelayEvent) {

@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex, Weak};
 use env::{Attachment, Relay};
 use ractor::{ActorId, ActorRef, ActorRuntime};
 
+use super::state::State;
 use super::{MediaActor, Msg, Session};
 use crate::calls::Calls;
+use crate::calls::actor::call;
 use crate::lock;
 
 /// The address of a media session. It stays valid when the actor is replaced.
@@ -21,8 +23,8 @@ struct Address {
 }
 
 enum Runner {
-    /// The next message starts an actor.
-    Passivated,
+    /// The next message starts an actor with this state, or with an empty one.
+    Passivated(Option<Box<State>>),
     /// Boxed, because most sessions have none.
     Actor(Box<Running>),
     /// The streams are removed, or the node is stopping.
@@ -46,21 +48,22 @@ impl MediaHandle {
         MediaHandle(Arc::new(Address {
             session,
             calls: Arc::downgrade(calls),
-            runner: Mutex::new(Runner::Passivated),
+            runner: Mutex::new(Runner::Passivated(None)),
         }))
     }
 
     /// Sends a message, and starts an actor unless one runs. To be called on the session's thread.
     pub(crate) fn send(&self, msg: Msg) {
         let mut runner = lock(&self.0.runner);
-        if let Runner::Passivated = &*runner {
-            *runner = self.spawn().map_or(Runner::Stopped, Runner::Actor);
+        if let Runner::Passivated(state) = &mut *runner {
+            let state = state.take().map_or_else(State::default, |state| *state);
+            *runner = self.spawn(state).map_or(Runner::Stopped, Runner::Actor);
         }
         let Runner::Actor(running) = &mut *runner else {
             return;
         };
         running.pending += 1;
-        if matches!(msg, Msg::Paused) {
+        if matches!(msg, Msg::Paused(_)) {
             running.until_pause = running.pending;
         }
         running.is_removing |= matches!(msg, Msg::Remove(_));
@@ -72,7 +75,7 @@ impl MediaHandle {
     /// hold before its order is committed.
     pub(crate) fn pause(&self, relay: &dyn Relay, index: u8, except: &[u16]) {
         relay.set_paused(self.session().stream(index), true, except);
-        self.send(Msg::Paused);
+        self.send(Msg::Paused(index));
     }
 
     /// Adds, changes or removes an attachment. A file is attached on return: it must have the audio that follows the next
@@ -86,6 +89,7 @@ impl MediaHandle {
     ) {
         if let Some(file @ Attachment::Recording(_)) = attachment.as_deref() {
             relay.attach(self.session().stream(index), number, Some(file));
+            self.send(Msg::Attached(index, number));
         } else {
             self.send(Msg::Attach(index, number, attachment));
         }
@@ -93,10 +97,12 @@ impl MediaHandle {
 
     /// Replaces an actor that has ended together with its mailbox.
     pub(crate) fn restart(&self) {
-        let lost = std::mem::replace(&mut *lock(&self.0.runner), Runner::Passivated);
+        let lost = std::mem::replace(&mut *lock(&self.0.runner), Runner::Passivated(None));
         if matches!(lost, Runner::Actor(running) if running.is_removing) {
             // The call has released the session, so nothing else would remove its streams.
             self.send(Msg::Remove(None));
+        } else if let Some(calls) = self.calls() {
+            calls.send(self.session().call, call::Msg::MediaFailed);
         }
     }
 
@@ -104,7 +110,7 @@ impl MediaHandle {
     pub(crate) fn actor(&self) -> Option<(ActorId, ActorId)> {
         match &*lock(&self.0.runner) {
             Runner::Actor(running) => Some((running.actor.get_id(), running.supervisor)),
-            Runner::Passivated | Runner::Stopped => None,
+            Runner::Passivated(_) | Runner::Stopped => None,
         }
     }
 
@@ -122,8 +128,8 @@ impl MediaHandle {
         matches!(&*lock(&self.0.runner), Runner::Actor(running) if running.until_pause > 0)
     }
 
-    /// Counts a message as finished, and stops the actor if no other is pending.
-    pub(super) fn finish_message(&self) {
+    /// Counts a message as finished, and passivates the actor if no other is pending.
+    pub(super) fn finish_message(&self, state: &mut State) {
         let mut runner = lock(&self.0.runner);
         let Runner::Actor(running) = &mut *runner else {
             unreachable!("only a running actor handles messages");
@@ -132,7 +138,7 @@ impl MediaHandle {
         running.until_pause = running.until_pause.saturating_sub(1);
         if running.pending == 0 {
             running.actor.stop(None);
-            *runner = Runner::Passivated;
+            *runner = Runner::Passivated(state.passivate());
         }
     }
 
@@ -145,12 +151,12 @@ impl MediaHandle {
     }
 
     /// While the node stops there is no supervisor, and no actor starts.
-    fn spawn(&self) -> Option<Box<Running>> {
+    fn spawn(&self, state: State) -> Option<Box<Running>> {
         let calls = self.calls()?;
         let supervisor = calls.supervisors.current()?;
         let supervisor_id = supervisor.get_id();
         let actor = MediaActor::new(calls, self.clone());
-        let (actor, _) = ActorRuntime::spawn_linked_instant(None, actor, (), supervisor).ok()?;
+        let (actor, _) = ActorRuntime::spawn_linked_instant(None, actor, state, supervisor).ok()?;
         Some(Box::new(Running {
             actor,
             supervisor: supervisor_id,
