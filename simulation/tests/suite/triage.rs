@@ -103,7 +103,7 @@ fn a_call_is_shown_with_its_commits_takeover_and_cdr_in_an_unchanged_world() {
         .lines()
         .filter(|line| line.contains(" node::"))
         .collect();
-    assert!(logged.iter().any(|line| line.contains("Actor")));
+    assert!(logged.iter().any(|line| line.contains("call{call=")));
     assert!(
         logged.iter().all(|line| line.contains(" ms node ")),
         "{logged:#?}"

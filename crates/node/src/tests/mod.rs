@@ -8,6 +8,7 @@ mod passivation;
 mod providers;
 mod settings;
 mod size;
+mod spans;
 mod supervision;
 mod switch;
 

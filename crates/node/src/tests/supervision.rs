@@ -24,7 +24,7 @@ async fn peer(last: u8) -> Peer {
 }
 
 /// A trunk that is delivered to `pbx` and probes it at this interval.
-fn probed_trunk(name: &str, pbx: &Peer, interval: &str) -> String {
+pub(super) fn probed_trunk(name: &str, pbx: &Peer, interval: &str) -> String {
     format!(
         "[[trunk]]\nname = \"{name}\"\ntenant = \"house\"\naccess.networks = [\"{ip}/32\"]\n\
          access.auth = [\"address\"]\ndelivery.targets = [\"sip:{at}\"]\nprobe.interval = \"{interval}\"\n",

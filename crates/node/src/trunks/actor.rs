@@ -8,8 +8,10 @@ use std::time::Duration;
 use cluster::ProbeAssignment;
 use machine::Instant;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use tracing::Span;
 use trunk::SipTarget;
 
+use super::PartyId;
 use super::operation::Operations;
 use super::placement::{self, Placement};
 use super::probe::{self, Probe};
@@ -19,11 +21,16 @@ use super::services::Services;
 /// The actor.
 pub(super) struct PartyActor {
     is_transient: bool,
+    span: Span,
 }
 
 impl PartyActor {
-    pub(super) fn new(is_transient: bool) -> PartyActor {
-        PartyActor { is_transient }
+    pub(super) fn new(party: &PartyId, is_transient: bool) -> PartyActor {
+        let span = match party {
+            PartyId::Gateway(name) => tracing::error_span!(parent: None, "party", gateway = %name),
+            PartyId::Trunk(name) => tracing::error_span!(parent: None, "party", trunk = %name),
+        };
+        PartyActor { is_transient, span }
     }
 }
 
@@ -104,6 +111,7 @@ impl Actor for PartyActor {
         msg: Msg,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
+        let _entered = self.span.enter();
         match msg {
             Msg::Assign(assignment) => state.assign(*assignment),
             Msg::Completed(id, event) => state.complete(id, *event),

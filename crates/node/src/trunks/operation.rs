@@ -8,6 +8,7 @@ use std::sync::Arc;
 use env::Task;
 use futures::FutureExt as _;
 use ractor::ActorRef;
+use tracing::Instrument as _;
 use trunk::Party;
 
 use super::actor::{Event, Msg};
@@ -73,7 +74,7 @@ impl Operations {
         });
         Operation {
             id,
-            task: self.services.site().spawn("party", task),
+            task: self.services.site().spawn("party", task.in_current_span()),
         }
     }
 }

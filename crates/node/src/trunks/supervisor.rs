@@ -260,7 +260,7 @@ impl Actors {
         let Some(supervisor) = self.supervisor.clone() else {
             return;
         };
-        let actor = PartyActor::new(self.by_party.len() >= RESIDENT_MAX);
+        let actor = PartyActor::new(party, self.by_party.len() >= RESIDENT_MAX);
         let arguments = (services.clone(), party.party());
         let spawned = ActorRuntime::spawn_linked_instant(None, actor, arguments, supervisor);
         if let Ok((actor, _)) = spawned {

@@ -13,6 +13,7 @@ use futures::future::{Either, select};
 use machine::museum::planted;
 use machine::{Instant, WallTime};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use tracing::{Instrument as _, Span};
 use trunk::{Hop, Wanted};
 
 use crate::calls::actor::kept::KeptAddressState;
@@ -69,12 +70,15 @@ pub(crate) enum Begin {
 /// The actor.
 pub(crate) struct CallActor {
     calls: Arc<Calls>,
+    span: Span,
 }
 
 impl CallActor {
-    /// An actor on this node.
-    pub(crate) fn new(calls: Arc<Calls>) -> CallActor {
-        CallActor { calls }
+    /// An actor for the call of this state.
+    pub(crate) fn new(calls: Arc<Calls>, state: &State) -> CallActor {
+        // At the highest level, so that a filter that passes any line of the call passes its span too.
+        let span = tracing::error_span!(parent: None, "call", call = %state.id);
+        CallActor { calls, span }
     }
 }
 
@@ -233,7 +237,7 @@ impl Actor for CallActor {
             None => assert!(state.call.is_some(), "a passivated call has its machine"),
             begin => {
                 state.begin = begin;
-                self.create_machine(&me, state);
+                self.span.in_scope(|| self.create_machine(&me, state));
             }
         }
         Ok(())
@@ -331,6 +335,7 @@ impl CallActor {
 
     /// Hands a message to the state machine.
     fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+        let _entered = self.span.enter();
         self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
         state.count_outage(&self.calls.site, &msg);
         let (now, wall) = self.time(state.since);
@@ -423,6 +428,7 @@ impl CallActor {
         task: impl Future<Output = ()> + Send + 'static,
     ) {
         let running = tasks.clone();
+        let task = task.instrument(self.span.clone());
         self.calls.site.spawn(name, async move {
             task.await;
             drop(running);
@@ -484,6 +490,7 @@ impl CallActor {
 
     /// Buffers inputs until the look-ups about the caller have completed, or are slow.
     fn buffer_early(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+        let _entered = self.span.enter();
         match msg {
             Msg::Found(_) | Msg::Slow => {
                 if let Msg::Found(findings) = msg

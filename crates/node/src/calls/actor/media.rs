@@ -17,6 +17,7 @@ use ::call::{ForeignStream, Input, LegQuality, Mark, RecordedMedia, Side};
 use env::{Attachment, Playback, RelayEntry, RelayEvent, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use tracing::Span;
 
 use crate::calls::Calls;
 use crate::calls::actor::call;
@@ -61,6 +62,7 @@ pub(crate) enum Msg {
 struct MediaActor {
     calls: Arc<Calls>,
     address: MediaHandle,
+    span: Span,
 }
 
 impl Actor for MediaActor {
@@ -78,6 +80,7 @@ impl Actor for MediaActor {
         msg: Msg,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
+        let _entered = self.span.enter();
         let is_last = matches!(msg, Msg::Remove(_));
         // ractor drops the mailbox of an actor that fails. The digits and events in it are in no record, so the actor
         // recovers in place. The message that has panicked is not repeated.
@@ -126,7 +129,12 @@ pub(crate) fn last_packet(site: &Site, session: Option<Session>) -> Input {
 
 impl MediaActor {
     fn new(calls: Arc<Calls>, address: MediaHandle) -> MediaActor {
-        MediaActor { calls, address }
+        let span = tracing::error_span!(parent: None, "media", call = %address.session().call);
+        MediaActor {
+            calls,
+            address,
+            span,
+        }
     }
 
     fn execute(&self, msg: Msg, state: &mut State) {

@@ -37,7 +37,7 @@ impl Calls {
         let spawned = self.supervisors.current().and_then(|supervisor| {
             ActorRuntime::spawn_linked_instant(
                 None,
-                CallActor::new(self.clone()),
+                CallActor::new(self.clone(), &state),
                 state,
                 supervisor,
             )
