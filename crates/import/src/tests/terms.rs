@@ -112,6 +112,19 @@ fn increments_by_country_are_read_from_a_note_a_sheet_or_an_option() {
 }
 
 #[test]
+fn a_code_with_the_usual_increments_is_an_exception_to_those_of_its_country() {
+    let with = |sheet: &str| rates(with_sheet(DECK, "Steps", sheet));
+    assert_eq!(
+        with("Code,Increments\n511,1/1\n51,60/60\n"),
+        format!("{PLAIN} 60/60; +511 0.03")
+    );
+    assert_eq!(
+        with("Code,Increments\n431,1/1\n51,60/60\n"),
+        format!("{PLAIN} 60/60")
+    );
+}
+
+#[test]
 fn a_sheet_of_surcharges_becomes_rates_for_its_origins_or_stops_the_import() {
     let sheet = "Destination,Origin,Surcharge\nAustria,Turkey,0.1\nAustria Mobile,Non-EEA,0.2\n";
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use trunk::Rate;
+use trunk::{Rate, SmolStr};
 
 use super::Outside;
 use crate::cell::{self, is_in, quoted};
@@ -33,22 +33,63 @@ impl Outside<'_> {
         Destinations::new(table, &options).map(Some)
     }
 
+    /// Gives the codes of a sheet rates of their own, where the deck has only shorter prefixes.
     pub(super) fn split_off(&mut self, sheet: &TermSheet) -> Result<(), ReadError> {
         let Ok(Some(codes)) = self.codes(&sheet.table) else {
             return Ok(());
         };
-        let columns = Columns::of(&sheet.table);
-        let usual = self.usual_increments();
+        if sheet.kind == Kind::Increments {
+            return self.split_off_for_increments(&sheet.table, &codes);
+        }
         for row in sheet.table.body() {
-            if sheet.kind == Kind::Increments
-                && (columns.increments(row, None) == Ok(Some(usual))
-                    || !self.places.lacks_increments)
-            {
+            for prefix in codes.prefixes(row).unwrap_or_default() {
+                self.places.count(1)?;
+                self.places.split_off(&prefix)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A code with the usual increments needs a rate only if it would otherwise get those of a wider term.
+    fn split_off_for_increments(
+        &mut self,
+        table: &Table,
+        codes: &Destinations,
+    ) -> Result<(), ReadError> {
+        if !self.places.lacks_increments {
+            return Ok(());
+        }
+        let columns = Columns::of(table);
+        let usual = self.usual_increments();
+        let notes = self.facts.notes;
+        let mut has_term_without_code = notes
+            .iter()
+            .any(|note| note.other_increments(usual).is_some());
+        let mut unusual: BTreeSet<SmolStr> = BTreeSet::new();
+        for row in table.body() {
+            let stated = columns.increments(row, None);
+            if stated == Ok(Some(usual)) {
+                continue;
+            }
+            let prefixes = codes.prefixes(row).unwrap_or_default();
+            has_term_without_code |= prefixes.is_empty() && matches!(stated, Ok(Some(_)));
+            for prefix in prefixes {
+                self.places.count(1)?;
+                self.places.reserve(PREFIX_BYTES)?;
+                self.places.split_off(&prefix)?;
+                unusual.insert(prefix);
+            }
+        }
+        for row in table.body() {
+            if columns.increments(row, None) != Ok(Some(usual)) {
                 continue;
             }
             for prefix in codes.prefixes(row).unwrap_or_default() {
                 self.places.count(1)?;
-                self.places.split_off(&prefix)?;
+                let mut shorter = (1..prefix.len()).filter_map(|length| prefix.get(..length));
+                if has_term_without_code || shorter.any(|start| unusual.contains(start)) {
+                    self.places.split_off(&prefix)?;
+                }
             }
         }
         Ok(())
@@ -411,5 +452,7 @@ fn check_surcharges(table: &Table, at: usize) -> Result<(), RowError> {
     }
 }
 
+/// The memory of a prefix in a set.
+const PREFIX_BYTES: usize = 48;
 const ALL_PLACES: &str = "all any default other others allother allothers alldestinations otherdestinations \
     allotherdestinations allothercountries row restofworld restoftheworld";
