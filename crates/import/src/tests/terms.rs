@@ -125,6 +125,17 @@ fn a_code_with_the_usual_increments_is_an_exception_to_those_of_its_country() {
 }
 
 #[test]
+fn increments_for_a_country_come_before_those_that_the_tariff_has_for_it() {
+    let mut old = tariff(DECK, &options());
+    old.country_increments.insert("+51".to_owned(), [60, 60]);
+    let given = RateOptions {
+        country_increments: some("51=1/1"),
+        ..options()
+    };
+    assert_eq!(next(&old, DECK, &given), format!("{PLAIN} 1/1"));
+}
+
+#[test]
 fn a_sheet_of_surcharges_becomes_rates_for_its_origins_or_stops_the_import() {
     let sheet = "Destination,Origin,Surcharge\nAustria,Turkey,0.1\nAustria Mobile,Non-EEA,0.2\n";
     assert_eq!(

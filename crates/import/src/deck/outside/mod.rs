@@ -160,14 +160,19 @@ impl Outside<'_> {
             .map(|text| amount("--setup", text))
             .transpose()?;
         let usual = self.usual_increments();
+        // A rate without increments then may get others than the usual ones.
+        let tariff = self.facts.target.tariff;
+        let has_exceptions =
+            tariff.is_some_and(|old| old.base.is_some() || !old.country_increments.is_empty());
         for entry in self.places.entries() {
             let rate = &mut entry.rate;
             if rate.blocked {
                 continue;
             }
             let stated = self.terms.increments_of(&rate.prefix);
+            let overrides = stated.is_some() && (has_exceptions || rate.increments.is_some());
             if let Some(pair) = stated.or(self.terms.general)
-                && (pair != usual || (stated.is_some() && rate.increments.is_some()))
+                && (pair != usual || overrides)
                 && !entry.has_increments
             {
                 rate.increments = Some(pair);
