@@ -4,7 +4,8 @@ use super::assumptions::Assumptions;
 use super::callers::Side;
 use super::notes::Note;
 use super::settled::Settled;
-use super::{Deck, surcharges};
+use super::{Deck, surcharges, unit};
+use crate::cell::{is_digits, is_in};
 use crate::doubts::Doubts;
 use crate::error::ReadError;
 use crate::money;
@@ -66,8 +67,10 @@ pub(super) fn check(
             }
             let amounts = amounts(&note);
             // No tariff can hold a charge for calls of bad quality.
-            let is_penalty =
-                (note.has(PENALTIES) || note.is_possibility()) && Side::of(&note.text).is_none();
+            let is_conditional = note.has(PENALTIES)
+                || note.is_possibility()
+                || (charge != Charge::Minimum && is_about_short_calls(&note));
+            let is_penalty = is_conditional && Side::of(&note.text).is_none();
             let has_amount = !amounts.is_empty()
                 || (note.text.contains('%') && note.has("eea destinations mobile"));
             if is_held || is_penalty || !has_amount {
@@ -86,6 +89,16 @@ pub(super) fn check(
     }
 }
 
+/// Whether a note names calls by their greatest duration, as in `calls of 6 seconds or less`.
+fn is_about_short_calls(note: &Note) -> bool {
+    let has_limit = note.words.windows(4).any(|four| {
+        let is_below = is_in("under below", &four[1])
+            || (is_in("less shorter", &four[0]) && four[1] == "than");
+        is_below && is_digits(&four[2]) && is_in(unit::SECOND, &four[3])
+    });
+    has_limit || note.has_phrase(&["seconds or less", "seconds or shorter"])
+}
+
 /// Whether a note plainly blocks or removes a code whose calls the deck prices.
 fn withdraws_a_priced_code(note: &Note, deck: &Deck) -> bool {
     let blocks = note.has("blocked barred");
@@ -96,7 +109,7 @@ fn withdraws_a_priced_code(note: &Note, deck: &Deck) -> bool {
     }
     note.words
         .iter()
-        .filter(|word| crate::cell::is_digits(word))
+        .filter(|word| is_digits(word))
         .any(|digits| {
             let code = format!("+{digits}");
             let covering = deck

@@ -462,6 +462,8 @@ fn other_words_of_a_sentence_do_not_hide_its_charge() {
     for note in [
         "Surcharges of 0.15, where they apply, are included",
         "A surcharge of 0.15 may apply",
+        "Calls of 6 seconds or less incur a surcharge of 0.015 per call",
+        "Calls under 6 seconds cost an additional 0.01 per call",
     ] {
         assert_eq!(rates(format!("{DECK}\"{note}\"\n")), PLAIN, "{note}");
     }
