@@ -167,6 +167,11 @@ async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
         .collect::<Vec<_>>()
         .join("\n");
     assert_eq!(load("", &format!("{file}\nx")).await.status, 422);
+    let skipping = "?skip_bad_rows=true&dry_run=true";
+    let skipped = load(skipping, &format!("{file}\nx")).await.json();
+    assert_eq!(skipped["added"], 5_000);
+    assert_eq!(skipped["skipped"], 1);
+    assert_eq!(load(skipping, "+x\n").await.status, 422);
     assert_eq!(load("?dry_run=true", &file).await.json()["added"], 5_000);
     assert_eq!(
         load("", &file).await.json(),
