@@ -397,7 +397,12 @@ fn t60_a_preview_names_unpriced_calls_and_a_correction_outlasts_a_restore() {
         preview.contains("+493012343") && !preview.contains("+493012341"),
         "{preview}"
     );
-    assert!(run(&node, &format!("month close {month} --provider X")).contains("numbers 1 to 2"));
+    let closing = node.banyan(format!("month close {month} --provider X").split(' '));
+    assert!(
+        String::from_utf8_lossy(&closing.stdout).contains("numbers 1 to 2")
+            && String::from_utf8_lossy(&closing.stderr).contains("without a price: call "),
+        "{closing:?}"
+    );
     let path = format!("/v1/statements/shop?month={month}");
     let closed = get(&node, &path);
 
