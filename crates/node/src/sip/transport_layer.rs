@@ -162,15 +162,15 @@ impl TransportLayer {
             Transport::Tcp | Transport::Tls if self.must_hold(flow) => {
                 lock(&self.held).hold(HeldMessage { owner, flow, bytes });
             }
-            Transport::Tcp | Transport::Tls
-                if self.homes.at(flow.local).is_none() && !self.is_registered_elsewhere(flow) =>
-            {
-                self.note_forwarded(flow, &bytes);
-                self.send_via_holder(flow, bytes);
-            }
             Transport::Tcp | Transport::Tls => {
+                // The lease may have returned since the last check, and a held request has a lower CSeq (I-12).
                 self.send_held();
-                self.send_over_stream(flow, bytes);
+                if self.homes.at(flow.local).is_none() && !self.is_registered_elsewhere(flow) {
+                    self.note_forwarded(flow, &bytes);
+                    self.send_via_holder(flow, bytes);
+                } else {
+                    self.send_over_stream(flow, bytes);
+                }
             }
         }
     }
