@@ -128,6 +128,24 @@ fn a_later_target_is_called_from_an_address_that_has_returned_since_the_call_beg
 }
 
 #[test]
+fn a_later_target_is_called_from_the_address_to_which_its_registration_has_moved() {
+    let ladder = Homes::Floating.cluster();
+    ladder.set(
+        "trunk pbx",
+        "delivery.targets = ['sip:192.0.2.3:5060', 'account:1']",
+    );
+    let first_target = ladder.udp("192.0.2.3");
+    let site = Site::new(&ladder, Homes::Floating, Strict::PbxBehindNat);
+    let caller = site.desk.to(site.registered).calls(PBX_NUMBER);
+    let first = first_target.is_called().responds(100);
+    site.peer.to(site.elsewhere()).registered();
+    ladder.wait(seconds(1));
+    first.responds(503);
+    let callee = site.peer.answers(caller);
+    assert_eq!(callee.first().source(), site.elsewhere());
+}
+
+#[test]
 fn a_pbx_behind_nat_gets_its_audio_back_by_a_request_to_its_restarted_node() {
     let ladder = Homes::Fixed.cluster();
     let lost = 3;

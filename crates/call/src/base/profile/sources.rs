@@ -39,9 +39,7 @@ impl CallProfile {
         }
         let local = match &target.registered {
             Some(registered) => match registered.local {
-                Some(local) if self.context.may_serve(&target.party, host, local) => {
-                    return Some(local);
-                }
+                Some(local) if self.is_still_registered(target, host, local) => return Some(local),
                 // The call's home chooses among its addresses, as it did for the REGISTER.
                 None if !target.is_account() => return None,
                 // Since the plan was made, the address may have returned or the registration may have moved.
@@ -54,6 +52,20 @@ impl CallProfile {
         self.context
             .may_serve(&target.party, host, local)
             .then_some(local)
+    }
+
+    /// Whether the local address in a target's plan still serves it.
+    fn is_still_registered(&self, target: &Target, host: Hop, local: SocketAddr) -> bool {
+        if !self.context.may_serve(&target.party, host, local) {
+            return false;
+        }
+        // The first attempt follows its plan at once, and a successor must repeat it from the same address.
+        if self.attempts <= 1 {
+            return true;
+        }
+        let mut ends = self.context.registrations.local_ends(&target.party, host);
+        ends.retain(|end| self.context.may_serve(&target.party, host, *end));
+        ends.is_empty() || ends.contains(&local)
     }
 
     /// Our end of the registration that a target's party has at a host now.
