@@ -40,6 +40,17 @@ pub(super) struct ConflictingNote {
     pub(super) key: String,
 }
 
+/// The meaning of a note about billing in minutes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MinuteBilling {
+    /// `Calls are rounded up to the next minute`.
+    Increment,
+    /// `Calls are billed per minute` gives the increments, unless something else does.
+    Likely,
+    /// `Rates are charged per minute` may only name the unit of the prices.
+    Unclear,
+}
+
 /// A currency in a note.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NotedCurrency<'a> {
@@ -524,18 +535,22 @@ impl Note {
         if has_full_minutes && next != 60 {
             return Some(60);
         }
-        for three in self.words.windows(3) {
+        if next != 60 && self.minute_billing() == Some(MinuteBilling::Increment) {
+            return Some(60);
+        }
+        let words = self.words_in_seconds();
+        for three in words.windows(3) {
             if self.has_phrase(MINIMUM_DURATION)
                 && !self.has("average acd")
-                && is_in("duration of is", &three[0])
-                && is_in(unit::SECOND, &three[2])
+                && is_in("duration of is", three[0])
+                && is_in(unit::SECOND, three[2])
                 && let Ok(seconds) = three[1].parse::<u32>()
                 && seconds > first
             {
                 return Some(seconds);
             }
-            if is_in("increment increments interval pulse", &three[0])
-                && is_in(unit::SECOND, &three[2])
+            if is_in("increment increments interval pulse", three[0])
+                && is_in(unit::SECOND, three[2])
                 && let Ok(seconds) = three[1].parse::<u32>()
                 && seconds != first
                 && seconds != next
@@ -543,15 +558,65 @@ impl Note {
                 return Some(seconds);
             }
         }
-        self.words.windows(3).find_map(|three| {
+        words.windows(3).find_map(|three| {
             let seconds: u32 = three[0].parse().ok()?;
-            let used = match three[2].as_str() {
+            let used = match three[2] {
                 "increment" | "increments" | "interval" | "intervals" | "blocks" | "steps" => next,
                 "minimum" => first,
                 _ => return None,
             };
-            (is_in(unit::SECOND, &three[1]) && seconds != used).then_some(seconds)
+            (is_in(unit::SECOND, three[1]) && seconds != used).then_some(seconds)
         })
+    }
+
+    /// Its words with `60 seconds` for `1 minute`, and without the `of` in `increments of`.
+    fn words_in_seconds(&self) -> Vec<&str> {
+        let is_denied = self.has("not no never");
+        let mut words: Vec<&str> = Vec::new();
+        for word in &self.words {
+            let is_minute = !is_denied && is_in("min minute", word);
+            match words.as_slice() {
+                [.., "increment" | "increments"] if is_in("of is are", word) => {}
+                // The digit ends a number such as `0.1`.
+                [.., before, "1"] if cell::is_digits(before) => words.push(word),
+                [.., "1" | "one"] if is_minute => {
+                    words.pop();
+                    words.extend(["60", "seconds"]);
+                }
+                _ => words.push(word),
+            }
+        }
+        words
+    }
+
+    /// What it means by billing in minutes, if it has no price and names no seconds.
+    pub(super) fn minute_billing(&self) -> Option<MinuteBilling> {
+        let names_steps = self.has("increment increments interval pulse rounded rounding");
+        let is_billed = self.has("billed billing bill");
+        let has_number = self
+            .words
+            .iter()
+            .any(|word| word != "1" && cell::is_digits(word));
+        if !(names_steps || is_billed || self.has("charged charging"))
+            || !self.has("minute minutes")
+            || self.has(unit::SECOND)
+            || has_number
+        {
+            return None;
+        }
+        let is_plain = self.words.iter().all(|word| is_in(PLAIN_MINUTES, word));
+        Some(if is_plain && names_steps {
+            MinuteBilling::Increment
+        } else if is_plain && is_billed {
+            MinuteBilling::Likely
+        } else {
+            MinuteBilling::Unclear
+        })
+    }
+
+    /// The conflict of a note that bills whole minutes with shorter increments.
+    pub(super) fn minute_conflict(&self) -> ConflictingNote {
+        self.conflict(format!("{} bills whole minutes", self.describe()))
     }
 
     /// `Currency: TRY`.
@@ -670,6 +735,10 @@ const START_FILLERS: &str = "date time from on as of the these this all new are 
     utc gmt ab die sind d a partir du de desde fecha";
 const CONTRACT: &str = "invoice invoices invoicing payment payments bank iban cycle address office credit agreement contract rechnung";
 const MINIMUM_DURATION: &[&str] = &["minimum duration", "minimum call duration"];
+/// The words of a note that bills all calls in minutes.
+const PLAIN_MINUTES: &str = "note all each every call calls traffic voice duration durations is are will be we billed billing bill \
+    charged charging increment increments interval pulse rounded rounding up to the next nearest per by in on of a 1 one minute \
+    minutes basis";
 const ENDS: &str = "until till to through bis tot jusqu hasta";
 const ZONES: &str =
     "CET CEST MEZ MESZ EET EEST BST MSK EST EDT CST CDT MST MDT PST PDT IST SGT HKT JST AEST";

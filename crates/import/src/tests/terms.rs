@@ -537,3 +537,63 @@ fn callers_that_one_surcharge_leaves_out_pay_that_for_all() {
         "+43 0.16; +51 0.04; +43 0.02 for EEA"
     );
 }
+
+fn with_cover(note: &str) -> Vec<u8> {
+    with_sheet(DECK, "Cover", &format!("Acme\n\"{note}\"\n"))
+}
+
+/// The warnings of a file that a new tariff accepts.
+fn warnings(file: &[u8]) -> String {
+    let mut reading = Reading::default();
+    read_deck(
+        file,
+        &options(),
+        new_tariff(),
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    )
+    .expect("it is read");
+    reading.warnings.join("\n")
+}
+
+#[test]
+fn billing_in_minutes_stops_unless_it_may_be_the_unit() {
+    let given = RateOptions {
+        increments: some("60/60"),
+        ..options()
+    };
+    for note in [
+        "Billing increment: 1 minute",
+        "Calls are billed per minute.",
+        "Billing: per minute",
+        "Per-minute billing",
+        "Calls are rounded up to the next minute",
+        "Prices are in EUR and billed in increments of one minute",
+        "Minimum call duration: 1 minute",
+    ] {
+        let file = with_cover(note);
+        assert!(rates(&file).contains("decide with --increments"), "{note}");
+        let (old, _) = import(None, &file, &given, NOW).unwrap();
+        assert_eq!(next(&old, &file, &options()), listed(&old), "{note}");
+    }
+    for note in [
+        "Calls are charged per minute",
+        "Rates are billed in EUR per minute",
+        "Calls are billed per minute. Increments: 1/1",
+        "We do not bill in 1 minute increments",
+    ] {
+        assert!(
+            warnings(&with_cover(note)).contains("may mean whole minutes"),
+            "{note}"
+        );
+    }
+    for note in [
+        "Prices are per minute",
+        "Rates in EUR per minute",
+        "Calls are billed per minute in 1 second increments",
+        "CDRs are delivered in 15 minute intervals",
+    ] {
+        assert_eq!(warnings(&with_cover(note)), "", "{note}");
+    }
+}

@@ -2,9 +2,10 @@
 
 use super::Outside;
 use crate::deck::assumptions::{Assumptions, text};
-use crate::deck::notes::Note;
+use crate::deck::notes::{MinuteBilling, Note};
 use crate::deck::settled::Settled;
 use crate::deck::stated_increments::{self, Statement};
+use crate::deck::unit;
 use crate::doubts::Doubts;
 use crate::error::ReadError;
 use crate::reading::Reading;
@@ -79,6 +80,7 @@ impl Outside<'_> {
             reading.assume("increments", &text(*pair), &note.place());
         }
         let used = self.terms.general.unwrap_or(usual);
+        self.check_minutes(&sentences, settled, doubts, reading);
         let about_some = open.len();
         open.extend(
             general
@@ -104,6 +106,65 @@ impl Outside<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Stops at a note such as `Billing: per minute` if nothing else gives increments. Otherwise it may name the unit.
+    fn check_minutes(
+        &self,
+        sentences: &[Note],
+        settled: &mut Settled,
+        doubts: &mut Doubts,
+        reading: &mut Reading,
+    ) {
+        let Assumptions {
+            table,
+            given,
+            options,
+            ..
+        } = *self.facts;
+        let used = self.terms.general.unwrap_or(self.usual_increments());
+        if used[1] == 60 {
+            return;
+        }
+        let notes = || sentences.iter().filter(|note| !note.is_about_invoices());
+        let names_increments = |note: &Note| {
+            note.is_about_billing()
+                && (note.has(unit::SECOND) || stated_increments::has_pair(&note.text))
+        };
+        let has_other_source = used != [1, 1]
+            || options.increments.is_some()
+            || self.terms.general.is_some()
+            || !self.terms.increments.is_empty()
+            || table
+                .column("increments")
+                .or(table.column("next_increment"))
+                .is_some()
+            || notes().any(names_increments);
+        for note in notes() {
+            let Some(meaning) = note.minute_billing() else {
+                continue;
+            };
+            // The caller reports a note that surely has other increments.
+            if note.other_increments(used).is_some() {
+                continue;
+            }
+            let conflict = note.minute_conflict();
+            if settled.settle(conflict.key, given.increments.is_some()) {
+                continue;
+            }
+            if meaning == MinuteBilling::Likely && !has_other_source {
+                doubts.add(ReadError::NoteContradictsIncrements {
+                    note: conflict.text,
+                    increments: text(used),
+                });
+            } else {
+                reading.warn(&format!(
+                    "{} may mean whole minutes, and the rates get {}: if so, give --increments 60/60 or --country-increments",
+                    note.describe(),
+                    text(used)
+                ));
+            }
+        }
     }
 
     /// Stops if a saved option would override increments that the earlier file did not have.
