@@ -153,6 +153,12 @@ pub enum ReadError {
         what: String,
         options: String,
     },
+    #[error("{note} gives some calls another price: {remedy}, or leave it out with {ignore}")]
+    NoteGivesOtherPrice {
+        note: String,
+        remedy: &'static str,
+        ignore: String,
+    },
     #[error("{note} names a charge: add it with {option}, or leave it out with {ignore}")]
     NoteNamesCharge {
         note: String,

@@ -13,6 +13,7 @@ mod increments;
 mod kept;
 mod median;
 mod noted_charges;
+mod noted_prices;
 mod notes;
 mod other_prices;
 mod outside;

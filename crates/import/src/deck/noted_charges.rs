@@ -2,6 +2,7 @@
 
 use super::assumptions::Assumptions;
 use super::callers::Side;
+use super::noted_prices::Effect;
 use super::notes::Note;
 use super::settled::Settled;
 use super::{Deck, surcharges, unit};
@@ -40,23 +41,47 @@ pub(super) fn check(
     let has_minimum = options.minimum.is_none()
         && (rates().any(|rate| rate.minimum.is_some())
             || target.tariff.is_some_and(|tariff| tariff.minimum.is_some()));
+    // An amendment leaves the tariff's prices by origin and by time.
+    let amended = target.tariff.filter(|_| given.amend);
+    let keeps_origins = options.surcharges.is_none()
+        && amended.is_some_and(|old| old.rates.iter().any(|rate| !rate.origins.is_empty()));
+    let has_bands = !deck.bands.is_empty() || amended.is_some_and(|old| !old.bands.is_empty());
+    let mut unapplied = Vec::new();
     for note in notes.iter().flat_map(Note::sentences) {
-        if note.has("discount discounted")
+        let is_discount = note.has("discount discounted")
             && note.has("peak offpeak weekend weekends night")
-            && deck.bands.is_empty()
-        {
+            && deck.bands.is_empty();
+        if is_discount {
             reading.warn(&format!(
                 "{} mentions a discount, which is not applied",
                 note.describe()
             ));
         }
-        if withdraws_a_priced_code(&note, deck) {
+        let withdraws = withdraws_a_priced_code(&note, deck);
+        if withdraws {
             doubts.add(ReadError::NoteWithdrawsCodes {
                 note: note.describe(),
                 ignore: note.ignore_option(),
             });
         }
-        for charge in charges(&note) {
+        let mut charges = charges(&note);
+        if charges.is_empty() && !is_discount && !withdraws && !is_about_other_subject(&note) {
+            let lacks_origins = !has_origins && !keeps_origins;
+            match Effect::of(&note, deck) {
+                None => {}
+                Some(Effect::Setup) => charges.push(Charge::Setup),
+                Some(Effect::Surcharge) if lacks_origins => charges.push(Charge::Surcharge),
+                Some(Effect::PriceByOrigin) if lacks_origins => {
+                    let key = format!("price in {}", note.key());
+                    if !settled.settle(key, given.surcharges.is_some()) {
+                        doubts.add(other_price(&note, BY_ORIGIN));
+                    }
+                }
+                Some(Effect::PriceByTime) if !has_bands => doubts.add(other_price(&note, BY_TIME)),
+                Some(_) => unapplied.push(note.describe()),
+            }
+        }
+        for charge in charges {
             let (option, is_held) = match charge {
                 Charge::Surcharge => (&given.surcharges, has_origins),
                 Charge::Setup => (&given.setup, has_setup),
@@ -87,6 +112,34 @@ pub(super) fn check(
             });
         }
     }
+    warn_of_unapplied(&unapplied, reading);
+}
+
+fn other_price(note: &Note, remedy: &'static str) -> ReadError {
+    ReadError::NoteGivesOtherPrice {
+        note: note.describe(),
+        remedy,
+        ignore: note.ignore_option(),
+    }
+}
+
+/// Quotes only the first notes, so that a long list of fees leaves room for other warnings.
+fn warn_of_unapplied(notes: &[String], reading: &mut Reading) {
+    for note in notes.iter().take(QUOTED_MAX) {
+        reading.warn(&format!(
+            "{note} may be a price or a condition for calls, and is not applied"
+        ));
+    }
+    if let more @ 1.. = notes.len().saturating_sub(QUOTED_MAX) {
+        reading.warn(&format!(
+            "{more} more note(s) with a price or a condition are not applied"
+        ));
+    }
+}
+
+/// Whether a note is about something like payments, and does not mention calls.
+fn is_about_other_subject(note: &Note) -> bool {
+    note.has(OTHER_SUBJECTS) && !note.has("call calls minute min")
 }
 
 /// Whether a note names calls by their greatest duration, as in `calls of 6 seconds or less`.
@@ -231,6 +284,10 @@ fn proposal(charge: Charge, note: &Note, amounts: &[&str]) -> String {
     }
 }
 
+const QUOTED_MAX: usize = 10;
+const BY_ORIGIN: &str =
+    "add rows with their origins, or the difference with --surcharge 'ORIGIN to PREFIXES=AMOUNT'";
+const BY_TIME: &str = "add a column of those prices and give it --column during:SCHEDULE=COLUMN";
 const OTHER_SUBJECTS: &str =
     "invoice invoices payment payments month monthly card paypal sms porting installation account";
 const PENALTIES: &str = "invalid missing manipulated short asr acd abandoned incomplete payphone";

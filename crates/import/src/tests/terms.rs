@@ -597,3 +597,80 @@ fn billing_in_minutes_stops_unless_it_may_be_the_unit() {
         assert_eq!(warnings(&with_cover(note)), "", "{note}");
     }
 }
+
+#[test]
+fn a_note_that_plainly_gives_calls_another_price_stops_with_its_option() {
+    let ignoring = RateOptions {
+        ignore: some("Cover.csv:2"),
+        ..options()
+    };
+    for (note, option) in [
+        (
+            "Calls from non-EEA origins are charged 0.20 per minute.",
+            "the difference with --surcharge",
+        ),
+        (
+            "Non-EEA originated calls: +0.20 EUR/min",
+            "--surcharge 'non-EEA=0.20'",
+        ),
+        (
+            "Calls from outside the EU to Austria cost EUR 0.20 per minute extra",
+            "--surcharge 'ORIGIN to PREFIXES=0.20'",
+        ),
+        ("Calls from Turkey cost 0.20 more", "--surcharge"),
+        ("Each call costs 0.05 EUR to connect.", "--setup 0.05"),
+        ("Austria Mobile costs 0.05 at weekends", "--column during:"),
+        ("Off-peak calls cost 2 cents", "--column during:"),
+    ] {
+        let file = with_cover(note);
+        let refusal = rates(&file);
+        assert!(refusal.contains(option), "{note}: {refusal}");
+        let (old, _) = import(None, &file, &ignoring, NOW).unwrap();
+        assert_eq!(next(&old, &file, &options()), PLAIN, "{note}");
+    }
+}
+
+#[test]
+fn a_note_that_may_leave_the_prices_right_is_quoted_in_a_warning() {
+    for note in [
+        "Calls without a valid CLI are charged 0.25 per minute",
+        "Prices apply only to calls from the EEA",
+        "Calls to Peru are blocked",
+        "Calls are free at weekends",
+        "Calls at night cost 20% less",
+        "Calls to non-EEA countries cost 0.03 per minute",
+        "Calls from non-EEA origins may cost 0.20",
+        "Calls from outside the EEA cost up to 0.20",
+        "Austria Mobile costs 0.02 at weekends too",
+        "Tonga costs 0.05 at weekends",
+        "Weekend rates from 0.01 EUR",
+        "Calls from non-EEA origins with an invalid CLI cost 0.25",
+        "Calls to our hotline cost 0.14 EUR/min at weekends",
+        "Calls to 118 cost 1.50 EUR per call",
+        "Anrufe aus Drittstaaten kosten 0,20 je Minute",
+    ] {
+        let warnings = warnings(&with_cover(note));
+        assert!(
+            warnings.contains(&format!("`{note}`")),
+            "{note}: {warnings}"
+        );
+    }
+    let by_origin = "Code,Rate,Origin\n43,0.01,EEA\n43,0.2,Non-EEA\n51,0.3,\nCalls from outside the EEA cost 0.20\n";
+    assert!(warnings(by_origin.as_bytes()).contains("is not applied"));
+    for note in [
+        "Payment terms 30/15 days net. Support 24/7.",
+        "Price list 2026 EUR, version 4.2",
+        "Prices exclude 19% VAT",
+        "A payment by card costs 0.50 EUR",
+    ] {
+        assert_eq!(warnings(&with_cover(note)), "", "{note}");
+    }
+}
+
+#[test]
+fn a_long_list_of_fees_leaves_room_for_other_warnings() {
+    let fees = "Service costs 0.50\n".repeat(150);
+    let warnings = warnings(&with_sheet(DECK, "Cover", &fees));
+    assert_eq!(warnings.lines().count(), 11, "{warnings}");
+    assert!(warnings.contains("140 more"));
+}
