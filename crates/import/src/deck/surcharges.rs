@@ -61,6 +61,7 @@ impl Surcharges {
         places: &mut Places<'_>,
         reading: &mut Reading,
     ) -> Result<(), ReadError> {
+        self.warn_of_longer_prefixes(places, reading);
         for (prefix, mut amounts) in self.0 {
             let rows = places.of_prefix(&prefix);
             let entries = places.entries();
@@ -91,9 +92,52 @@ impl Surcharges {
         }
         Ok(())
     }
+
+    /// A surcharge for `Germany` leaves out `Germany Mobile`, which its carrier may not have meant.
+    fn warn_of_longer_prefixes(&self, places: &mut Places<'_>, reading: &mut Reading) {
+        if self.0.is_empty() {
+            return;
+        }
+        let mut first = None;
+        let mut count = 0;
+        for entry in places.entries().iter() {
+            let rate = &entry.rate;
+            if entry.is_removal() || rate.blocked || rate.incoming || !rate.origins.is_empty() {
+                continue;
+            }
+            let mut starts = (1..rate.prefix.len())
+                .rev()
+                .filter_map(|length| rate.prefix.get(..length));
+            if let Some((shorter, amounts)) = starts.find_map(|start| self.0.get_key_value(start))
+                && amounts.charges_callers_beyond(self.0.get(&rate.prefix))
+            {
+                first.get_or_insert((shorter, &rate.prefix));
+                count += 1;
+            }
+        }
+        if let Some((shorter, longer)) = first {
+            reading.warn(&format!(
+                "a surcharge for a named destination leaves out {count} rate(s) with a longer prefix and another name, such \
+                 as {longer} below {shorter}: if it applies to them too, give them rows on its sheet"
+            ));
+        }
+    }
 }
 
 impl Amounts {
+    /// Whether it charges callers for whom the other prefix has no amount.
+    fn charges_callers_beyond(&self, other: Option<&Amounts>) -> bool {
+        let mut charged = self
+            .by_origin
+            .iter()
+            .filter(|(_, amount)| amount.per_minute.0 > 0);
+        match other {
+            Some(other) if other.by_origin.contains_key("") => false,
+            Some(other) => charged.any(|(origin, _)| !other.by_origin.contains_key(origin)),
+            None => charged.next().is_some(),
+        }
+    }
+
     /// Returns false if these callers already have another amount of this breadth.
     pub(super) fn add(&mut self, callers: &Callers, per_minute: UnitPrice, breadth: usize) -> bool {
         let amount = Amount {

@@ -674,3 +674,33 @@ fn a_long_list_of_fees_leaves_room_for_other_warnings() {
     assert_eq!(warnings.lines().count(), 11, "{warnings}");
     assert!(warnings.contains("140 more"));
 }
+
+#[test]
+fn a_surcharge_reaches_longer_prefixes_unless_it_names_its_destination() {
+    let by_code = with_sheet(DECK, "Extra", "Code,Origin,Surcharge\n43,Turkey,0.1\n");
+    assert_eq!(
+        rates(&by_code),
+        format!("{PLAIN}; +43 0.11 for +90; +436 0.12 for +90")
+    );
+    let mut reading = Reading::default();
+    read_deck(
+        &by_code,
+        &options(),
+        new_tariff(),
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    )
+    .unwrap();
+    let mut values = reading.assumptions.iter().map(|assumed| &assumed.value);
+    assert!(values.any(|value| value == "for each code and its longer prefixes"));
+    assert!(reading.warnings.is_empty());
+
+    let sheet = "Destination,Code,Origin,Surcharge\nAustria,43,Turkey,0.1\n";
+    let with = |row: &str| with_sheet(DECK, "Extra", &format!("{sheet}{row}"));
+    assert_eq!(rates(with("")), format!("{PLAIN}; +43 0.11 for +90"));
+    for row in ["", "Austria Mobile,436,Serbia,0.2\n"] {
+        assert!(warnings(&with(row)).contains("+436 below +43"), "{row}");
+    }
+    assert_eq!(warnings(&with("Austria Mobile,436,Turkey,0.2\n")), "");
+}

@@ -37,6 +37,8 @@ pub(super) struct Terms {
     surcharges: Surcharges,
     /// The rows of surcharges for destinations that the table lacks.
     unmatched_surcharges: usize,
+    /// Whether a surcharge of the last sheet has reached longer prefixes by its code alone.
+    has_surcharge_by_code: bool,
     /// The file's increments, each with the size of the place that it was stated for.
     increments: BTreeMap<SmolStr, (usize, [u32; 2])>,
     /// Those of `--country-increments`, which go before the file's.
@@ -79,6 +81,13 @@ impl Outside<'_> {
                     cause: Box::new(cause),
                     ignore: settled::ignore_option(table.name()),
                 }),
+            }
+            if std::mem::take(&mut self.terms.has_surcharge_by_code) {
+                reading.assume(
+                    subject,
+                    "for each code and its longer prefixes",
+                    &sheets::describe(table),
+                );
             }
         }
         if self.terms.unmatched_surcharges > 0 {

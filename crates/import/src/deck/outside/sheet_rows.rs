@@ -267,6 +267,13 @@ impl Outside<'_> {
             Some(place) => place,
             None => self.places.under("+")?,
         };
+        let name = row.get(table.column("destination"));
+        if let Some(codes) = codes
+            && self.places.called(name).is_none()
+            && let Ok(prefixes) = codes.prefixes(row)
+        {
+            self.terms.has_surcharge_by_code |= (1..place.len()).contains(&prefixes.len());
+        }
         self.terms.unmatched_surcharges += usize::from(place.is_empty());
         if !self
             .terms
