@@ -153,6 +153,16 @@ pub enum ReadError {
         what: String,
         options: String,
     },
+    #[error(
+        "{row}: {cause}. Its rates would get the increments {general} of all others: give theirs with \
+         --country-increments PREFIX=FIRST/NEXT, or leave the sheet out with {ignore}"
+    )]
+    UnplacedIncrements {
+        row: String,
+        cause: Box<RowError>,
+        general: String,
+        ignore: String,
+    },
     #[error("{note} gives some calls another price: {remedy}, or leave it out with {ignore}")]
     NoteGivesOtherPrice {
         note: String,

@@ -704,3 +704,29 @@ fn a_surcharge_reaches_longer_prefixes_unless_it_names_its_destination() {
     }
     assert_eq!(warnings(&with("Austria Mobile,436,Turkey,0.2\n")), "");
 }
+
+#[test]
+fn usual_increments_for_an_unknown_destination_stop_if_all_others_differ() {
+    let with = |rows: &str| with_sheet(DECK, "Steps", &format!("Destination,Increments\n{rows}"));
+    let given = RateOptions {
+        country_increments: some("51=1/1"),
+        ..options()
+    };
+    let expected = "+43 0.01 60/60; +436 0.02 60/60; +51 0.03";
+    for rows in [
+        "Andes,1/1\nAll others,60/60\n",
+        "All others,60/60\nAndes,1/1\n",
+    ] {
+        let file = with(rows);
+        let refusal = rates(&file);
+        assert!(
+            refusal.contains("`Andes`") && refusal.contains("--country-increments"),
+            "{refusal}"
+        );
+        let (old, _) = import(None, &file, &given, NOW).unwrap();
+        assert_eq!(listed(&old), expected);
+        assert_eq!(next(&old, &file, &options()), expected);
+    }
+    assert!(warnings(&with("Andes,1/1\nPeru,60/60\n")).contains("`Andes`"));
+    assert_eq!(warnings(&with("Andes,1/1\nAll others,1/1\n")), "");
+}

@@ -45,6 +45,14 @@ pub(super) struct Terms {
     chosen_increments: BTreeMap<SmolStr, [u32; 2]>,
     /// The increments of all other destinations.
     general: Option<[u32; 2]>,
+    unplaced_rows: Vec<UnplacedRow>,
+}
+
+/// A row with the usual increments whose rates are unknown.
+struct UnplacedRow {
+    sheet: String,
+    line: u32,
+    cause: RowError,
 }
 
 impl Outside<'_> {

@@ -1,9 +1,10 @@
 //! Reads the increments in notes, and compares the file's increments with the options.
 
 use super::Outside;
+use crate::cell::quoted;
 use crate::deck::assumptions::{Assumptions, text};
 use crate::deck::notes::{MinuteBilling, Note};
-use crate::deck::settled::Settled;
+use crate::deck::settled::{Settled, ignore_option};
 use crate::deck::stated_increments::{self, Statement};
 use crate::deck::unit;
 use crate::doubts::Doubts;
@@ -81,6 +82,7 @@ impl Outside<'_> {
         }
         let used = self.terms.general.unwrap_or(usual);
         self.check_minutes(&sentences, settled, doubts, reading);
+        self.check_unplaced_rows(settled, doubts, reading);
         let about_some = open.len();
         open.extend(
             general
@@ -163,6 +165,44 @@ impl Outside<'_> {
                     note.describe(),
                     text(used)
                 ));
+            }
+        }
+    }
+
+    /// Stops if the rates of a row with the usual increments would get those of all other destinations instead.
+    fn check_unplaced_rows(
+        &self,
+        settled: &mut Settled,
+        doubts: &mut Doubts,
+        reading: &mut Reading,
+    ) {
+        let usual = self.usual_increments();
+        let general = self.terms.general.filter(|pair| *pair != usual);
+        let has_wider_terms = self
+            .terms
+            .increments
+            .values()
+            .any(|(_, pair)| *pair != usual);
+        let is_given = self.facts.given.country_increments.is_some();
+        for unplaced in &self.terms.unplaced_rows {
+            let row = format!(
+                "line {} of the sheet {}",
+                unplaced.line,
+                quoted(&unplaced.sheet)
+            );
+            let cause = &unplaced.cause;
+            if let Some(general) = general {
+                if !settled.settle(format!("increments where {cause}"), is_given) {
+                    doubts.add(ReadError::UnplacedIncrements {
+                        row,
+                        cause: Box::new(cause.clone()),
+                        general: text(general),
+                        ignore: ignore_option(&unplaced.sheet),
+                    });
+                }
+            } else if has_wider_terms {
+                // Its rates may be among those of another row.
+                reading.warn(&format!("{row} is not applied: {cause}"));
             }
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use trunk::{Rate, SmolStr};
 
-use super::Outside;
+use super::{Outside, UnplacedRow};
 use crate::cell::{self, is_in, quoted};
 use crate::date;
 use crate::deck::callers::{self, Callers};
@@ -298,8 +298,17 @@ impl Outside<'_> {
         let agrees = match self.place(table, codes, row, false) {
             Ok(Some(place)) => self.terms.add_increments(&place, pair),
             Ok(None) => *self.terms.general.get_or_insert(pair) == pair,
-            // Whichever rates the row means, they get these increments.
-            Err(ReadError::Headings(_)) if pair == self.usual_increments() => true,
+            // Whichever rates the row means, they get these increments, unless a wider term is found later.
+            Err(ReadError::Headings(cause)) if pair == self.usual_increments() => {
+                if self.terms.unplaced_rows.len() < UNPLACED_MAX {
+                    self.terms.unplaced_rows.push(UnplacedRow {
+                        sheet: table.name().to_owned(),
+                        line: row.line(),
+                        cause,
+                    });
+                }
+                true
+            }
             Err(error) => return Err(error),
         };
         if agrees {
@@ -459,6 +468,7 @@ fn check_surcharges(table: &Table, at: usize) -> Result<(), RowError> {
     }
 }
 
+const UNPLACED_MAX: usize = 10;
 /// The memory of a prefix in a set.
 const PREFIX_BYTES: usize = 48;
 const ALL_PLACES: &str = "all any default other others allother allothers alldestinations otherdestinations \
