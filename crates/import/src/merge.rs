@@ -67,6 +67,8 @@ pub struct RateChange {
     pub new: Option<String>,
     /// When it takes effect; absent: at once
     pub effective: Option<String>,
+    /// The schedule of its time band; absent: all other times
+    pub band: Option<String>,
 }
 
 /// The tariff after the import of a deck at the time `now`.
@@ -706,6 +708,7 @@ impl RateChanges {
             old: old.map(price),
             new: new.map(price),
             effective: at.map(export::time),
+            band: rate.band.as_ref().map(ToString::to_string),
         });
     }
 }

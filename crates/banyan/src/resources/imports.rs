@@ -403,6 +403,7 @@ const RATES: &[Column] = &[
     column("OLD", "old"),
     column("NEW", "new"),
     column("FROM", "effective"),
+    column("BAND", "band"),
 ];
 const NUMBERS: &[Column] = &[
     column("CHANGE", "change"),

@@ -730,3 +730,22 @@ fn usual_increments_for_an_unknown_destination_stop_if_all_others_differ() {
     assert!(warnings(&with("Andes,1/1\nPeru,60/60\n")).contains("`Andes`"));
     assert_eq!(warnings(&with("Andes,1/1\nAll others,1/1\n")), "");
 }
+
+#[test]
+fn the_examples_of_changes_name_their_time_band() {
+    let given = RateOptions {
+        columns: some("during:peak=C"),
+        ..options()
+    };
+    let (_, changes) = import(None, b"Code,Rate,Other\n43,0.01,0.02\n", &given, NOW).unwrap();
+    let mut examples: Vec<_> = changes
+        .examples
+        .iter()
+        .map(|example| (example.band.as_deref(), example.new.as_deref()))
+        .collect();
+    examples.sort_unstable();
+    assert_eq!(
+        examples,
+        [(None, Some("0.01")), (Some("peak"), Some("0.02"))]
+    );
+}

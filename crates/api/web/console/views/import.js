@@ -148,6 +148,7 @@ function preview({ file, summary }, counts) {
     isDeck && ["Now", (it) => text(it.old), "number"],
     isDeck && ["New", (it) => text(it.new), "number"],
     isDeck && ["From", (it) => time(text(it.effective)) ?? "at once", "wide"],
+    summary.examples.some((example) => example.band) && ["Time band", (example) => text(example.band)],
   ]);
   return [
     el("div", { class: "tiles" }, counts.map((it) => tile(label(it), figure(Number(summary[it]))))),
