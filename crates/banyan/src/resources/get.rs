@@ -130,15 +130,20 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     match find(client, kind, name)? {
         Some(found) => output::item(kind.name, &found, args.output, kind.columns),
         None if kind.name == "tariffs" && tariff_terms(client, name).is_some() => {
-            Err(Failure::General(format!(
-                "only the provider reads a tariff's definition; `banyan get tariff {name} -o csv` prints your prices"
-            )))
+            Err(hidden_definition(name))
         }
         None => Err(Failure::General(format!(
             "no {} is called {name}; `banyan get {}` lists them",
             args.kind, kind.name
         ))),
     }
+}
+
+/// The failure for a customer who asks for the tariff that it is charged by.
+fn hidden_definition(name: &str) -> Failure {
+    Failure::General(format!(
+        "only the provider reads a tariff's definition; `banyan get tariff {name} -o csv` prints your prices"
+    ))
 }
 
 /// A tariff without its rates, as far as the client may read it.
@@ -157,7 +162,7 @@ fn warn_of_flattened_terms(client: &Client, name: &str) {
     if !keys.is_empty() {
         eprintln!(
             "warning: the file has final prices, with `{}` written into each rate. Rates that are imported from it no longer \
-             follow these terms: to edit the tariff, use -o toml",
+             follow these terms: the provider edits the tariff with -o toml",
             keys.join("`, `")
         );
     }
@@ -263,11 +268,16 @@ fn print_toml(client: &Client, kind: &Kind, name: Option<&str>, filters: &[Strin
             print_text(&text);
             Ok(())
         }
-        None => Err(Failure::General(format!(
-            "no {} is called {}",
-            kind.name,
-            name.unwrap_or_default()
-        ))),
+        None => {
+            let name = name.unwrap_or_default();
+            if kind.name == "tariffs" && tariff_terms(client, name).is_some() {
+                return Err(hidden_definition(name));
+            }
+            Err(Failure::General(format!(
+                "no {} is called {name}",
+                kind.singular
+            )))
+        }
     }
 }
 
