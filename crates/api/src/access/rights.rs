@@ -156,8 +156,14 @@ impl RightsChange {
                 continue;
             }
             if !has_it && !own.has(right) {
+                // A tenant has no access to a node's files.
+                let remedy = if client.tenant.is_some() {
+                    "ask the provider"
+                } else {
+                    "ask someone who has it, or use the token of http.token_file"
+                };
                 return Err(Problem::forbidden(format!(
-                    "`{}`: only a user or token with this right can grant it; ask the provider, or use the token of http.token_file",
+                    "`{}`: only a user or token with this right can grant it; {remedy}",
                     key(right)
                 )));
             }
