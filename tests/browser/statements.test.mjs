@@ -66,6 +66,7 @@ test("a month is closed for one customer, and then for all", async () => {
   await staff.fill({ Month: MONTH });
   await staff.click("Preview");
   await staff.sees("+4930123454");
+  assert.equal(await staff.page.getByRole("group", { name: "Calls without a price" }).getByRole("link").count(), 1);
   await examine(staff, "the preview of a close");
   const closing = staff.page.waitForResponse((response) => response.request().method() === "POST" && response.url().endsWith("/v1/statements"));
   await staff.click("Close the month");

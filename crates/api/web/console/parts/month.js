@@ -1,7 +1,7 @@
 // The choice of a month, and the dialogs that close and correct one.
 
 import { get, now, send } from "../lib/api.js";
-import { button, el, fill, notice, path, redraw, toast } from "../lib/dom.js";
+import { button, el, fill, link, notice, path, redraw, toast } from "../lib/dom.js";
 import { ZONE, duration, figure, isoDate, money, time } from "../lib/format.js";
 import { action, ask } from "./dialog.js";
 import { table } from "./table.js";
@@ -100,7 +100,7 @@ function preview(parts) {
     unrated > 0 && notice("note", `Answered calls without a price: ${figure(unrated)}. They are not in the totals. Bill them by a charge on the customer's statement.`),
     calls.length > 0 && table("Calls without a price", calls.slice(0, ROWS_SHOWN), [
       ["Customer", (call) => call.tenant_id, "text"],
-      ["Answered", (call) => time(call.answered_at)],
+      ["Answered", (call) => link(time(call.answered_at), path`records/${call.id}`)],
       ["To", (call) => call.to],
       ["Duration", (call) => duration(Math.ceil(call.duration_ms / 1000)), "number wide"],
     ]),
