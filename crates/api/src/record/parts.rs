@@ -61,6 +61,8 @@ pub struct TenantEvent {
 pub struct CallAttempt {
     pub target: String,
     pub status: Option<u16>,
+    #[serde(default)]
+    #[schema(required)]
     pub started_at: String,
     pub ended_at: Option<String>,
     #[serde(default, deserialize_with = "present")]
