@@ -11,19 +11,19 @@ mod orders;
 mod pause;
 mod recorded_media;
 mod recorder;
+mod recorders;
 
 use std::time::Duration;
 
 use env::{Attachment, AttachmentEvent, FileRecording, Playback, Sound};
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
-use offer::Offer;
 use record::{
     CdrEvent, Change, Facts, Flow, Listener, RecordedFile, RecorderLeg, ServiceRecord, Side,
     recording_name,
 };
-use recorder::{Recorder, RecorderError};
-use sip::{Message, OwnedMessage};
+use recorder::Recorder;
+use sip::Message;
 use trunk::settings::{Recording, RecordingFormat, SiprecMode};
 use trunk::{Hop, Name, Party, RecorderUri, Word as _};
 
@@ -432,50 +432,6 @@ impl Serving<'_> {
         ));
     }
 
-    /// Adds the first of these recorders, with the others as its fallbacks.
-    fn add_recorder(
-        &mut self,
-        party: &Name,
-        uris: &[RecorderUri],
-        (is_required, wants_srtp): (bool, bool),
-    ) {
-        let Some((uri, fallbacks)) = uris.split_first() else {
-            return;
-        };
-        let number = self.state.next_number();
-        let party = party.clone();
-        let uri = uri.clone();
-        let fallbacks = fallbacks.to_vec();
-        let leg = RecorderLeg {
-            number,
-            party,
-            uri,
-            fallbacks,
-            is_required,
-            wants_srtp,
-            cseq: 1,
-            version: 1,
-            session: None,
-            contacts: Vec::new(),
-            challenges: Vec::new(),
-        };
-        self.state.recorders.push(Recorder::new(self.cx, leg));
-    }
-
-    /// Calls the Contact that follows a failed one, in a new dialog.
-    fn add_next_contact(&mut self, failed: &RecorderLeg) {
-        let mut leg = RecorderLeg {
-            number: self.state.next_number(),
-            cseq: 1,
-            version: 1,
-            session: None,
-            challenges: Vec::new(),
-            ..failed.clone()
-        };
-        leg.contacts.remove(0);
-        self.state.recorders.push(Recorder::new(self.cx, leg));
-    }
-
     /// Attaches everything again at a new owner. The pause comes first.
     pub fn resume(&mut self) {
         if !self.media.holds_ports() {
@@ -628,31 +584,6 @@ impl Serving<'_> {
         }
     }
 
-    /// Takes a message of a recorder, and gives any other back.
-    pub fn receive(&mut self, message: OwnedMessage, flow: Flow) -> Option<OwnedMessage> {
-        let view = message.view();
-        let Some(recorder) = self
-            .state
-            .recorders
-            .iter_mut()
-            .find(|recorder| recorder.owns(self.cx, &view))
-        else {
-            return Some(message);
-        };
-        let offer = Offer {
-            media: self.media,
-            dialogs: self.dialogs,
-            record: &self.state.record,
-            stream: self.state.stream,
-        };
-        if view.is_request() {
-            recorder.serve(self.cx, &offer, &message, flow);
-        } else {
-            recorder.receive(self.cx, &view, flow, is_committing(self.cx));
-        }
-        None
-    }
-
     /// Does whatever is due, and commits what has changed. Gives a reason to end the call, if there is one.
     pub fn drive(&mut self) -> Option<Hangup> {
         self.check_codecs();
@@ -710,79 +641,6 @@ impl Serving<'_> {
             None => {}
         }
     }
-
-    fn drive_recorders(&mut self) {
-        let Services {
-            record,
-            recorders,
-            stream,
-            ..
-        } = &mut *self.state;
-        let offer = Offer {
-            media: self.media,
-            dialogs: self.dialogs,
-            record,
-            stream: *stream,
-        };
-        let mut failed = Vec::new();
-        for recorder in recorders.iter_mut() {
-            // A leg that differs from the record has a change that is still to be committed.
-            if self.cx.has_ended()
-                || recorder
-                    .leg()
-                    .is_none_or(|leg| record.recorders.contains(leg))
-            {
-                failed.extend(recorder.drive(self.cx, &offer));
-            }
-        }
-        recorders.retain(|recorder| !recorder.is_over());
-        let answered = recorders.iter().filter(|recorder| recorder.is_answered());
-        let tenants: Vec<Option<Name>> = answered
-            .map(|recorder| record.tenant_of(&recorder.leg()?.party).cloned())
-            .collect();
-        for tenant in tenants {
-            self.note(CdrEvent::Siprec.name(), tenant.as_ref());
-        }
-        for (leg, error) in failed {
-            let tenant = self.state.record.tenant_of(&leg.party).cloned();
-            self.note(
-                &CdrEvent::SiprecFailed.with(error.reason()),
-                tenant.as_ref(),
-            );
-            self.cx.report(Event::RecorderFailed(error.reason()));
-            let terms = (leg.is_required, leg.wants_srtp);
-            let is_restarting = matches!(error, RecorderError::HungUp | RecorderError::DialogGone)
-                || self.state.recalled.contains(&leg.uri)
-                // The redirect server may know another recorder by now.
-                || (matches!(error, RecorderError::NoAnswer) && leg.session.is_some() && !leg.contacts.is_empty());
-            if leg.contacts.len() > 1 {
-                self.add_next_contact(&leg);
-            } else if recorder::is_last(self.cx, &leg)
-                && is_restarting
-                && self.state.recalled.len() < RECALLS_MAX
-            {
-                self.state.recalled.push(leg.uri.clone());
-                let uris = [std::slice::from_ref(&leg.uri), &leg.fallbacks[..]].concat();
-                self.add_recorder(&leg.party, &uris, terms);
-                self.state
-                    .recorders
-                    .last_mut()
-                    .expect("it was just added")
-                    .wait_for_restart(self.cx.now());
-            } else {
-                self.add_recorder(&leg.party, &leg.fallbacks, terms);
-            }
-            let is_replaced = self
-                .state
-                .recorders
-                .iter()
-                .filter_map(Recorder::leg)
-                .any(|other| other.party == leg.party && other.is_required);
-            if leg.is_required && !is_replaced {
-                self.state.hangup_reason = Some("recording.required: no recorder takes the call");
-            }
-        }
-    }
 }
 
 fn millis(time: Duration) -> u64 {
@@ -794,7 +652,5 @@ const PLAYBACKS: u32 = 0x8000_0000;
 /// The numbers of a flow's bots are above it.
 const NUMBER_MAX: u16 = 0x7FFF;
 const EVENTS_MAX: usize = 64;
-/// A recorder may end a dialog on purpose, so it is not called again for ever.
-const RECALLS_MAX: usize = 3;
 /// User-to-User has at most 128 octets of data, which are written in hex (RFC 7433 §4).
 const ID_MAX: usize = 384;
