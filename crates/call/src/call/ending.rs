@@ -64,6 +64,9 @@ impl Call {
     }
 
     pub(super) fn end_answered(&mut self, hangup: Hangup) {
+        if let Some(mut serving) = self.serving() {
+            serving.note_unanswered_recorders();
+        }
         self.cx.enter(CallState::Ending);
         self.cx.timers().clear_all();
         if self.transfers.is_some() {

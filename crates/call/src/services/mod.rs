@@ -592,6 +592,12 @@ impl Serving<'_> {
             self.drive_recorders();
             self.indicate_recording();
         }
+        self.propose_changes();
+        let reason = self.state.hangup_reason.take()?;
+        self.cx.is_active().then(|| Hangup::ours(reason))
+    }
+
+    fn propose_changes(&mut self) {
         let legs: Vec<RecorderLeg> = self
             .state
             .recorders
@@ -609,8 +615,6 @@ impl Serving<'_> {
                 Waiting::Services,
             );
         }
-        let reason = self.state.hangup_reason.take()?;
-        self.cx.is_active().then(|| Hangup::ours(reason))
     }
 
     /// Reports whether the negotiated codecs give the files and listeners any audio, and keeps later offers to those that do.

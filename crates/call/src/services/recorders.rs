@@ -79,6 +79,24 @@ impl Serving<'_> {
         None
     }
 
+    /// The call is about to end. Its CDR must show that a recorder has missed it, also before that one's timeout.
+    pub fn note_unanswered_recorders(&mut self) {
+        let recorders = self.state.recorders.iter();
+        let tenants: Vec<Option<Name>> = recorders
+            .filter(|recorder| recorder.is_overdue(self.cx.now()))
+            .filter_map(Recorder::leg)
+            .map(|leg| self.state.record.tenant_of(&leg.party).cloned())
+            .collect();
+        if tenants.is_empty() {
+            return;
+        }
+        let event = CdrEvent::SiprecFailed.with(RecorderError::NoAnswer.reason());
+        for tenant in tenants {
+            self.note(&event, tenant.as_ref());
+        }
+        self.propose_changes();
+    }
+
     pub(super) fn drive_recorders(&mut self) {
         let Services {
             record,

@@ -44,6 +44,22 @@ fn recorders_that_are_silent_refuse_or_send_nonsense_end_a_call_only_if_it_requi
     }
 }
 
+#[test]
+fn a_call_that_ends_before_its_silent_recorder_times_out_has_the_event() {
+    for (lasts_ms, has_event) in [(200, false), (2_000, true)] {
+        let ladder = cluster("recording.siprec = ['sip:192.0.2.40;transport=udp']");
+        let silent = ladder.udp("192.0.2.40");
+        let [carrier, desk] = peers(&ladder);
+        let caller = carrier.calls(NUMBER);
+        let agent = desk.answers(caller);
+        silent.is_called();
+        ladder.wait(Duration::from_millis(lasts_ms));
+        caller.hangs_up_on(agent);
+        let failures = events(&ladder, "siprec-failed:no-answer");
+        assert_eq!(!failures.is_empty(), has_event, "after {lasts_ms} ms");
+    }
+}
+
 /// A metric of the node that holds the home.
 fn metric(ladder: &Ladder, name: &str) -> Option<f64> {
     tests::metrics::sum(&ladder.at(ladder.holder(), |node| node.metrics()), name)

@@ -59,6 +59,8 @@ pub(super) struct Recorder {
     challenges: u8,
     /// The number of Contacts that were put last for their silence.
     skipped: usize,
+    /// Since when this node has had it.
+    since: Instant,
     /// It is not in the record, so a successor looks the name up again.
     next_hop_name: NextHopName,
 }
@@ -127,6 +129,7 @@ impl Recorder {
             retry_acks: Vec::new(),
             challenges: 0,
             skipped: 0,
+            since: cx.now(),
             next_hop_name: NextHopName::default(),
         }
     }
@@ -166,6 +169,11 @@ impl Recorder {
         } else {
             Some(&self.leg)
         }
+    }
+
+    /// Whether it has no dialog yet, although a working recorder would have.
+    pub fn is_overdue(&self, now: Instant) -> bool {
+        self.leg.session.is_none() && now.since(self.since) >= USUAL_SETUP_MAX
     }
 
     pub const fn is_over(&self) -> bool {
@@ -437,3 +445,5 @@ const PROBE: Duration = Duration::from_secs(20);
 /// A request in the dialog that has no final response at its first retransmission after this time has failed.
 const SILENT: Duration = Duration::from_secs(7);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(32);
+/// The time in which a working recorder answers.
+const USUAL_SETUP_MAX: Duration = Duration::from_secs(1);
