@@ -325,7 +325,13 @@ impl Conversation {
             self.copies.start(cx.now, CopyKind::File);
         }
         if cx.hosts.has(Feature::Siprec) {
-            self.copies.start(cx.now, CopyKind::Siprec);
+            // The manual grants the call that finds a recorder down its first 3 to 4 s.
+            let timeout = if cx.hosts.has(Feature::DeadRecorder) {
+                Duration::from_secs(3)
+            } else {
+                Duration::ZERO
+            };
+            self.copies.start(cx.now + timeout, CopyKind::Siprec);
         }
     }
 
