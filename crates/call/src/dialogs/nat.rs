@@ -75,8 +75,27 @@ impl Dialogs {
             let Some(leg) = self.legs.get_mut(side) else {
                 return;
             };
+            let before = leg.flow;
             if let Some(flow) = leg.find_binding(cx, cx.party_of(side), *disconnected.of(side)) {
+                self.repeat_unanswered(cx, side, before, flow);
                 self.move_to(cx, media, side, flow);
+            }
+        }
+    }
+
+    /// A leg leaves a connection of another home for that of its registration. The transport would repeat its unanswered
+    /// requests only at that home, where later requests of the dialog overtake them (I-12).
+    fn repeat_unanswered(&mut self, cx: &CallContext, side: Side, before: Flow, flow: Flow) {
+        let is_elsewhere = !cx.context().has_socket(before.transport, before.local);
+        if !before.is_reliable() || !is_elsewhere || before.remote == flow.remote {
+            return;
+        }
+        for sent in self.exchanges.all_sent() {
+            if sent.side == side
+                && sent.flow.remote == before.remote
+                && sent.client.awaits_first_response()
+            {
+                sent.again_at = Some(cx.now());
             }
         }
     }
