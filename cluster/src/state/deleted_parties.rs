@@ -50,7 +50,8 @@ impl DeletedParties {
             .map(Scope::Gateway);
         let ended = closing.iter().map(|row| LiveCall::Full(&row.record));
         for call in ended.chain(calls.of_parties(trunks.chain(gateways))) {
-            for party in parties(call) {
+            let owners = recorders_owners(call);
+            for party in parties(call).chain(&owners) {
                 let Some(resource) = PartyResource::find(before, party) else {
                     continue;
                 };
@@ -96,4 +97,29 @@ fn parties(call: LiveCall<'_>) -> impl Iterator<Item = &Party> {
         LiveCall::Summary(summary) => [Some(&summary.caller), Some(&summary.callee)],
     };
     parties.into_iter().flatten()
+}
+
+/// The parties whose account a recorder of the call demands, also after their leg is replaced. A recorder names its owner
+/// without the kind. Challenges are recorded from version 17 on, so an older log gives the same state as before.
+fn recorders_owners(call: LiveCall<'_>) -> Vec<Party> {
+    let LiveCall::Full(record) = call else {
+        return Vec::new();
+    };
+    let recorders = record
+        .services
+        .iter()
+        .flat_map(|services| &services.recorders);
+    recorders
+        .filter(|leg| !leg.challenges.is_empty())
+        .flat_map(|leg| {
+            let trunk = Party::Trunk {
+                name: leg.party.clone(),
+                account: None,
+            };
+            let gateway = Party::Gateway {
+                name: leg.party.clone(),
+            };
+            [trunk, gateway]
+        })
+        .collect()
 }

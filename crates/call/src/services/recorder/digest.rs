@@ -2,7 +2,7 @@
 
 use record::{Flow, RecorderChallenge, RecorderLeg};
 use sip::{Framing, Message, Method, Writer};
-use trunk::{Account, Party};
+use trunk::{Account, Gateway, Party, PartyResource, Trunk};
 
 use super::targets::owner;
 use crate::base::credentials::end_of_via;
@@ -82,7 +82,7 @@ fn credentials(profile: &CallProfile, leg: &RecorderLeg, request: &[u8]) -> Opti
         };
         profile.push_digest(
             &mut Writer::lines(&mut out),
-            (account, &at),
+            (&account, &at),
             &known.challenge,
             (method.as_bytes(), uri),
             used,
@@ -91,14 +91,48 @@ fn credentials(profile: &CallProfile, leg: &RecorderLeg, request: &[u8]) -> Opti
     Some(out)
 }
 
+/// The account for a recorder. Its owner may have left the call by a transfer, and have been deleted since.
+fn account(profile: &CallProfile, leg: &RecorderLeg) -> Option<(Account, AccountAt)> {
+    match owner(profile, leg) {
+        Some(Party::Trunk { name, .. }) => of_trunk(profile.trunk(&name)?, leg),
+        Some(Party::Gateway { name }) => of_gateway(profile.gateway(&name)?, leg),
+        None => {
+            let deleted = profile.context().calls.deleted_parties(profile.id());
+            deleted
+                .iter()
+                .filter(|party| party.settings().recording.siprec.contains(&leg.uri))
+                .find_map(|party| match party {
+                    PartyResource::Trunk(trunk) if trunk.name == leg.party => of_trunk(trunk, leg),
+                    PartyResource::Gateway(gateway) if gateway.name == leg.party => {
+                        of_gateway(gateway, leg)
+                    }
+                    PartyResource::Trunk(_) | PartyResource::Gateway(_) => None,
+                })
+        }
+    }
+}
+
 /// A tenant could guess a password from its digest, so its recorders get only the account that its PBX would get.
-fn account<'a>(profile: &'a CallProfile, leg: &RecorderLeg) -> Option<(&'a Account, AccountAt)> {
-    let party = owner(profile, leg)?;
-    let account = match (&party, leg.uri.is_restricted) {
-        (Party::Trunk { name, .. }, false) => &profile.trunk(name)?.siprec_credentials,
-        (Party::Trunk { name, .. }, true) => &profile.trunk(name)?.credentials,
-        (Party::Gateway { name }, false) => &profile.gateway(name)?.siprec_credentials,
-        (Party::Gateway { .. }, true) => return None,
+fn of_trunk(trunk: &Trunk, leg: &RecorderLeg) -> Option<(Account, AccountAt)> {
+    let account = if leg.uri.is_restricted {
+        trunk.credentials.as_deref()?
+    } else {
+        trunk.siprec_credentials.as_deref()?
     };
-    Some((account.as_deref()?, AccountAt::first(&party)))
+    let party = Party::Trunk {
+        name: trunk.name.clone(),
+        account: None,
+    };
+    Some((account.clone(), AccountAt::first(&party)))
+}
+
+fn of_gateway(gateway: &Gateway, leg: &RecorderLeg) -> Option<(Account, AccountAt)> {
+    if leg.uri.is_restricted {
+        return None;
+    }
+    let account = gateway.siprec_credentials.as_deref()?;
+    let party = Party::Gateway {
+        name: gateway.name.clone(),
+    };
+    Some((account.clone(), AccountAt::first(&party)))
 }
