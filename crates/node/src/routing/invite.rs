@@ -274,6 +274,10 @@ impl Invites {
             // The call exists and is about to be rebuilt here; it will answer the next retransmission.
             return self.site.metrics.dropped(Drop::Ignored);
         }
+        if !incoming.flow.is_reliable() && !self.lease.may_send_from(incoming.flow.local) {
+            // The 503 would not leave, but be remembered. The retransmission may find a node that has recovered.
+            return self.site.metrics.dropped(Drop::Ignored);
+        }
         self.overload.refuse(incoming, why);
     }
 
