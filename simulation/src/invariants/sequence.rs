@@ -139,11 +139,13 @@ impl Invariant for Sequence {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         if sent.process.node() == 0 {
-            if message.is_final_to_invite() == Some(200) {
-                let tags = self
-                    .answered
-                    .entry((message.call_id.to_owned(), sent.from.ip()))
-                    .or_default();
+            let key = || (message.call_id.to_owned(), sent.from.ip());
+            // A callee that has given its answer up takes a copy of the INVITE for a new call, with a new dialog.
+            let rings_again = matches!(message.start, Start::Response(101..200))
+                && message.cseq.1 == "INVITE"
+                && self.answered.contains_key(&key());
+            if message.is_final_to_invite() == Some(200) || rings_again {
+                let tags = self.answered.entry(key()).or_default();
                 if !tags.iter().any(|tag| tag == message.to_tag) {
                     tags.push(message.to_tag.to_owned());
                 }
