@@ -101,6 +101,13 @@ fn take_step(
             let Some(leg) = actor(conversation, step).or(first) else {
                 return false;
             };
+            // RFC 3891 §3: a dialog that has ended can't be replaced, so its PBX waits for the result.
+            if let Some(transfer) = &conversation.transfer
+                && transfer.is_replacing()
+                && transfer.transferor == Some(leg)
+            {
+                return false;
+            }
             conversation.hang_up(cx, leg);
         }
         Feature::Hold | Feature::Reinvite | Feature::Refresh | Feature::Recode | Feature::Digit => {

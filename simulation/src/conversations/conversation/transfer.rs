@@ -48,6 +48,11 @@ impl Transfer {
         self.is_requested && self.route.is_some()
     }
 
+    /// Whether it is an INVITE with Replaces that has no result yet.
+    pub fn is_replacing(&self) -> bool {
+        self.step.action == Feature::Replaces && self.is_under_way()
+    }
+
     /// Whether its failure would be signalled to no party.
     pub fn is_unreported(&self) -> bool {
         self.step.action == Feature::ApiTransfer || self.is_hand_over()
