@@ -76,7 +76,16 @@ fn plain_effect(note: &Note, price: &str, deck: &Deck) -> Option<Effect> {
     if is_from_outside {
         return Some(Effect::PriceByOrigin);
     }
-    note.has(TIMES).then_some(Effect::PriceByTime)
+    let is_for_some_times = note.has(TIMES) && !is_for_all_times(note);
+    is_for_some_times.then_some(Effect::PriceByTime)
+}
+
+/// Whether it names times only to say that they make no difference, as `peak and off-peak` does.
+fn is_for_all_times(note: &Note) -> bool {
+    let peaks = note.words.iter().filter(|word| is_in("peak offpeak", word));
+    peaks.count() > 1
+        || note.has("same regardless")
+        || note.has_phrase(&["all times", "including weekends"])
 }
 
 /// The numbers that look like prices: decimals below one, and those beside a currency.
@@ -89,6 +98,11 @@ fn prices(note: &Note) -> Vec<&str> {
         let number = part.trim_matches(|c: char| !c.is_ascii_digit());
         let value = number.replace(',', ".").parse::<f64>().unwrap_or(0.0);
         if value <= 0.0 || part.contains('%') || parts.get(at + 1) == Some(&"%") {
+            continue;
+        }
+        // `EUR, 4 decimals` has no price.
+        let next = cell::words(parts.get(at + 1).copied().unwrap_or_default());
+        if next.first().is_some_and(|word| is_in(OTHER_UNITS, word)) {
             continue;
         }
         let mut around = parts.iter().take(at + 2).skip(at.saturating_sub(1));
@@ -111,7 +125,7 @@ fn is_definite(note: &Note) -> bool {
     !is_penalty
         && !note.is_possibility()
         && !note.has(INDEFINITE)
-        && !note.has_phrase(&["up to", "from 0", "e g"])
+        && !note.has_phrase(&["up to", "from 0", "e g", "per hour", "per number"])
 }
 
 /// Whether it restricts the prices to some calls, or refuses calls.
@@ -217,7 +231,8 @@ const TIMES: &str =
     "weekend weekends weekdays saturdays sundays peak offpeak night nights evening evenings";
 const INDEFINITE: &str = "not no never can could might if unless example average maximum max cap capped was were previously \
     increase increased decrease decreased reduced included inclusive include includes waived support hotline helpdesk \
-    inbound incoming sms";
+    inbound incoming sms noc exchange";
+const OTHER_UNITS: &str = "decimal decimals digits percent seconds minutes hours days";
 /// The words of a note that charges each call once.
 const PLAIN_SETUP: &str = "note a an the all each every per call calls answered connected successful cost costs is are will be \
     charged billed incur incurs fee charge of to for on at connect connecting connection there cent cents ct";

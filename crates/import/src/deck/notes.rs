@@ -572,9 +572,13 @@ impl Note {
     /// Its words with `60 seconds` for `1 minute`, and without the `of` in `increments of`.
     fn words_in_seconds(&self) -> Vec<&str> {
         let is_denied = self.has("not no never");
+        let is_about_reports = self.has("cdr cdrs statistics reports");
         let mut words: Vec<&str> = Vec::new();
         for word in &self.words {
-            let is_minute = !is_denied && is_in("min minute", word);
+            // `per 1 minute` is the unit of the prices.
+            let is_unit = matches!(words.as_slice(), [.., "per", _]);
+            let is_other = is_denied || is_about_reports || is_unit;
+            let is_minute = !is_other && is_in("min minute", word);
             match words.as_slice() {
                 [.., "increment" | "increments"] if is_in("of is are", word) => {}
                 // The digit ends a number such as `0.1`.
@@ -604,7 +608,9 @@ impl Note {
         {
             return None;
         }
-        let is_plain = self.words.iter().all(|word| is_in(PLAIN_MINUTES, word));
+        // Beside `1/1`, the minute is the unit of the prices.
+        let is_plain =
+            self.words.iter().all(|word| is_in(PLAIN_MINUTES, word)) && !self.has_phrase(&["1 1"]);
         Some(if is_plain && names_steps {
             MinuteBilling::Increment
         } else if is_plain && is_billed {

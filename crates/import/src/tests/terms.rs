@@ -668,6 +668,21 @@ fn a_note_that_may_leave_the_prices_right_is_quoted_in_a_warning() {
 }
 
 #[test]
+fn a_note_that_leaves_the_prices_right_does_not_stop() {
+    for note in [
+        "Peak and off-peak rates are the same, to 0.0001 EUR",
+        "Prices in EUR, 4 decimals, peak and off-peak",
+        "Rates in EUR, 7 days a week including weekends",
+        "Our NOC answers calls at weekends for 50 EUR per hour",
+        "Calls are billed per minute, increments 1/1",
+        "Rates per 1 minute, increments 1/1",
+        "CDRs are delivered at 1 minute intervals",
+    ] {
+        assert_eq!(rates(with_cover(note)), PLAIN, "{note}");
+    }
+}
+
+#[test]
 fn a_long_list_of_fees_leaves_room_for_other_warnings() {
     let fees = "Service costs 0.50\n".repeat(150);
     let warnings = warnings(&with_sheet(DECK, "Cover", &fees));
