@@ -61,7 +61,7 @@ fn plain_effect(note: &Note, price: &str, deck: &Deck) -> Option<Effect> {
     } else {
         codes.iter().any(has_rates)
     };
-    if !is_about_deck || note.has_phrase(&["per call"]) {
+    if !is_about_deck || note.has_phrase(&["per call"]) || !is_understood(note) {
         return None;
     }
     let is_extra =
@@ -78,6 +78,25 @@ fn plain_effect(note: &Note, price: &str, deck: &Deck) -> Option<Effect> {
     }
     let is_for_some_times = note.has(TIMES) && !is_for_all_times(note);
     is_for_some_times.then_some(Effect::PriceByTime)
+}
+
+/// Whether it has no unknown word. That could limit it to calls which the deck does not price, as `toll-free` does.
+fn is_understood(note: &Note) -> bool {
+    let is_in_country = |at: usize| {
+        (at.saturating_sub(NAME_WORDS_MAX - 1)..=at).any(|first| {
+            (at..first + NAME_WORDS_MAX)
+                .filter_map(|last| note.words.get(first..=last))
+                .any(|name| countries::named(&name.concat()).is_some())
+        })
+    };
+    note.words.iter().enumerate().all(|(at, word)| {
+        [PLAIN_PRICE, CALLS, ORIGINS, TIMES]
+            .iter()
+            .any(|list| is_in(list, word))
+            || cell::is_digits(word)
+            || money::currency_word(word).is_some()
+            || is_in_country(at)
+    })
 }
 
 /// Whether it names times only to say that they make no difference, as `peak and off-peak` does.
@@ -233,6 +252,9 @@ const INDEFINITE: &str = "not no never can could might if unless example average
     increase increased decrease decreased reduced included inclusive include includes waived support hotline helpdesk \
     inbound incoming sms noc exchange";
 const OTHER_UNITS: &str = "decimal decimals digits percent seconds minutes hours days";
+/// The further words of a note that gives some origins or times another price.
+const PLAIN_PRICE: &str = "note a an the all of and from to at on in during outside non eea eu off cost costs is are will be charged \
+    billed pay pays extra additional more plus per min minute cent cents ct mobile mobiles fixed landline landlines countries";
 /// The words of a note that charges each call once.
 const PLAIN_SETUP: &str = "note a an the all each every per call calls answered connected successful cost costs is are will be \
     charged billed incur incurs fee charge of to for on at connect connecting connection there cent cents ct";

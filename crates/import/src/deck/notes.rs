@@ -573,11 +573,12 @@ impl Note {
     fn words_in_seconds(&self) -> Vec<&str> {
         let is_denied = self.has("not no never");
         let is_about_reports = self.has("cdr cdrs statistics reports");
+        let is_for_some = self.has("only");
         let mut words: Vec<&str> = Vec::new();
         for word in &self.words {
             // `per 1 minute` is the unit of the prices.
             let is_unit = matches!(words.as_slice(), [.., "per", _]);
-            let is_other = is_denied || is_about_reports || is_unit;
+            let is_other = is_denied || is_about_reports || is_for_some || is_unit;
             let is_minute = !is_other && is_in("min minute", word);
             match words.as_slice() {
                 [.., "increment" | "increments"] if is_in("of is are", word) => {}

@@ -677,6 +677,10 @@ fn a_note_that_leaves_the_prices_right_does_not_stop() {
         "Calls are billed per minute, increments 1/1",
         "Rates per 1 minute, increments 1/1",
         "CDRs are delivered at 1 minute intervals",
+        "Call-out at weekends: 90 EUR",
+        "Off-peak rates apply from 18.00 to 0.30",
+        "Toll-free calls from outside the EU cost 0.20",
+        "Minimum duration of 1 minute applies to audiotext only",
     ] {
         assert_eq!(rates(with_cover(note)), PLAIN, "{note}");
     }
