@@ -464,6 +464,7 @@ impl Serving<'_> {
         RecordedMedia {
             playback: self.prompt().or_else(|| self.hold_music()),
             attachments: record.copies().map(|(number, _)| number).collect(),
+            stream: self.state.stream,
             is_paused: record.is_paused,
         }
     }

@@ -11,6 +11,8 @@ pub struct RecordedMedia {
     pub playback: Option<(u8, Playback)>,
     /// The numbers of the recorders, files and listeners.
     pub attachments: Vec<u16>,
+    /// The index of the stream that they are attached to.
+    pub stream: u8,
     /// Whether any of them is paused.
     pub is_paused: bool,
 }

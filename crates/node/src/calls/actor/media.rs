@@ -194,10 +194,9 @@ impl MediaActor {
                 );
             }
         }
-        if !recorded.is_paused
-            && let Some(index) = state.paused
-        {
-            self.resume(state, index);
+        // The state does not show a pause if it was lost with the supervisor.
+        if !recorded.is_paused {
+            self.resume(state, state.paused.unwrap_or(recorded.stream));
         }
         match (state.playback, recorded.playback) {
             // A flow or a transfer has the player.
