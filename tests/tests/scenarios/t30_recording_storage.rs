@@ -46,8 +46,9 @@ fn start_cloud() -> (SocketAddr, mpsc::Receiver<String>) {
     (address, heads)
 }
 
-/// Starts a node with these keys beside a mock cloud. Returns it with the requests up to its first write to the bucket.
-fn first_requests(keys: &str) -> (Node, Vec<String>) {
+/// Starts a node with these keys beside a mock cloud. Returns it with its first write to the bucket, and the requests before
+/// that. The node lists the bucket on another thread, so those may or may not include listings.
+fn first_write(keys: &str) -> (Node, String, Vec<String>) {
     let mut node = Node::new();
     let (cloud, heads) = start_cloud();
     fs::write(node.dir().join("s3.key"), "file-key\nsecret\n").expect("a file");
@@ -65,26 +66,26 @@ fn first_requests(keys: &str) -> (Node, Vec<String>) {
     );
     node.spawn_command(command.args(["server", "--config"]).arg(file));
     node.wait_ready();
-    let mut requests: Vec<String> = Vec::new();
-    while !requests
-        .last()
-        .is_some_and(|head| head.starts_with("put /calls/"))
-    {
-        requests.push(
-            heads
-                .recv_timeout(wait::DEADLINE)
-                .expect("the node probes its bucket"),
-        );
+    let mut earlier = Vec::new();
+    loop {
+        let head = heads
+            .recv_timeout(wait::DEADLINE)
+            .expect("the node probes its bucket");
+        if head.starts_with("put /calls/") {
+            return (node, head, earlier);
+        }
+        earlier.push(head);
     }
-    (node, requests)
 }
 
 #[test]
 fn t30_the_node_file_sets_the_region_role_prefix_encryption_checksum_and_spool_of_recordings() {
-    let (_, plain) = first_requests("s3_key_file = 'DIR/s3.key'");
-    let [put] = &plain[..] else {
-        panic!("only the bucket is asked: {plain:?}")
-    };
+    let (_, put, earlier) = first_write("s3_key_file = 'DIR/s3.key'");
+    assert!(
+        earlier.iter().all(|head| head.starts_with("get /calls?")),
+        "only the bucket is asked: {earlier:?}"
+    );
+    assert!(put.contains("/us-east-1/s3/"), "{put}");
     assert!(
         put.starts_with("put /calls/.banyan/node-1 ") && put.contains("credential=file-key/"),
         "{put}"
@@ -94,22 +95,17 @@ fn t30_the_node_file_sets_the_region_role_prefix_encryption_checksum_and_spool_o
         "{put}"
     );
 
-    let (_, requests) = first_requests(
+    let (_, put, _) = first_write(
         "s3_key_file = 'DIR/s3.key'\ns3_encryption = 'AES256'\ns3_region = 'eu-west-1'",
     );
     assert!(
-        put.contains("/us-east-1/s3/") && requests[0].contains("/eu-west-1/s3/"),
-        "{requests:?}"
-    );
-    assert!(
-        requests[0].contains("x-amz-server-side-encryption: aes256"),
-        "{requests:?}"
+        put.contains("/eu-west-1/s3/") && put.contains("x-amz-server-side-encryption: aes256"),
+        "{put}"
     );
 
-    let (node, requests) = first_requests(
+    let (node, put, _) = first_write(
         "s3_role = true\ns3_prefix = 'our/own'\ns3_encryption = 'kms-key'\ns3_checksum = false\nspool_mib = 3",
     );
-    let put = requests.last().expect("a write");
     assert!(
         put.starts_with("put /calls/our/own/.banyan/node-1 ") && !put.contains("checksum"),
         "{put}"
