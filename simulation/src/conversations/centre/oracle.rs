@@ -118,7 +118,7 @@ impl CentreOracle {
             self.check_end(now, script, call);
         }
         for call in certain {
-            unmet.extend(self.expected_turn(now, script, call));
+            unmet.extend(self.expected_turn(tick, script, call, calls));
             unmet.extend(expected_release(call));
             unmet.extend(self.expected_order(script, call, calls));
         }
@@ -271,27 +271,39 @@ impl CentreOracle {
         })
     }
 
-    /// A member of a call's group that has been able to take a call ever since a time.
-    fn free_member(&self, script: &CentreScript, call: &Call, since: Instant) -> Option<usize> {
-        let mut members = script.members.iter().zip(&self.members);
-        members.position(|(member, view)| {
-            member.groups.contains(&call.script.group) && view.unavailable_at < since
+    /// The members of a call's group that have been able to take a call ever since a time.
+    fn free_members(
+        &self,
+        script: &CentreScript,
+        call: &Call,
+        since: Instant,
+    ) -> impl Iterator<Item = usize> {
+        (0..script.members.len()).filter(move |index| {
+            script.members[*index].groups.contains(&call.script.group)
+                && self.members[*index].unavailable_at < since
         })
     }
 
     /// I-92 for a caller that waits.
     fn expected_turn(
         &self,
-        now: Instant,
+        tick: &Tick<'_>,
         script: &CentreScript,
         call: &Call,
+        calls: &Calls,
     ) -> Option<Expectation> {
-        let since = now - SERVED_WITHIN;
+        let since = tick.now - SERVED_WITHIN;
         let mut ends = call.legs.iter().filter_map(|leg| ended_at(&leg.phone));
         if !call.is_waiting() || call.caller.began > since || ends.any(|end| end > since) {
             return None;
         }
-        let member = self.free_member(script, call, since)?;
+        // No node has an INVITE to the own address of a node that was removed.
+        if call.caller.is_calling() && tick.members.is_address_lost(call.script.server) {
+            return None;
+        }
+        let member = self.free_members(script, call, since).find(|member| {
+            callers_ahead(call, calls, *member, since) < script.members[*member].limit()
+        })?;
         Some(Expectation {
             clause: SERVED,
             text: format!("call #{} waits while member {member} is free", call.number),
@@ -355,9 +367,10 @@ impl CentreOracle {
             Ending::Refused(status, _) if may_be_refused => {
                 // A free member, and a free channel, are kept for a caller in a queue.
                 let since = call.caller.began - IN_TRANSIT;
+                let free = self.free_members(script, call, since).next();
                 if call.legs.is_empty()
                     && self.queued_at < since
-                    && let Some(member) = self.free_member(script, call, since)
+                    && let Some(member) = free
                 {
                     self.verdict.fail(
                         SERVED,
@@ -371,6 +384,17 @@ impl CentreOracle {
             ),
         }
     }
+}
+
+/// The number of callers that may be ahead of a call, and for which a member was called since a time. A caller keeps its
+/// place in the pause after a failed attempt, so each of them has a claim on one of the member's channels.
+fn callers_ahead(call: &Call, calls: &Calls, member: usize, since: Instant) -> usize {
+    let is_recent =
+        |leg: &Leg| leg.member == member && ended_at(&leg.phone).is_none_or(|end| end > since);
+    let all = calls.all.iter();
+    all.filter(|other| other.caller.began < call.caller.began + IN_TRANSIT)
+        .filter(|other| other.caller.is_live() && other.legs.iter().any(is_recent))
+        .count()
 }
 
 /// I-44.
