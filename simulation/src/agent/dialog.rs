@@ -20,6 +20,8 @@ pub struct Dialog {
     pub is_refusal_acknowledged: bool,
     /// Whether a 100 has come.
     pub is_trying: bool,
+    /// Whether it has responded to a second challenge.
+    pub(super) has_renewed_nonce: bool,
     /// Its media.
     pub audio: Audio,
     call_id: String,
@@ -51,6 +53,7 @@ impl Dialog {
             timed_out: Vec::new(),
             is_refusal_acknowledged: false,
             is_trying: false,
+            has_renewed_nonce: false,
             audio,
             call_id,
             local,

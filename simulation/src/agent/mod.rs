@@ -400,11 +400,16 @@ impl Agent {
             }
             let is_first = request.header("Authorization").is_empty()
                 && request.header("Proxy-Authorization").is_empty();
+            // RFC 7616 §3.3. Only the nonce of an INVITE with Replaces can be used up by an attempt that a takeover has undone.
+            let is_stale = response.header("Proxy-Authenticate").contains("stale=true")
+                && !request.header("Replaces").is_empty()
+                && !self.dialogs[index].has_renewed_nonce;
             if let (401 | 407, true, Some((user, password))) =
-                (status, is_first, self.account.clone())
+                (status, is_first || is_stale, self.account.clone())
             {
                 // A retransmission may have got a challenge of its own.
                 if self.dialogs[index].complete(&response) {
+                    self.dialogs[index].has_renewed_nonce = !is_first;
                     let mut retry = Text::of(&request);
                     retry.set(&self.via(index));
                     retry.set(&format!(

@@ -18,7 +18,7 @@ use crate::dialogs::exchange::pump_ok;
 use crate::dialogs::leg::Leg;
 use crate::media::Described;
 use crate::wire::description::described;
-use crate::wire::party_assertion::PartyAssertion;
+use crate::wire::party_assertion::{PartyAssertion, attached_challenge};
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
 use crate::wire::route;
@@ -73,11 +73,7 @@ impl Transferring<'_> {
         match PartyAssertion::read(self.cx.secret(), &invite.view()) {
             _ if self.leg_made_by(&invite.view()).is_some() => {}
             Some(assertion) if !is_replayed => self.replace(invite, flow, &assertion),
-            _ => self.cx.refuse(
-                invite,
-                flow,
-                &LocalResponse::new(403, "these credentials were used before"),
-            ),
+            _ => self.cx.refuse(invite, flow, &replayed(&invite.view())),
         }
     }
 
@@ -324,6 +320,17 @@ impl Transferring<'_> {
         }
         true
     }
+}
+
+/// The response to an INVITE with a used nonce. It may have used that itself, at a node that died before the replacement was
+/// committed. So its sender gets a new nonce (RFC 7616 §3.3), which is of no use without the password.
+fn replayed(invite: &Message<'_>) -> LocalResponse {
+    let challenge = attached_challenge(invite);
+    if challenge.is_empty() {
+        // A node of release 0.5 has received it.
+        return LocalResponse::new(403, "these credentials were used before");
+    }
+    reject::replayed(challenge)
 }
 
 /// Whether an offer was refused for its codecs or its SRTP, which the relay may be able to convert.

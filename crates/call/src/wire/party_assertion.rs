@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use machine::ClusterTime;
-use sip::{Framing, Message, OwnedMessage};
+use sip::{Framing, Message, OwnedMessage, Writer};
 use trunk::{Name, Party};
 
 use crate::wire::context::Secret;
@@ -39,6 +39,17 @@ impl PartyAssertion {
 
     /// A copy of a request with this assertion as its first header field.
     pub fn attach(&self, secret: &Secret, request: &Message<'_>) -> Option<OwnedMessage> {
+        self.attach_with_challenge(secret, request, &[])
+    }
+
+    /// The same, followed by the lines of the challenge that the sender gets if its proof was used before. Only the node that
+    /// has received the request can write those.
+    pub fn attach_with_challenge(
+        &self,
+        secret: &Secret,
+        request: &Message<'_>,
+        challenge: &[u8],
+    ) -> Option<OwnedMessage> {
         let (kind, account) = match &self.party {
             Party::Trunk { account, .. } => ("trunk", account.unwrap_or(0)),
             Party::Gateway { .. } => ("gateway", 0),
@@ -63,7 +74,7 @@ impl PartyAssertion {
         let (start, rest) =
             bytes.split_at_checked(bytes.iter().position(|byte| *byte == b'\n')? + 1)?;
         OwnedMessage::parse(
-            Bytes::from([start, PARTY_HEADER, field.as_bytes(), rest].concat()),
+            Bytes::from([start, PARTY_HEADER, field.as_bytes(), challenge, rest].concat()),
             Framing::Datagram,
         )
         .ok()
@@ -105,6 +116,16 @@ impl PartyAssertion {
             names_call_only,
         })
     }
+}
+
+/// The lines of the challenge that was attached to a request.
+pub(crate) fn attached_challenge(request: &Message<'_>) -> Vec<u8> {
+    let mut lines = Vec::new();
+    let mut writer = Writer::lines(&mut lines);
+    for value in request.find_all(b"Proxy-Authenticate") {
+        writer.header(sip::Name::ProxyAuthenticate, &[value]);
+    }
+    lines
 }
 
 fn mac(secret: &Secret, request: &Message<'_>, claim: &str) -> Option<u128> {

@@ -319,8 +319,11 @@ impl Invites {
             && !incoming.flow.is_internal()
             && call::takes_replaces(incoming.context, &party, &incoming.message)
         {
-            let assertion = PartyAssertion::new(party, proof.map(|proof| proof.used));
-            let Some(asserted) = assertion.attach(&incoming.context.secret, &incoming.message)
+            let assertion = PartyAssertion::new(party, proof.as_ref().map(|proof| proof.used));
+            let challenge = proof.map(|proof| proof.again).unwrap_or_default();
+            let secret = &incoming.context.secret;
+            let Some(asserted) =
+                assertion.attach_with_challenge(secret, &incoming.message, &challenge)
             else {
                 return;
             };

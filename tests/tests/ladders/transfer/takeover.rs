@@ -152,3 +152,38 @@ fn an_invite_with_replaces_is_not_challenged_again() {
         .expect("the INVITE gets a response");
     assert_eq!((response.name(), response.cseq().0), ("200", 2));
 }
+
+/// The node that has authenticated it lives on. If the call's node dies between the commits of the nonce and of the
+/// replacement, the successor can't tell the retransmission from a replay, and RFC 7616 §3.3 lets it ask again.
+#[test]
+fn an_invite_with_replaces_gets_a_new_nonce_if_a_takeover_has_undone_it() {
+    let mut attempts_max = 0;
+    for delay in (10..=90).step_by(10) {
+        let ladder = Ladder::new(1, RESOURCES);
+        ladder.set(
+            "trunk pbx",
+            "access.auth = ['digest']\naccount = [{ username = 'desk-1', password = 'canary-4711' }]",
+        );
+        ladder.set_round_trip(Duration::from_millis(20));
+        let (customer, agent) = Peers::of(&ladder).incoming();
+        ladder.wait(Duration::from_secs(1));
+        let colleague = ladder
+            .udp("192.0.2.2")
+            .to((node_sip(ladder.idle_node()), 5060))
+            .named(OWN)
+            .account("desk-1", "canary-4711")
+            .invite(CUSTOMER)
+            .with(&format!("Replaces: {}", agent.replaces()))
+            .send();
+        kill_after(&ladder, ladder.holder(), delay);
+
+        let mut received = std::iter::from_fn(|| colleague.within(8).next());
+        let response = received
+            .find(|message| message.is_response())
+            .expect("the INVITE gets a response");
+        assert_eq!(response.name(), "200", "after {delay} ms");
+        attempts_max = attempts_max.max(response.cseq().0);
+        colleague.sends("ACK").talks_with(customer);
+    }
+    assert_eq!(attempts_max, 3, "some kill falls between the two commits");
+}
