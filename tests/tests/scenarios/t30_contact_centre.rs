@@ -297,7 +297,8 @@ fn t30_the_node_file_limits_transcoding_private_addresses_playback_and_retention
     };
     assert_eq!(figures(), [0.0, 1.0, 0.0].map(Some));
     call("+12025550111");
-    carrier.is_called().with("RTP/AVP 8");
+    // Without a response, the call would end after `no_response` and no longer count.
+    carrier.is_called().with("RTP/AVP 8").responds(100);
     call("+12025550111").receives(503);
     wait::until("the call and the refusal are counted", || {
         figures() == [Some(1.0); 3]
