@@ -65,7 +65,7 @@ pub struct Call {
     connection_checks: Option<Box<ConnectionChecks>>,
     /// Whether its end leaves a closing row, for which this machine is responsible.
     has_row: bool,
-    /// Until then, a restored call that is over still waits for retransmissions.
+    /// Until then, a restored or forked call that is over still waits for retransmissions.
     lingers_until: Instant,
 }
 

@@ -1,5 +1,7 @@
 //! From the INVITE to the answer: coordinates the parts of a call until a callee answers or no target is left.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use dialog::{Answered, Dialog};
 use machine::museum::planted;
@@ -558,6 +560,7 @@ impl Call {
             return Ok(());
         }
         dialogs.refuse_held_offers(cx);
+        let has_other_forks = dialogs.early().len() > 1;
         let is_outdated = media.is_offer_outdated();
         let caller_has_answer = dialogs
             .early()
@@ -593,6 +596,11 @@ impl Call {
         let attempt = dialer.attempt().expect("its INVITE is answered");
         if is_outdated && cx.context().features().has_numbered_fields {
             self.transferring().renegotiate_later(Side::Egress);
+        }
+        if has_other_forks {
+            // Another fork's 2xx may have crossed the proxy's CANCEL. It needs ACK and BYE also if the call ends before
+            // its next copy (RFC 3261 §13.2.2.4).
+            self.linger(Duration::ZERO);
         }
         self.propose_confirm(attempt, ok.status().unwrap_or(200));
         if planted("answer-before-commit") {

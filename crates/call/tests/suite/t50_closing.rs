@@ -164,3 +164,49 @@ fn a_second_fork_is_released_once_although_its_commit_hangs() {
     w.commit_all();
     w.expect_silence();
 }
+
+/// These forks ring beside `b1`, which answers. The caller hangs up at once. Returns the INVITE.
+fn ended_at_once(w: &mut World, other_forks: &[&str]) -> Sent {
+    let invite = ringing(w);
+    for tag in other_forks {
+        w.receive(CALLEE, &response(&invite, "180 Ringing", tag, CONTACT, ""));
+        w.commit_all();
+    }
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    let ok = w.take("SIP/2.0 200").remove(0);
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+    w.receive(CALLER, &from_caller(&ok, "BYE", 2, ""));
+    w.commit_all();
+    let bye = w.take("BYE").remove(0);
+    w.receive(CALLEE, &response(&bye, "200 OK", "b1", "", ""));
+    w.sent.clear();
+    assert_eq!(w.cdrs.len(), 1);
+    invite
+}
+
+#[test]
+fn a_second_fork_that_answers_after_the_end_gets_ack_and_bye() {
+    let mut w = World::new();
+    let invite = ended_at_once(&mut w, &["b2"]);
+    w.after(Duration::from_secs(4));
+    w.receive(CALLEE, &response(&invite, "200 OK", "b2", CONTACT, ANSWER));
+    assert!(w.expect(CALLEE, "ACK").get("To").ends_with(";tag=b2"));
+    let bye = w.expect(CALLEE, "BYE");
+    assert!(bye.get("To").ends_with(";tag=b2"));
+    w.receive(CALLEE, &response(&bye, "200 OK", "b2", "", ""));
+    closes(&mut w);
+}
+
+#[test]
+fn only_a_forked_call_waits_for_another_answer() {
+    let mut plain = World::new();
+    ended_at_once(&mut plain, &[]);
+    assert!(plain.ended);
+
+    let mut forked = World::new();
+    ended_at_once(&mut forked, &["b2"]);
+    assert!(!forked.ended);
+    forked.after(Duration::from_secs(5));
+    assert!(forked.ended);
+}
