@@ -108,7 +108,10 @@ pub fn recording(client: &Client, command: &RecordingCommand) -> Result {
         }
         RecordingCommand::Verify { id, options } => {
             let response = client.get_long_running(&path(id, "/checksum", options))?;
-            warn_of_versions(&typed(&response)?);
+            // Release 0.5 lacks the field, and a null in it would blame the bucket's permissions.
+            if response.get("earlier_versions").is_some() {
+                warn_of_versions(&typed(&response)?);
+            }
             print_checksum(&response, options.report)
         }
         RecordingCommand::Delete { id, options } => {
