@@ -8,6 +8,7 @@
 mod handle;
 mod session;
 mod state;
+mod stops;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -6,6 +6,7 @@ use env::{Attachment, Relay};
 use ractor::{ActorId, ActorRef, ActorRuntime};
 
 use super::state::State;
+use super::stops::Stops;
 use super::{MediaActor, Msg, Session};
 use crate::calls::Calls;
 use crate::calls::actor::call;
@@ -41,6 +42,7 @@ struct Running {
     until_pause: u32,
     /// Whether one of them is `Msg::Remove`.
     is_removing: bool,
+    stops: Stops,
 }
 
 impl MediaHandle {
@@ -67,6 +69,7 @@ impl MediaHandle {
             running.until_pause = running.pending;
         }
         running.is_removing |= matches!(msg, Msg::Remove(_));
+        running.stops.note(&msg);
         // This fails only if the actor has ended with its supervisor, and then `restart` follows.
         let _ = running.actor.send_message(msg);
     }
@@ -98,10 +101,16 @@ impl MediaHandle {
     /// Replaces an actor that has ended together with its mailbox.
     pub(crate) fn restart(&self) {
         let lost = std::mem::replace(&mut *lock(&self.0.runner), Runner::Passivated(None));
-        if matches!(lost, Runner::Actor(running) if running.is_removing) {
-            // The call has released the session, so nothing else would remove its streams.
-            self.send(Msg::Remove(None));
-        } else if let Some(calls) = self.calls() {
+        if let Runner::Actor(running) = lost {
+            if running.is_removing {
+                // The call has released the session, so nothing else would remove its streams.
+                return self.send(Msg::Remove(None));
+            }
+            for stop in running.stops.messages() {
+                self.send(stop);
+            }
+        }
+        if let Some(calls) = self.calls() {
             calls.send(self.session().call, call::Msg::MediaFailed);
         }
     }
@@ -163,6 +172,7 @@ impl MediaHandle {
             pending: 0,
             until_pause: 0,
             is_removing: false,
+            stops: Stops::default(),
         }))
     }
 }
