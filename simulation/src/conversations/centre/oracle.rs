@@ -301,8 +301,13 @@ impl CentreOracle {
         if call.caller.is_calling() && tick.members.is_address_lost(call.script.server) {
             return None;
         }
+        let on_trunk = claims(call, calls, 0..script.members.len(), since);
+        let mut limits = script.channels.into_iter().chain(script.tenant_channels);
+        if limits.any(|channels| on_trunk >= channels) {
+            return None;
+        }
         let member = self.free_members(script, call, since).find(|member| {
-            callers_ahead(call, calls, *member, since) < script.members[*member].limit()
+            claims(call, calls, *member..*member + 1, since) < script.members[*member].limit()
         })?;
         Some(Expectation {
             clause: SERVED,
@@ -386,15 +391,16 @@ impl CentreOracle {
     }
 }
 
-/// The number of callers that may be ahead of a call, and for which a member was called since a time. A caller keeps its
-/// place in the pause after a failed attempt, so each of them has a claim on one of the member's channels.
-fn callers_ahead(call: &Call, calls: &Calls, member: usize, since: Instant) -> usize {
-    let is_recent =
-        |leg: &Leg| leg.member == member && ended_at(&leg.phone).is_none_or(|end| end > since);
-    let all = calls.all.iter();
-    all.filter(|other| other.caller.began < call.caller.began + IN_TRANSIT)
-        .filter(|other| other.caller.is_live() && other.legs.iter().any(is_recent))
-        .count()
+/// The number of other calls that have a channel at these members, or a claim on one. A caller keeps its place in the
+/// pause after a failed attempt, so one that may be ahead has a claim if it was attempted since a time.
+fn claims(call: &Call, calls: &Calls, members: Range<usize>, since: Instant) -> usize {
+    let has_claim = |other: &&Call| {
+        let is_ahead = other.is_waiting() && other.caller.began < call.caller.began + IN_TRANSIT;
+        let legs = other.legs.iter();
+        legs.filter(|leg| members.contains(&leg.member))
+            .any(|leg| ended_at(&leg.phone).is_none_or(|end| is_ahead && end > since))
+    };
+    calls.all.iter().filter(has_claim).count()
 }
 
 /// I-44.
