@@ -65,7 +65,12 @@ impl AccountRegistrations {
 
     /// Handles a REGISTER.
     pub(crate) fn register(self: &Arc<AccountRegistrations>, incoming: &Incoming<'_>) {
-        if self.responder.replay(incoming) == SourceStatus::Known {
+        // A copy has the nonce that the first has used, so it must not be authenticated again. The first leaves `waiting`
+        // only when its response is remembered, hence the order.
+        let key = route::transaction_key(&incoming.context.secret, &incoming.message);
+        if key.is_some_and(|key| lock(&self.waiting).contains(&key))
+            || self.responder.replay(incoming) == SourceStatus::Known
+        {
             return;
         }
         if self.lease.is_cut_off() {
@@ -173,7 +178,7 @@ impl AccountRegistrations {
         }
     }
 
-    /// Commits the REGISTER, then responds. A retransmission that arrives meanwhile is absorbed.
+    /// Commits the REGISTER, then responds.
     fn commit_and_respond(
         self: &Arc<AccountRegistrations>,
         incoming: &Incoming<'_>,
@@ -189,9 +194,6 @@ impl AccountRegistrations {
             .and_then(|trunk| trunk.tenant.clone());
         {
             let mut waiting = lock(&self.waiting);
-            if waiting.contains(&key) {
-                return;
-            }
             let free = WAITING_MAX.saturating_sub(waiting.len());
             let is_within_share = tenant
                 .as_ref()
@@ -213,15 +215,17 @@ impl AccountRegistrations {
             let outcome = cluster
                 .ask(TenantCommand::Register(Box::new(register)))
                 .await;
+            let registered = match outcome {
+                Some(Outcome::Registered(registered)) => Some(registered),
+                // The password was that of the trunk's former tenant.
+                Some(Outcome::Refused(_)) => Some(Registered::Unknown),
+                _ => None,
+            };
+            if let Some(registered) = registered {
+                registrations.respond(&message, flow, &home, key, &registered);
+            }
             lock(&registrations.waiting).remove(&key);
             drop(permit);
-            let registered = match outcome {
-                Some(Outcome::Registered(registered)) => registered,
-                // The password was that of the trunk's former tenant.
-                Some(Outcome::Refused(_)) => Registered::Unknown,
-                _ => return,
-            };
-            registrations.respond(&message, flow, &home, key, &registered);
         };
         self.site.spawn("register", recorded);
     }
