@@ -106,6 +106,7 @@ fn measure(options: &Options, shape: Shape<'_>, is_recorded: bool) -> Result<Fig
     let calls_per_ms = window.calls() / window.seconds / 1e3;
     let datagrams = window.last.link_datagrams - window.first.link_datagrams;
     let rounds = sum(|node| node.rounds);
+    let syncs = sum(|node| node.syncs);
     let waits = &window.agent_waits_ms;
     Ok(vec![
         ("CPU ms a call, all nodes", Some(cpu_ms)),
@@ -121,7 +122,8 @@ fn measure(options: &Options, shape: Shape<'_>, is_recorded: bool) -> Result<Fig
             (rounds > 0.0).then_some(rounds),
         ),
         ("  its log entries", most(|node| node.applied)),
-        ("log syncs a call, all nodes", Some(sum(|node| node.syncs))),
+        ("log syncs a call, all nodes", Some(syncs)),
+        ("  ms for one", Some(sum(|node| node.sync_ms) / syncs)),
         (
             "datagrams between nodes a call",
             Some(datagrams / window.calls()),
@@ -282,6 +284,8 @@ struct NodeReading {
     /// Always 0 in release 0.5.
     rounds: f64,
     syncs: f64,
+    /// The time that they took.
+    sync_ms: f64,
 }
 
 type Count = fn(&NodeReading) -> f64;
@@ -303,6 +307,7 @@ impl Reading {
                 applied: metric("banyan_log_applied_index")?,
                 rounds: metric("banyan_log_rounds_total").unwrap_or(0.0),
                 syncs: metric("banyan_log_syncs_total")?,
+                sync_ms: 1e3 * metric("banyan_log_sync_seconds_sum")?,
             };
             nodes.insert(node.id(), reading);
         }
