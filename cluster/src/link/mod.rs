@@ -6,6 +6,7 @@
 //!
 //! Absent by design: the content of frames, and failure detection. `Down` is only a hint.
 
+mod acks;
 mod cluster_key;
 mod connection;
 mod death_notice;
@@ -236,6 +237,7 @@ fn transport(detect: Duration) -> TransportConfig {
         .datagram_receive_buffer_size(None)
         // Nodes are close to each other, so retransmit a lost first packet soon.
         .initial_rtt(INITIAL_RTT);
+    acks::configure(&mut transport);
     transport
 }
 

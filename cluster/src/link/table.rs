@@ -294,6 +294,13 @@ impl Table {
             .is_some_and(|member| member.link.is_some())
     }
 
+    /// The counts of the connection to a node.
+    #[cfg(test)]
+    pub(super) fn stats(&self, node: u64) -> Option<quinn::ConnectionStats> {
+        let link = lock(&self.state).peers.get(&node)?.link.clone()?;
+        Some(link.connection.stats())
+    }
+
     pub(super) fn send(&self, to: u64, purpose: Purpose, frame: Vec<u8>) -> bool {
         let state = lock(&self.state);
         let Some(link) = state.peers.get(&to).and_then(|member| member.link.as_ref()) else {

@@ -163,6 +163,23 @@ async fn the_accepting_side_can_send_and_empty_frames_arrive() {
     one.sees(frame(2, Purpose::Raft, b"back")).await;
 }
 
+/// With an immediate ACK for a request's second packet, each would cost two datagrams in return.
+#[tokio::test]
+async fn a_response_carries_the_ack_of_its_request() {
+    const REQUESTS: u64 = 400;
+    let (mut one, mut two) = pair().await;
+    let request = vec![7; 3_000];
+    for _ in 0..REQUESTS {
+        one.sends(2, Purpose::Raft, &request);
+        two.sees(frame(1, Purpose::Raft, &request)).await;
+        two.sends(1, Purpose::Raft, b"done");
+        one.sees(frame(2, Purpose::Raft, b"done")).await;
+    }
+    let stats = two.quic.table.stats(1).expect("they are linked");
+    assert!(stats.frame_rx.ack_frequency > 0, "{stats:?}");
+    assert!(stats.udp_tx.datagrams < REQUESTS * 3 / 2, "{stats:?}");
+}
+
 #[tokio::test]
 async fn three_nodes_have_three_links() {
     let mut nodes = [1, 2, 3].map(|id| Node::start(id, OURS));
