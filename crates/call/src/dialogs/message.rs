@@ -472,7 +472,12 @@ impl CallProfile {
             extra,
             body,
         } = *request;
-        let name: &[u8] = if side == Side::Ingress { b"i" } else { b"e" };
+        let name: &[u8] = match (side, method) {
+            (Side::Egress, _) => b"e",
+            (Side::Ingress, Method::Invite | Method::Bye) => b"i",
+            // The caller's early dialogs can have these requests, and differ only in our tag.
+            (Side::Ingress, _) => state.local_tag.as_bytes(),
+        };
         // The Call-ID distinguishes attempts whose callees chose the same tag.
         let dialog = state.call_id.as_bytes();
         let number = cseq.to_be_bytes();

@@ -238,6 +238,32 @@ fn an_offer_in_an_early_update_is_passed_on_and_so_is_its_answer() {
     assert_eq!(remotes(&w), now);
 }
 
+/// RFC 3261 §8.1.1.7. With the same branch, the caller would take the second UPDATE for a copy of the first.
+#[test]
+fn the_updates_of_two_early_dialogs_have_different_branches() {
+    let (mut w, asked, _) = ringing_reliably("");
+    let moved = ANSWER.replace("o=b 1 1", "o=b 1 2").replace("6000", "6300");
+    w.receive(CALLEE, &from_callee(&asked, "b1", "UPDATE", 1, &moved));
+    let first = w.expect(CALLER, "UPDATE");
+    w.receive(CALLER, &response(&first, "200 OK", "", "", OFFER));
+    w.commit_all();
+    w.expect(CALLEE, "SIP/2.0 200");
+
+    let progress = response(&asked, "183 Session Progress", "b2", RELIABLE, ANSWER);
+    w.receive(CALLEE, &progress);
+    w.commit_all();
+    let of_callee = w.expect(CALLEE, "PRACK");
+    w.receive(CALLEE, &response(&of_callee, "200 OK", "", "", ""));
+    let early = w.expect(CALLER, "SIP/2.0 183");
+    w.receive(CALLER, &prack(&early, 3, ""));
+    w.expect(CALLER, "SIP/2.0 200");
+    w.receive(CALLEE, &from_callee(&asked, "b2", "UPDATE", 2, &moved));
+    let second = w.expect(CALLER, "UPDATE");
+    assert_ne!(first.get("From"), second.get("From"));
+    assert_eq!(first.get("CSeq"), second.get("CSeq"));
+    assert_ne!(first.get("Via"), second.get("Via"));
+}
+
 /// RFC 3311 §5.1: the callee of a dialog makes no offer before the PRACK of its answer.
 #[test]
 fn an_offer_in_an_early_update_waits_for_the_callers_prack() {
