@@ -360,6 +360,13 @@ impl Call {
             Some(Delegated::LateBye) => self.hang_up(Hangup::of(side, BYE)),
             Some(Delegated::Application(index)) => self.run(|runner| runner.serve(index)),
             Some(Delegated::Refer(index)) => self.transferring().refer(index),
+            Some(Delegated::LateRefer(index, reject)) => {
+                let is_accepted =
+                    self.transfers.is_some() && self.transferring().accept_again(index);
+                if !is_accepted {
+                    self.dialogs.reject(&mut self.cx, index, &reject);
+                }
+            }
         }
     }
 

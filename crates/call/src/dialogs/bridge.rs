@@ -30,6 +30,8 @@ pub(crate) enum Delegated {
     LateBye,
     /// REFER from a party that is served it.
     Refer(usize),
+    /// A REFER that a later request overtook. It is rejected, unless a previous owner has accepted it.
+    LateRefer(usize, Reject),
     /// The far end is the application, which answers it.
     Application(usize),
 }
@@ -69,6 +71,9 @@ impl Dialogs {
                 self.reject(cx, index, &reject);
                 self.dialog_mut(side)?.end();
                 return Some(Delegated::LateBye);
+            }
+            Err(reject @ Reject::OutOfOrder { .. }) if method == Method::Refer => {
+                return Some(Delegated::LateRefer(index, reject));
             }
             // PRACK is not allowed for this party, whether or not it matches an 18x.
             _ if method == Method::Prack && !cx.is_served(side, &view) => {

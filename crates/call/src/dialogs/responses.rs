@@ -158,7 +158,7 @@ impl Dialogs {
     }
 
     /// Sends the response that a dialog has chosen.
-    pub(super) fn reject(&mut self, cx: &mut CallContext, index: usize, reject: &Reject) {
+    pub fn reject(&mut self, cx: &mut CallContext, index: usize, reject: &Reject) {
         let mut extra = Vec::new();
         let mut writer = Writer::lines(&mut extra);
         if let Some(seconds) = reject.retry_after_s() {

@@ -43,6 +43,19 @@ impl Transferring<'_> {
         }
     }
 
+    /// Accepts the REFER of an exchange if a predecessor has done so. Returns whether it has.
+    pub fn accept_again(&mut self, index: usize) -> bool {
+        let Some((side, refer, number)) = self.dialogs.exchanges().request(index) else {
+            return false;
+        };
+        let cseq = refer.view().cseq();
+        let is_accepted = cseq.is_ok_and(|(id, _)| self.state.last_refer == Some((side, id)));
+        if is_accepted {
+            self.state.accepted = Some(number);
+        }
+        is_accepted
+    }
+
     fn try_refer(&mut self, index: usize, must_be_local: bool) -> Result<(), LocalResponse> {
         let exchanges = self.dialogs.exchanges();
         let request = exchanges
@@ -54,13 +67,11 @@ impl Transferring<'_> {
         else {
             return Ok(());
         };
-        let view = refer.view();
-        let id = view.cseq().map_or(0, |(number, _)| number);
-        if self.state.last_refer == Some((side, id)) {
-            // A predecessor has accepted it.
-            self.state.accepted = Some(number);
+        if self.accept_again(index) {
             return Ok(());
         }
+        let view = refer.view();
+        let id = view.cseq().map_or(0, |(number, _)| number);
         let destination = self.destination(side, &view)?;
         if !must_be_local && !self.is_local(side) {
             return self.pass_on((index, number), side, &destination);

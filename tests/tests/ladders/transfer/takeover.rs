@@ -46,6 +46,29 @@ fn after_the_refer() {
     }
 }
 
+/// The 202 is lost with its node, and a later request reaches the successor before the REFER's next copy.
+#[test]
+fn an_accepted_refer_gets_202_also_out_of_order() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let peers = Peers::of(&ladder);
+    let (_, agent) = peers.incoming();
+    ladder.wait(Duration::from_secs(1));
+    refer(agent, TARGET).send();
+    ladder.wait(Duration::from_millis(1));
+    ladder.lose_datagrams_of("192.0.2.1", Duration::from_millis(100));
+    peers.carrier.within(0).is_called().responds(180);
+    ladder.kill(ladder.holder());
+    ladder.lose_datagrams_of("192.0.2.1", Duration::from_secs(2));
+    agent.sends("OPTIONS");
+
+    let [received] = settle(&ladder, [agent], 3);
+    let responses = received.iter().filter(|message| message.is_response());
+    assert_eq!(
+        responses.map(Message::name).collect::<Vec<_>>(),
+        ["200", "202"]
+    );
+}
+
 #[test]
 fn after_the_answer_of_the_target() {
     for delay in DELAYS {
@@ -183,7 +206,8 @@ fn an_invite_with_replaces_gets_a_new_nonce_if_a_takeover_has_undone_it() {
             .expect("the INVITE gets a response");
         assert_eq!(response.name(), "200", "after {delay} ms");
         attempts_max = attempts_max.max(response.cseq().0);
-        colleague.sends("ACK").talks_with(customer);
+        settle(&ladder, [colleague.sends("ACK"), customer], 2);
+        colleague.talks_with(customer);
     }
     assert_eq!(attempts_max, 3, "some kill falls between the two commits");
 }
