@@ -24,6 +24,10 @@ pub(crate) struct Digits(Vec<Press>);
 struct Press {
     key: char,
     at: Instant,
+    /// When it is judged.
+    due: Instant,
+    /// Whether it has waited for a lost message at the last check.
+    was_blocked: bool,
     /// The expected receiver and method, until that is checked.
     receiver: Option<(Endpoint, DigitMode)>,
     description: String,
@@ -42,6 +46,8 @@ impl Digits {
         self.0.push(Press {
             key,
             at: now,
+            due: now + TRANSIT_MAX,
+            was_blocked: false,
             receiver,
             description,
             arrivals: Vec::new(),
@@ -97,11 +103,19 @@ impl Digits {
         verdict: &mut Verdict,
     ) {
         let now = verdict.now;
-        for press in self
-            .0
-            .iter_mut()
-            .filter(|press| now >= press.at + TRANSIT_MAX)
-        {
+        for press in self.0.iter_mut().filter(|press| press.receiver.is_some()) {
+            let blocked = if press.arrivals.is_empty() {
+                lost_message()
+            } else {
+                None
+            };
+            // Its transit begins only now, behind the digits that have waited with it.
+            if std::mem::replace(&mut press.was_blocked, blocked.is_some()) && blocked.is_none() {
+                press.due = now + TRANSIT_MAX;
+            }
+            if now < press.due {
+                continue;
+            }
             let Some(receiver) = press.receiver.take() else {
                 continue;
             };
@@ -119,11 +133,6 @@ impl Digits {
                 format!("does not arrive as {:?}", receiver.1)
             };
             let found = format!("{} {problem}: {:?}", press.description, press.arrivals);
-            let blocked = if press.arrivals.is_empty() {
-                lost_message()
-            } else {
-                None
-            };
             verdict.fail_unless(
                 verdict
                     .if_disturbed(press.at, Exception::AudioGap)
