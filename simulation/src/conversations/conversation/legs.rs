@@ -77,7 +77,7 @@ impl Conversation {
         let party = called.map_or(Party::Staff, |number| number.party);
         let index = called
             .map(|number| number.route)
-            .or_else(|| self.route_to_account(cx));
+            .or_else(|| self.route_to_account(cx, invite));
         self.check_rules(cx, device, invite, party);
         if let Some(Number { route: index, .. }) = called
             && device != Device::Carrier
@@ -234,14 +234,17 @@ impl Conversation {
     }
 
     /// The route under way that calls the trunk's account.
-    fn route_to_account(&mut self, cx: &Context<'_>) -> Option<usize> {
+    fn route_to_account(&mut self, cx: &Context<'_>, invite: &Message) -> Option<usize> {
         let id = self.script.id;
         let calls_account = |route: &&mut Route| {
             Delivery::new(cx.hosts, id, route.index, &route.features).calls_account()
         };
+        // During a transfer, both routes may call it.
+        let named = Number::find(invite.header("To")).map(|number| number.route);
         self.routes_mut()
-            .find(calls_account)
+            .filter(calls_account)
             .map(|route| route.index)
+            .min_by_key(|index| Some(*index) != named)
     }
 
     fn add_leg(&mut self, cx: &Context<'_>, role: Role, device: Device, dialog: usize) -> &mut Leg {
