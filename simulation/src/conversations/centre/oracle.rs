@@ -4,6 +4,7 @@
 //! storm or a lost message may still affect. Only the number of a member's answered calls is judged at other times too.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -298,7 +299,7 @@ impl CentreOracle {
             return None;
         }
         // No node has an INVITE to the own address of a node that was removed.
-        if call.caller.is_calling() && tick.members.is_address_lost(call.script.server) {
+        if call.caller.is_calling() && has_left(tick, call.script.server) {
             return None;
         }
         let on_trunk = claims(call, calls, 0..script.members.len(), since);
@@ -427,6 +428,21 @@ fn rest_after(member: &MemberScript, call: &Call, leg: &Leg) -> Option<Range<Ins
     // A refusal that crosses the caller's hang-up is no miss.
     let has_refused = member.status >= 400 && *ending == Ending::Left && call.caller.is_live();
     (member.agent && has_refused).then(|| *end..*end + RETRY)
+}
+
+/// Whether this is the own address of a node that is no member any more. Its process may still run.
+fn has_left(tick: &Tick<'_>, address: IpAddr) -> bool {
+    if node_at(address).is_none() {
+        return false;
+    }
+    let Some(owner) = tick.members.running_at(address) else {
+        return true;
+    };
+    let id = owner.cluster().node();
+    tick.most_current_node().is_some_and(|node| {
+        let cluster = node.cluster();
+        cluster.read(|state| state.node(id).is_none_or(|entry| !entry.alive))
+    })
 }
 
 fn calls_in_cluster(tick: &Tick<'_>) -> BTreeSet<u32> {
