@@ -137,7 +137,8 @@ pub trait Network: Send + Sync + 'static {
     /// # Errors
     /// The address is taken or not ours.
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>>;
-    /// Opens a stream from `from`'s address (any port) to `to`.
+    /// Opens a stream from `from`'s address (any port) to `to`. The error is `AddrNotAvailable` while this machine
+    /// lacks that address.
     fn dial(
         &self,
         from: SocketAddr,

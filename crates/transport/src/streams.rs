@@ -92,7 +92,7 @@ pub trait Sink: Send + Sync + 'static {
         let _ = (peer, message);
         Vec::new()
     }
-    /// Whether the messages that have waited for a new connection may still leave from this address.
+    /// Whether the lease lets a new connection, and the messages that have waited for it, leave from this address.
     fn may_send_from(&self, local: SocketAddr) -> bool {
         let _ = local;
         true
@@ -153,6 +153,14 @@ impl DialKey {
     }
 }
 
+/// Why an attempt to connect is abandoned.
+enum AttemptEnd {
+    /// The peer has had its time.
+    TimedOut,
+    /// The local address may no longer send.
+    LeaseEnded,
+}
+
 /// The interval between checks for slow connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after an accept that failed, for lack of descriptors most likely.
@@ -161,6 +169,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const HANDSHAKE_PAUSE: Duration = Duration::from_millis(5);
 /// Pause while a new connection may not send.
 const SEND_PAUSE: Duration = Duration::from_millis(10);
+/// The interval at which the lease is checked during an attempt to connect.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the messages for a new connection wait for a lease: 64·T1, the timeout of their transactions.
+const LEASE_WAIT_MAX: Duration = Duration::from_secs(32);
 /// The minimum interval between warnings about one peer's certificate.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of peers tracked for these warnings.
@@ -560,19 +572,7 @@ impl Shared {
         key: &DialKey,
         certificate: &ClientCertificate,
     ) -> Option<Refusal> {
-        let deadline = self.spawn.sleep_until(self.clock.now() + self.limits.dial);
-        let opening = async {
-            let opened = self.establish(key, certificate).await;
-            // The address may have passed to another node meanwhile.
-            while opened.is_ok() && !self.sink.may_send_from(key.local) {
-                self.spawn.sleep_until(self.clock.now() + SEND_PAUSE).await;
-            }
-            opened
-        };
-        let opened = match select(Box::pin(opening), deadline).await {
-            Either::Left((result, _)) => result,
-            Either::Right(_) => Err(io::ErrorKind::TimedOut.into()),
-        };
+        let opened = self.establish_with_lease(key, certificate).await;
         // The entry is gone if its local address was released meanwhile.
         let messages = lock(&self.dialling).remove(key)?;
         let (stream, auth) = match opened {
@@ -591,6 +591,83 @@ impl Shared {
             connection.push(self, message);
         }
         connection.run(self.clone(), stream).await
+    }
+
+    /// Establishes a connection that may send now. An attempt during which the lease ends proves nothing about the peer,
+    /// so it is repeated with the next lease.
+    async fn establish_with_lease(
+        &self,
+        key: &DialKey,
+        certificate: &ClientCertificate,
+    ) -> io::Result<(Box<dyn Stream>, RemoteAuth)> {
+        let give_up = self.clock.now() + LEASE_WAIT_MAX;
+        loop {
+            let opening = Box::pin(self.establish_with_address(key, certificate, give_up));
+            let watch = Box::pin(self.watch_attempt(key.local));
+            let opened = match select(opening, watch).await {
+                Either::Left((Ok(opened), _)) => Some(opened),
+                Either::Left((Err(error), _)) if self.sink.may_send_from(key.local) => {
+                    return Err(error);
+                }
+                Either::Right((AttemptEnd::TimedOut, _)) => {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+                Either::Left((Err(_), _)) | Either::Right((AttemptEnd::LeaseEnded, _)) => None,
+            };
+            // The address may have passed to another node meanwhile.
+            self.wait_for_lease(key, give_up).await?;
+            if let Some(opened) = opened {
+                return Ok(opened);
+            }
+        }
+    }
+
+    /// Establishes a connection as soon as this machine has the local address. A virtual IP leaves with each lease, and
+    /// returns a moment after the next has begun.
+    async fn establish_with_address(
+        &self,
+        key: &DialKey,
+        certificate: &ClientCertificate,
+        give_up: Instant,
+    ) -> io::Result<(Box<dyn Stream>, RemoteAuth)> {
+        loop {
+            match self.establish(key, certificate).await {
+                Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {}
+                result => return result,
+            }
+            self.spawn.sleep_until(self.clock.now() + SEND_PAUSE).await;
+            self.wait_for_lease(key, give_up).await?;
+        }
+    }
+
+    /// Completes when an attempt to connect from `local` is to be abandoned.
+    async fn watch_attempt(&self, local: SocketAddr) -> AttemptEnd {
+        let deadline = self.clock.now() + self.limits.dial;
+        while self.clock.now() < deadline {
+            let due = deadline.min(self.clock.now() + LEASE_CHECK_INTERVAL);
+            self.spawn.sleep_until(due).await;
+            if !self.sink.may_send_from(local) {
+                return AttemptEnd::LeaseEnded;
+            }
+        }
+        AttemptEnd::TimedOut
+    }
+
+    /// Waits until the local address of a dial may send. Fails at `give_up`, or when that address is released.
+    async fn wait_for_lease(&self, key: &DialKey, give_up: Instant) -> io::Result<()> {
+        loop {
+            let is_wanted = lock(&self.dialling).contains_key(key);
+            if !is_wanted {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            if self.sink.may_send_from(key.local) {
+                return Ok(());
+            }
+            if self.clock.now() >= give_up {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            self.spawn.sleep_until(self.clock.now() + SEND_PAUSE).await;
+        }
     }
 
     /// Connects, and performs the TLS handshake if there is one.

@@ -366,6 +366,11 @@ impl Ladder {
         self.with(|stage| stage.world.wire.set_packet_fault(0, None));
     }
 
+    /// Kills a node's guard. No address comes to its machine for a second.
+    pub fn kill_guard(&self, node: u64) {
+        self.with(|stage| stage.world.guards.kill(node));
+    }
+
     /// From now on the home's hook takes this long.
     pub fn delay_hook(&self, delay: Duration) {
         self.with(|stage| stage.world.guards.delay(delay));

@@ -415,6 +415,28 @@ fn end_connection(ladder: &Ladder, peer: Peer<'_>, is_takeover: bool) {
 }
 
 #[test]
+fn a_ringing_callee_is_kept_by_a_successor_that_has_its_lease_before_its_address() {
+    let ladder = with_moving_address(PARTIES);
+    let [pbx, carrier] = sofia_peers(&ladder);
+    let a = carrier.calls(OURS);
+    let b = pbx.is_called().responds(180);
+    a.receives(180);
+    ladder.wait(Duration::from_secs(1));
+    let first = ladder.holder();
+    ladder.kill(first);
+    // The simulated guard acts at once, so only its absence delays the address.
+    for _ in 0..4 {
+        for node in (1..=3).filter(|node| *node != first) {
+            ladder.kill_guard(node);
+        }
+        ladder.wait(Duration::from_millis(500));
+    }
+    a.receives_nothing(5);
+    b.responds(200);
+    a.within(4).receives(200);
+}
+
+#[test]
 fn a_final_response_is_fetched_long_after_the_end_of_its_connection() {
     for (is_takeover, status) in [(false, 200), (true, 200), (true, 486)] {
         let ladder = Ladder::new(1, PARTIES);

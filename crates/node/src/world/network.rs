@@ -55,6 +55,14 @@ impl SystemNetwork {
     }
 }
 
+/// Whether this machine has an address now. Nothing is sent.
+fn has_address(address: IpAddr) -> bool {
+    // With `ip_nonlocal_bind` every bind succeeds, but no route is found from a missing address.
+    UdpSocket::bind((address, 0))
+        .and_then(|socket| socket.connect(socket.local_addr()?))
+        .is_ok()
+}
+
 /// Lets a socket be bound to an address that the machine does not have yet.
 pub(crate) fn set_freebind(socket: &Socket, address: IpAddr) -> io::Result<()> {
     match address {
@@ -141,15 +149,29 @@ impl Network for SystemNetwork {
         to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let socket = self.socket(from, Type::STREAM, Protocol::TCP);
+        let is_floating = self.floating.contains(&from.ip());
         Box::pin(async move {
             let socket = socket?;
             let mut any_port = from;
             any_port.set_port(0);
             socket.bind(&any_port.into())?;
-            let stream = tokio::net::TcpSocket::from_std_stream(socket.into())
+            // The guard adds and removes the address at any time, so it is looked for before and after the attempt.
+            let was_missing = is_floating && !has_address(from.ip());
+            let connected = tokio::net::TcpSocket::from_std_stream(socket.into())
                 .connect(to)
-                .await?;
-            Ok(Box::new(TcpConnection::new(stream)?) as Box<dyn Stream>)
+                .await;
+            match connected {
+                Ok(stream) => Ok(Box::new(TcpConnection::new(stream)?) as Box<dyn Stream>),
+                // With IP_FREEBIND, Linux reports a missing source address as a missing route.
+                Err(error)
+                    if error.kind() == io::ErrorKind::NetworkUnreachable
+                        && is_floating
+                        && (was_missing || !has_address(from.ip())) =>
+                {
+                    Err(io::ErrorKind::AddrNotAvailable.into())
+                }
+                Err(error) => Err(error),
+            }
         })
     }
 
@@ -307,5 +329,22 @@ impl Stream for TcpConnection {
 
     fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dial_from_a_missing_floating_address_blames_that_address() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let from: SocketAddr = "203.0.113.254:5060".parse().unwrap();
+        let network = SystemNetwork::with_floating(BTreeSet::from([from.ip()]));
+        let dialled = network.dial(from, listener.local_addr().unwrap()).await;
+        assert_eq!(
+            dialled.err().map(|error| error.kind()),
+            Some(io::ErrorKind::AddrNotAvailable)
+        );
     }
 }

@@ -1,5 +1,6 @@
 //! Streams over a network in memory, under a paused clock: what is bounded, what is reused, what comes back.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use crate::support::{SinkEvent, World, at, message};
@@ -126,6 +127,77 @@ async fn a_connection_that_opens_after_the_end_of_a_lease_waits_for_the_next() {
     assert!(early.is_err());
     world.set_mute(false);
     assert_eq!(far.read_exactly(3).await, b"one");
+}
+
+/// A world in which one message waits for a new connection.
+fn dialling() -> World {
+    let world = World::start(StreamLimits::default());
+    let peer = Peer {
+        local: world.local(),
+        remote: at("192.0.2.9:5060"),
+        connection: 0,
+        secure: false,
+    };
+    world.streams.send(peer, Bytes::from_static(b"one"));
+    world
+}
+
+/// The message is not reported as unreachable, and arrives on the next connection.
+async fn expect_delivery(world: &mut World) {
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    assert_eq!(world.try_next_event(), None);
+    assert!(world.has_dial());
+    let mut far = world.accept_dial(true).await.expect("dialled");
+    assert_eq!(far.read_exactly(3).await, b"one");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dial_is_repeated_until_the_machine_has_its_address() {
+    let mut world = dialling();
+    world.fail_dial(ErrorKind::AddrNotAvailable).await;
+    expect_delivery(&mut world).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_that_stays_missing_fails_a_dial_at_its_time_limit() {
+    let mut world = dialling();
+    for _ in 0..39 {
+        world.fail_dial(ErrorKind::AddrNotAvailable).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert_eq!(world.try_next_event(), None);
+    }
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert!(matches!(
+        world.try_next_event(),
+        Some(SinkEvent::Unreachable(..))
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dial_that_fails_without_a_lease_is_repeated_with_the_next() {
+    // At once, and after the time limit of a dial.
+    for fails_after in [Duration::ZERO, Duration::from_secs(10)] {
+        let mut world = dialling();
+        world.set_mute(true);
+        tokio::time::sleep(fails_after).await;
+        world.fail_dial(ErrorKind::NetworkUnreachable).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert!(!world.has_dial(), "no SYN leaves without a lease");
+        world.set_mute(false);
+        expect_delivery(&mut world).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dial_is_not_repeated_from_a_released_address() {
+    let mut world = dialling();
+    world.set_mute(true);
+    world.fail_dial(ErrorKind::AddrNotAvailable).await;
+    world.streams.close_where(|_| true);
+    world.set_mute(false);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert!(!world.has_dial());
+    assert_eq!(world.try_next_event(), None);
 }
 
 #[tokio::test(start_paused = true)]

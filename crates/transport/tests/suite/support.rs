@@ -125,6 +125,18 @@ impl World {
         accept.then_some(Far(far))
     }
 
+    /// Fails the next dial with this error.
+    pub async fn fail_dial(&mut self, error: io::ErrorKind) {
+        let (_, sender) = self.dials.recv().await.expect("the node dials");
+        // The node may have abandoned it.
+        let _ = sender.send(Err(error.into()));
+    }
+
+    /// Whether a dial waits to be taken or failed.
+    pub fn has_dial(&self) -> bool {
+        !self.dials.is_empty()
+    }
+
     pub fn handshakes_failed(&self) -> u64 {
         self.counters.handshakes_failed.load(Ordering::Relaxed)
     }
