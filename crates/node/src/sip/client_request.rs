@@ -63,7 +63,7 @@ impl ClientRequests {
         loop {
             while let Some(output) = client.poll_output() {
                 match output {
-                    Output::Send(bytes) => self.transport.send(flow, bytes),
+                    Output::Send(bytes) => self.transport.send_request(flow, bytes),
                     Output::TimedOut(_) | Output::TransportFailed | Output::Terminated => {
                         return None;
                     }

@@ -1,7 +1,7 @@
 //! Messages that may not be sent over streams yet. Streams have no retransmissions (RFC 3261 §17.1.1.2, §17.2.1), so a
-//! message waits for the next lease: that of a call until its transaction would time out, any other for as long as a
-//! silent node counts as alive. It also waits for an address that is moving to this machine, since no connection can be
-//! opened from it before.
+//! message waits for the next lease: that of a call, a probe or a REGISTER until its transaction would time out, any
+//! other for as long as a silent node counts as alive. It also waits for an address that is moving to this machine,
+//! since no connection can be opened from it before.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ pub(crate) type Owner = (HomeId, Epoch);
 /// A message that waits.
 #[derive(Debug)]
 pub(crate) struct HeldMessage {
-    /// The home of its call, if it has one.
+    /// The home of its call, or that of a request's socket. Without one, it waits only briefly.
     pub(crate) owner: Option<Owner>,
     pub(crate) flow: Flow,
     pub(crate) bytes: Bytes,

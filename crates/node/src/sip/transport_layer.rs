@@ -106,6 +106,13 @@ impl TransportLayer {
         self.send_for(None, flow, bytes);
     }
 
+    /// Sends a request that its sender will not repeat over a stream. It waits for a lease as long as a message of a call,
+    /// since its loss would count as the peer's silence.
+    pub(crate) fn send_request(&self, flow: Flow, bytes: Bytes) {
+        let owner = self.homes.at(flow.local).map(|home| (home.id, home.epoch));
+        self.send_for(owner, flow, bytes);
+    }
+
     /// Sends a message from the main thread; `owner` is the home of its call, if it has one.
     pub(crate) fn send_for(&self, owner: Option<Owner>, flow: Flow, bytes: Bytes) {
         if flow.is_reliable() {
@@ -325,7 +332,7 @@ impl TransportLayer {
         };
         for request in requests {
             match request {
-                Lost::Resend(bytes) => self.send(flow, bytes),
+                Lost::Resend(bytes) => self.send_request(flow, bytes),
                 Lost::GivenUp(bytes) => failed.push(bytes),
             }
         }
@@ -361,7 +368,7 @@ impl TransportLayer {
             }
         }
         for bytes in requests {
-            self.send(flow, bytes);
+            self.send_request(flow, bytes);
         }
     }
 
