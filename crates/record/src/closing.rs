@@ -75,7 +75,7 @@ pub struct Dismissal {
     /// The ACK that precedes a BYE.
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub ack: Option<Bytes>,
-    /// The party whose registration a CANCEL follows.
+    /// The party whose registration the request follows.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub party: Option<Party>,
 }

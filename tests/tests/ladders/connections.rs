@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use node::HomeNetwork;
 use simulation::agent::InviteCopies;
-use tests::ladder::{Ladder, Peer};
+use tests::ladder::{Ladder, Leg, Peer};
 
 const OURS: &str = "+31201234567";
 const FAR: &str = "+493012345678";
@@ -589,4 +589,57 @@ fn a_ringing_callee_that_stays_silent_after_a_takeover_is_called_anew() {
         second.first().header("Call-ID")
     );
     a.talks_with(second).hangs_up_on(second);
+}
+
+/// A PBX behind NAT that has registered over TCP, the leg of its caller, and its own, which rings.
+fn ringing_behind_nat(ladder: &Ladder) -> (Peer<'_>, Leg<'_>, Leg<'_>) {
+    let pbx = ladder
+        .tcp("192.0.2.1")
+        .account("office", "a long secret")
+        .behind_nat()
+        .registered();
+    let a = ladder.udp("198.51.100.1").calls(OURS);
+    let b = pbx.is_called().responds(180);
+    (pbx, a.receives(180), b)
+}
+
+#[test]
+fn a_cancel_waits_for_a_ringing_pbx_that_registers_again() {
+    for (is_takeover, away_s) in [(true, 6), (false, 6), (true, 62)] {
+        let ladder = Ladder::new(1, REGISTERING);
+        let (pbx, a, b) = ringing_behind_nat(&ladder);
+        end_connection(&ladder, pbx, is_takeover);
+        ladder.wait(Duration::from_millis(500));
+        a.sends("CANCEL").receives(200).receives(487);
+        b.receives_nothing(away_s);
+        pbx.registered();
+        b.within(1).receives("CANCEL").responds(200).responds(487);
+        ladder.wait(Duration::from_secs(1));
+        assert!(b.is_refusal_acknowledged());
+    }
+}
+
+#[test]
+fn a_successor_lets_an_inherited_cancel_wait_for_a_pbx() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let (pbx, a, b) = ringing_behind_nat(&ladder);
+    end_connection(&ladder, pbx, false);
+    ladder.wait(Duration::from_millis(500));
+    a.sends("CANCEL").receives(200).receives(487);
+    ladder.take_over();
+    b.receives_nothing(60);
+    pbx.registered();
+    b.within(1).receives("CANCEL").responds(200).responds(487);
+}
+
+#[test]
+fn a_pbx_that_was_given_up_is_cancelled_when_it_returns_and_its_answer_is_ended() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let (pbx, a, b) = ringing_behind_nat(&ladder);
+    ladder.take_over();
+    a.within(15).receives(480);
+    b.receives_nothing(40);
+    pbx.registered();
+    b.within(1).receives("CANCEL").responds(200).responds(200);
+    b.receives("ACK").receives("BYE").responds(200);
 }

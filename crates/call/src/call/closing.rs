@@ -135,7 +135,8 @@ impl Call {
     /// Keeps the machine for this long, and at least until each peer has retransmitted once.
     pub(super) fn linger(&mut self, time: Duration) {
         let times = self.cx.times();
-        self.lingers_until = self.cx.now() + time.max(times.t2 + times.t1);
+        let until = self.cx.now() + time.max(times.t2 + times.t1);
+        self.lingers_until = self.lingers_until.max(until);
     }
 
     pub(super) fn is_lingering(&self) -> bool {

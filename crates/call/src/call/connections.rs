@@ -3,6 +3,7 @@
 //! Many PBXs give up an unanswered INVITE with its connection, and send no CANCEL or response. So a ringing caller gets
 //! OPTIONS in its early dialog, and a ringing callee gets its INVITE again. `dialogs::liveness` checks answered peers.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use machine::Instant;
@@ -11,6 +12,7 @@ use sip::Message;
 
 use crate::base::sides::Sides;
 use crate::call::Call;
+use crate::dialogs::invite::ClientInvite;
 use crate::dialogs::leg::Role;
 use crate::dialogs::liveness::RESET_WITHIN;
 use crate::dialogs::lost_connection::{HALF_CLOSED, is_lost};
@@ -418,32 +420,44 @@ impl Call {
         })
     }
 
+    /// Fails the attempt at a registered callee that may be ringing, and can't be reached along `flow`. Returns whether
+    /// it does. A transport error would end its transaction, and no CANCEL would wait for its next connection.
+    pub(super) fn give_up_registered_callee(&mut self, flow: Flow) -> bool {
+        let Some(dialer) = &self.dialer else {
+            return false;
+        };
+        let Some(invite) = dialer.invite().filter(|invite| invite.may_ring()) else {
+            return false;
+        };
+        let known = invite.flow();
+        if !known.is_reliable() || (known.remote, known.transport) != (flow.remote, flow.transport)
+        {
+            return false;
+        }
+        if known.connection != Flow::INBOUND && self.ringing_binding(Side::Egress, known).is_none()
+        {
+            return false;
+        }
+        // If the caller has cancelled, the CANCEL has just failed, and must wait from now on.
+        dialer.propose_cancel(&mut self.cx, &self.media, &mut self.dialogs);
+        self.attempt_failed(503, None);
+        true
+    }
+
+    /// Moves the flow of a ringing callee that has lost its connection to its registration.
+    pub(super) fn follow_lost_callee(&mut self) {
+        let invite = self.dialer.as_ref().and_then(|dialer| dialer.invite());
+        if invite.is_some_and(ClientInvite::has_lost_connection) && self.is_dialling() {
+            self.follow_ringing_binding(Side::Egress);
+        }
+    }
+
     /// Moves the flow of a ringing peer to the connection of its registration. Returns whether it has one.
     fn follow_ringing_binding(&mut self, side: Side) -> bool {
         let Some(flow) = self.flow_mut(side).copied() else {
             return false;
         };
-        let invite = match side {
-            Side::Ingress => self
-                .invitation
-                .as_ref()
-                .map(|invitation| invitation.message().view()),
-            Side::Egress => self
-                .dialer
-                .as_ref()
-                .and_then(|dialer| Some(dialer.invite()?.message().view())),
-        };
-        let Some(contact) = invite.as_ref().and_then(|invite| contact_of(side, invite)) else {
-            return false;
-        };
-        let Some((_, remote)) = KnownPeer {
-            party: self.cx.party_of(side),
-            has_called: side == Side::Ingress,
-            flow,
-            binding: None,
-            contact,
-        }
-        .binding(&self.cx, true) else {
+        let Some(remote) = self.ringing_binding(side, flow) else {
             return false;
         };
         if !self.cx.context().status.is_open(flow.connection) {
@@ -454,6 +468,29 @@ impl Call {
             };
         }
         true
+    }
+
+    /// The source of the registration of a ringing peer that was last on `flow`, if it is reachable only there.
+    fn ringing_binding(&self, side: Side, flow: Flow) -> Option<SocketAddr> {
+        let invite = match side {
+            Side::Ingress => self
+                .invitation
+                .as_ref()
+                .map(|invitation| invitation.message().view()),
+            Side::Egress => self
+                .dialer
+                .as_ref()
+                .and_then(|dialer| Some(dialer.invite()?.message().view())),
+        };
+        let peer = KnownPeer {
+            party: self.cx.party_of(side),
+            has_called: side == Side::Ingress,
+            flow,
+            binding: None,
+            contact: contact_of(side, invite.as_ref()?)?,
+        };
+        let (_, remote) = peer.binding(&self.cx, true)?;
+        Some(remote)
     }
 
     /// The callee has responded to its INVITE. That counts only after the check's own copy of it.

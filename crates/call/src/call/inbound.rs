@@ -1,5 +1,7 @@
 //! Dispatches received messages to the parts of the call.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use dialog::Received;
 use machine::museum::planted;
@@ -7,6 +9,7 @@ use record::reason::NO_ACK;
 use record::{Change, Flow, Ports, Side};
 use sip::{Message, Method, OwnedMessage};
 use transaction::ClientInput;
+use trunk::Party;
 
 use crate::base::call_context::{CallState, Waiting};
 use crate::base::hangup::Hangup;
@@ -170,8 +173,9 @@ impl Call {
                 self.exchange_answered(index, status, &message);
             }
         } else if let Some(late) = abandoned.receive(cx, &view, &of, flow) {
-            if let Some((invite, flow)) = late {
-                dialogs.dismiss(cx, media, Some(invite), &view, flow);
+            if let Some((late, flow)) = late {
+                let party = late.account.as_ref().map(|account| &account.party);
+                dialogs.dismiss(cx, media, Some(late.invite.message()), &view, flow, party);
             }
         } else if method == Method::Invite && status >= 300 {
             abandoned.refused_again(cx, &view, of.branch, cseq, flow);
@@ -218,8 +222,26 @@ impl Call {
         } else if !cx.awaits_confirm()
             && (0..cx.attempts()).any(|number| cx.attempt_branch(number) == branch)
         {
-            dialogs.dismiss(cx, media, None, ok, flow);
+            let party = self.called_party(ok);
+            self.dialogs
+                .dismiss(&mut self.cx, &self.media, None, ok, flow, party.as_ref());
         }
+    }
+
+    /// The party that has got the INVITE of a response.
+    fn called_party(&self, response: &Message<'_>) -> Option<Party> {
+        let call_id = response.call_id().ok()?;
+        if let Some(dialog) = self.dialogs.dialog(Side::Egress)
+            && dialog.state().call_id.as_bytes() == call_id
+        {
+            return self.cx.party_of(Side::Egress).cloned();
+        }
+        let dialled = self
+            .dialer
+            .as_ref()
+            .and_then(|dialer| dialer.account(&self.cx, call_id));
+        let account = dialled.or_else(|| self.abandoned.account(&self.cx, call_id))?;
+        Some(account.party)
     }
 
     /// The far side has responded to the request of an exchange.
@@ -302,11 +324,18 @@ impl Call {
         }
         let callee_waits = self.ringing_peer_unreachable(flow);
         if !callee_waits
+            && !self.give_up_registered_callee(flow)
             && let Some(invite) = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut())
             && (invite.flow().remote, invite.flow().transport) == (flow.remote, flow.transport)
         {
             invite.handle(self.cx.now(), ClientInput::TransportError);
             self.handle_dialer_events(None, None);
+        }
+        if self.dialogs.dismissals().await_connection(&self.cx, flow) {
+            self.abandoned
+                .await_connection(&self.cx, self.dialogs.dismissals());
+            // The INVITE's final response follows that to its CANCEL, and needs an ACK.
+            self.linger(Duration::ZERO);
         }
         if let Some(hangup) = self.dialogs.unreachable(&mut self.cx, flow) {
             self.hang_up(hangup);

@@ -464,6 +464,7 @@ impl Call {
         if let Some(invitation) = &mut self.invitation {
             invitation.cancel();
         }
+        self.follow_lost_callee();
         let invite = self.dialer.as_mut().and_then(|dialer| dialer.invite_mut());
         if let Some(invite) = invite {
             invite.handle(self.cx.now(), ClientInput::Cancel);

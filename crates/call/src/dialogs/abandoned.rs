@@ -7,11 +7,12 @@ use bytes::Bytes;
 use machine::Instant;
 use machine::museum::planted;
 use record::{CallRecord, Flow, Phase};
-use sip::{Message, Method, Name, OwnedMessage, Writer};
+use sip::{Message, Method, Name, Writer};
 use transaction::Output as Tx;
 
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
+use crate::dialogs::dismissals::Dismissals;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::invite::ClientInvite;
 use crate::dialogs::lost_connection::is_lost;
@@ -72,6 +73,15 @@ impl Abandoned {
         }
     }
 
+    /// Keeps the transaction of each INVITE whose CANCEL waits for a connection.
+    pub fn await_connection(&mut self, cx: &CallContext, dismissals: &Dismissals) {
+        for AbandonedInvite { invite, .. } in &mut self.invites {
+            if dismissals.is_waiting(&invite.message().view()) {
+                invite.await_connection(cx);
+            }
+        }
+    }
+
     /// Whether an INVITE has no final response yet.
     pub fn is_open(&self) -> bool {
         self.invites
@@ -108,11 +118,12 @@ impl Abandoned {
         response: &Message<'_>,
         of: &Response<'_>,
         flow: Flow,
-    ) -> Option<Option<(&OwnedMessage, Flow)>> {
+    ) -> Option<Option<(&AbandonedInvite, Flow)>> {
         let abandoned = self
             .invites
             .iter_mut()
             .find(|abandoned| abandoned.invite.has_branch(of.branch))?;
+        abandoned.invite.follow_response(cx, flow);
         if !abandoned.invite.receive(cx.now(), of) || !abandoned.pump(cx) {
             return Some(None);
         }
@@ -128,7 +139,7 @@ impl Abandoned {
         } else {
             abandoned.invite.flow()
         };
-        Some(Some((abandoned.invite.message(), flow)))
+        Some(Some((&*abandoned, flow)))
     }
 
     /// Acknowledges a failure response to an attempt that a previous owner ended without sending the ACK. The callee

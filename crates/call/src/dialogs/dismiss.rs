@@ -5,6 +5,7 @@ use dialog::{Dialog, InviteSent, LocalCseq};
 use machine::museum::planted;
 use record::{CallRecord, Dismissal, Flow, Phase, Side};
 use sip::{Framing, Message, Method, Name, OwnedMessage};
+use trunk::Party;
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::base::outgoing::Outgoing;
@@ -30,11 +31,12 @@ impl Dialogs {
         invite: Option<&OwnedMessage>,
         response: &Message<'_>,
         flow: Flow,
+        party: Option<&Party>,
     ) -> Option<()> {
         if planted("late-answer-ignored") {
             return None;
         }
-        let mut dismissal = self.write_dismissal(cx, media, invite, response, flow)?;
+        let mut dismissal = self.write_dismissal(cx, media, invite, response, flow, party)?;
         if let Some(known) = self.dismissals.find(response) {
             // A predecessor may have given the BYE another CSeq.
             dismissal.request = known.request.clone();
@@ -58,6 +60,7 @@ impl Dialogs {
         invite: Option<&OwnedMessage>,
         response: &Message<'_>,
         flow: Flow,
+        party: Option<&Party>,
     ) -> Option<Dismissal> {
         let invite = invite.map(OwnedMessage::view);
         let sent = invite.as_ref().map_or_else(
@@ -117,7 +120,7 @@ impl Dialogs {
             flow: bye.flow,
             request: bye.bytes,
             ack: Some(ack),
-            party: None,
+            party: party.cloned(),
         })
     }
 

@@ -1,7 +1,8 @@
 //! Keeps the CANCEL or BYE of a callee without a leg in the record, until that callee is known to be released.
 //!
 //! A successor can't know which responses its predecessor has seen. So it sends a CANCEL without the provisional response
-//! that RFC 3261 §9.1 asks for, and again if one arrives later.
+//! that RFC 3261 §9.1 asks for, and again if one arrives later. Like the BYE of a leg, a dismissal waits for the next
+//! connection of a callee that has registered.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use transaction::{ClientInput, NonInviteClient, Output as Tx};
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::dialogs::exchange::Response;
-use crate::dialogs::nat::KnownPeer;
+use crate::dialogs::lost_connection::is_lost;
+use crate::dialogs::nat::{CONNECTION_WAIT_MAX, KnownPeer, RECONNECT};
 
 /// The dismissals that a call owes.
 #[derive(Debug, Default)]
@@ -26,8 +28,12 @@ struct Entry {
     expires_at: Instant,
     /// Until when its ACK and BYE wait for their commit.
     held_until: Option<Instant>,
-    /// The CANCEL of a predecessor's INVITE. Every other request has its transaction elsewhere.
+    /// The CANCEL of a predecessor's INVITE, or one that has waited. Every other request has its transaction elsewhere.
     cancel: Option<NonInviteClient>,
+    /// When it is sent again, while it waits for its callee to open a connection.
+    again_at: Option<Instant>,
+    /// Since when it waits for that.
+    waits_since: Option<Instant>,
 }
 
 impl Dismissals {
@@ -52,6 +58,8 @@ impl Dismissals {
             expires_at: cx.now() + cx.times().give_up(),
             held_until: None,
             cancel: None,
+            again_at: None,
+            waits_since: None,
         });
         true
     }
@@ -126,10 +134,25 @@ impl Dismissals {
         }
     }
 
-    /// Whether an inherited CANCEL has no final response yet.
-    pub(super) fn is_cancelling(&self) -> bool {
-        let mut cancels = self.0.iter().filter_map(|entry| entry.cancel.as_ref());
-        cancels.any(|cancel| !cancel.is_final())
+    /// A message could not be sent along a flow. Returns whether a request gets more time to wait for a connection.
+    pub fn await_connection(&mut self, cx: &CallContext, flow: Flow) -> bool {
+        let mut is_prolonged = false;
+        for entry in &mut self.0 {
+            is_prolonged |= entry.await_connection(cx, flow);
+        }
+        is_prolonged
+    }
+
+    /// Whether the CANCEL of this INVITE waits for a connection.
+    pub(super) fn is_waiting(&self, invite: &Message<'_>) -> bool {
+        self.0
+            .iter()
+            .any(|entry| entry.again_at.is_some() && entry.concerns(invite))
+    }
+
+    /// Whether a request that has no transaction elsewhere lacks its final response.
+    pub(super) fn is_pending(&self) -> bool {
+        self.0.iter().any(Entry::is_pending)
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -138,6 +161,7 @@ impl Dismissals {
             .iter()
             .filter_map(|entry| entry.cancel.as_ref()?.poll_timeout());
         cancels
+            .chain(self.0.iter().filter_map(|entry| entry.again_at))
             .chain(
                 self.0
                     .iter()
@@ -153,6 +177,7 @@ impl Dismissals {
             self.propose(cx, Waiting::Lazy);
         }
         for entry in &mut self.0 {
+            entry.reconnect(cx);
             entry.drive_cancel(cx);
         }
     }
@@ -161,6 +186,53 @@ impl Dismissals {
 impl Entry {
     const fn is_bye(&self) -> bool {
         self.stored.ack.is_some()
+    }
+
+    fn is_pending(&self) -> bool {
+        match &self.cancel {
+            Some(cancel) => !cancel.is_final(),
+            None => self.waits_since.is_some(),
+        }
+    }
+
+    /// Lets it wait for its callee's next connection, if it could not be sent along `flow`. Returns whether that has
+    /// given it a further 64·T1.
+    fn await_connection(&mut self, cx: &CallContext, flow: Flow) -> bool {
+        let has_ended = self.cancel.as_ref().is_some_and(NonInviteClient::is_final);
+        if has_ended || self.held_until.is_some() || !is_lost(cx, self.stored.flow, flow) {
+            return false;
+        }
+        // A PBX may remove its binding before it adds the next.
+        let is_registered = self.waits_since.is_some()
+            || self.stored.flow.connection == Flow::INBOUND
+            || self.registered_flow(cx).is_some();
+        if !is_registered {
+            return false;
+        }
+        self.cancel = None;
+        self.again_at.get_or_insert(cx.now() + RECONNECT);
+        let since = *self.waits_since.get_or_insert(cx.now());
+        let is_prolonged = cx.now().since(since) < CONNECTION_WAIT_MAX;
+        if is_prolonged {
+            self.expires_at = cx.now() + cx.times().give_up();
+        }
+        is_prolonged
+    }
+
+    /// Sends it to the present registration of its callee, if its wait is over.
+    fn reconnect(&mut self, cx: &mut CallContext) {
+        if self.again_at.take_if(|at| *at <= cx.now()).is_none() {
+            return;
+        }
+        if let Some(flow) = self.registered_flow(cx) {
+            self.stored.flow = flow;
+        }
+        if let Some(ack) = &self.stored.ack {
+            cx.send(self.stored.flow, ack.clone());
+            cx.send(self.stored.flow, self.stored.request.clone());
+        } else {
+            self.start_cancel(cx);
+        }
     }
 
     fn concerns(&self, message: &Message<'_>) -> bool {

@@ -25,6 +25,8 @@ pub(crate) struct ClientInvite {
     poll: Option<Box<ResponsePoll>>,
     /// Present while no copy has left, for lack of a lease.
     withheld: Option<Box<Withheld>>,
+    /// Whether its CANCEL waits for the callee's next connection.
+    awaits_connection: bool,
 }
 
 /// An INVITE that its callee can't know of.
@@ -50,6 +52,7 @@ impl ClientInvite {
             cancel: None,
             poll: None,
             withheld: None,
+            awaits_connection: false,
         }
     }
 
@@ -115,6 +118,38 @@ impl ClientInvite {
         }
     }
 
+    /// Whether the connection of the first INVITE has ended.
+    pub const fn has_lost_connection(&self) -> bool {
+        self.poll.is_some()
+    }
+
+    /// Whether the callee may be ringing: it has responded, or its response may be lost with a connection.
+    pub fn may_ring(&self) -> bool {
+        !self.client.is_final()
+            && !self.is_withheld()
+            && (!self.client.awaits_first_response() || self.has_lost_connection())
+    }
+
+    /// Its CANCEL waits for a connection, so the final response gets a further 64·T1.
+    pub(super) fn await_connection(&mut self, cx: &CallContext) {
+        if self.cancel.is_none() || self.client.is_final() {
+            return;
+        }
+        self.awaits_connection = true;
+        self.client = InviteClient::proceed(cx.times(), true, self.message.bytes().clone());
+        self.client.handle(cx.now(), ClientInput::Cancel);
+        let _sent_by_dismissals = self.client.poll_output();
+    }
+
+    /// A response has come along `flow`. If that is the awaited connection, the rest of the transaction takes it.
+    pub(super) fn follow_response(&mut self, cx: &CallContext, flow: Flow) {
+        if flow.is_reliable() && std::mem::take(&mut self.awaits_connection) {
+            self.flow = cx.flow_back(flow).unwrap_or(flow);
+            // The copies so far have not reached the callee.
+            self.poll = Some(Box::default());
+        }
+    }
+
     /// Returns whether polling has fetched a provisional response that is known already.
     pub fn absorb(&mut self, of: &Response<'_>, response: &OwnedMessage) -> bool {
         match &mut self.poll {
@@ -130,7 +165,8 @@ impl ClientInvite {
         };
         match (response.method, &mut self.cancel) {
             (Method::Cancel, Some(cancel)) => cancel.handle(now, input),
-            (Method::Cancel, None) => {}
+            // A dismissal has sent it. A callee without the INVITE must get no copy of that.
+            (Method::Cancel, None) => return false,
             _ => self.client.handle(now, input),
         }
         if let Some(poll) = &mut self.poll {

@@ -458,7 +458,7 @@ impl Dialogs {
         }
         self.drive_lost_transactions(cx);
         pending_invite::remove_completed(self, cx);
-        self.exchanges.settle() || !self.queued.is_empty() || self.dismissals.is_cancelling()
+        self.exchanges.settle() || !self.queued.is_empty() || self.dismissals.is_pending()
     }
 
     /// DNS has answered for the name in a peer's Route or Contact.

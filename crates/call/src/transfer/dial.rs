@@ -376,7 +376,7 @@ impl Transferring<'_> {
             return;
         };
         self.dialogs
-            .dismiss(self.cx, self.media, None, response, flow);
+            .dismiss(self.cx, self.media, None, response, flow, None);
     }
 
     pub(super) fn cancel_internal_invite(&mut self) {

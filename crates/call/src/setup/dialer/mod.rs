@@ -473,6 +473,7 @@ impl Dialer {
                 Some(invite.message()),
                 &response.view(),
                 invite.flow(),
+                self.target().map(|target| &target.party),
             );
         }
         if invite.client().is_final() || invite.is_withheld() {
@@ -530,7 +531,8 @@ impl Dialer {
             .is_some_and(|response| response.status().is_some_and(|status| status < 300));
         match response {
             Some(ok) if is_answered => {
-                dialogs.dismiss(cx, media, Some(invite.message()), &ok, invite.flow());
+                let party = account.as_ref().map(|account| &account.party);
+                dialogs.dismiss(cx, media, Some(invite.message()), &ok, invite.flow(), party);
             }
             Some(_) if planted("refusal-unacknowledged") => {}
             Some(refusal) if invite.client().is_final() => {
