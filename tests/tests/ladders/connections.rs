@@ -643,3 +643,15 @@ fn a_pbx_that_was_given_up_is_cancelled_when_it_returns_and_its_answer_is_ended(
     b.within(1).receives("CANCEL").responds(200).responds(200);
     b.receives("ACK").receives("BYE").responds(200);
 }
+
+#[test]
+fn a_ringing_pbx_that_registers_again_after_twelve_seconds_can_answer() {
+    let ladder = Ladder::new(1, REGISTERING);
+    let (pbx, a, b) = ringing_behind_nat(&ladder);
+    // This takes three of those seconds.
+    ladder.take_over();
+    a.receives_nothing(9);
+    pbx.registered();
+    a.receives_nothing(5);
+    b.answers(a).hangs_up_on(a);
+}

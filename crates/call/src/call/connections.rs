@@ -39,6 +39,8 @@ struct RingingCheck {
     attempt: u16,
     /// Whether our responses may go into the old connection until the first request.
     is_half_closed: bool,
+    /// Whether the last copy of the INVITE has found no connection.
+    is_unsent: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -221,6 +223,7 @@ impl Call {
             deadline: None,
             attempt: self.cx.attempts(),
             is_half_closed,
+            is_unsent: false,
         };
         *self
             .connection_checks
@@ -400,7 +403,7 @@ impl Call {
             Some(deadline) if !was_stalled => deadline,
             _ => now + UNREACHABLE_MAX,
         };
-        if now >= deadline + REPEAT_INTERVAL {
+        if now >= deadline + REPEAT_INTERVAL && !check.is_unsent {
             // Even the last copy has no response, so an answer would not arrive either.
             // An emergency service may still answer on a connection of its own (RFC 3261 §18.2.2).
             if !self.cx.is_emergency() && self.dialer.as_mut()?.request_redial() {
@@ -416,6 +419,7 @@ impl Call {
         Some(RingingCheck {
             next: Next::Send(now + REPEAT_INTERVAL),
             deadline: Some(deadline),
+            is_unsent: false,
             ..check
         })
     }
@@ -542,7 +546,8 @@ impl Call {
             let Some(check) = self.take_ringing_check(side) else {
                 continue;
             };
-            let has_time = check.deadline.is_none_or(|deadline| now < deadline);
+            let grace = self.registration_grace();
+            let has_time = check.deadline.is_none_or(|deadline| now < deadline + grace);
             let next = match (side, check.next) {
                 (Side::Ingress, Next::AwaitResponse(_)) => match self.caller_probe_failed(check) {
                     Some(check) => check.next,
@@ -559,9 +564,26 @@ impl Call {
                 .connection_checks
                 .get_or_insert_default()
                 .ringing
-                .of_mut(side) = Some(RingingCheck { next, ..check });
+                .of_mut(side) = Some(RingingCheck {
+                next,
+                is_unsent: side == Side::Egress,
+                ..check
+            });
         }
         callee_waits
+    }
+
+    /// The further time that a ringing callee gets to register again. It delays no emergency call and no next target.
+    fn registration_grace(&self) -> Duration {
+        let has_next_target = self
+            .dialer
+            .as_ref()
+            .is_some_and(|dialer| dialer.has_next_target(&self.cx));
+        if has_next_target || self.cx.is_emergency() {
+            Duration::ZERO
+        } else {
+            REGISTRATION_GRACE
+        }
     }
 
     fn caller_is_gone(&mut self) {
@@ -593,6 +615,8 @@ const LATER_CHECKS: Duration = Duration::from_secs(30);
 const PEER_REACTION: Duration = Duration::from_secs(1);
 /// How long a ringing peer has to become reachable.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(8);
+/// What a registered callee gets beyond that. PJSIP registers again up to 10 s after the end of its connection.
+const REGISTRATION_GRACE: Duration = Duration::from_secs(4);
 /// The interval at which a callee gets its INVITE again, and a caller its refusal.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The time that a caller gets to receive its 200, before it is probed.

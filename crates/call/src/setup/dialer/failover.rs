@@ -222,6 +222,13 @@ impl Dialer {
                 .is_some()
     }
 
+    /// Whether another target would be tried if the current one were unreachable.
+    pub fn has_next_target(&self, profile: &CallProfile) -> bool {
+        self.target_index()
+            .and_then(|current| self.next_after_failure(profile, current, 503, false))
+            .is_some()
+    }
+
     /// Whether the current target is a trusted Contact of a redirect.
     pub fn is_at_contact(&self) -> bool {
         self.target().is_some_and(is_trusted_redirect)
