@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use node::HomeNetwork;
 use simulation::agent::InviteCopies;
-use tests::ladder::{Ladder, Leg, Peer};
+use tests::ladder::{Ladder, Leg, Peer, node_sip};
 
 const OURS: &str = "+31201234567";
 const FAR: &str = "+493012345678";
@@ -233,6 +233,50 @@ fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
         ladder.wait(Duration::from_secs(if is_answered { 1 } else { 6 }));
         assert_ne!(ladder.holder(), holder);
     }
+}
+
+#[test]
+fn a_planned_move_waits_a_bounded_time_for_a_hold_on_a_stream() {
+    for (is_stop, is_accepted) in [(false, true), (false, false), (true, true)] {
+        let ladder = Ladder::new(1, PARTIES);
+        let holder = ladder.holder();
+        let a = ladder.tcp("192.0.2.1").calls(FAR);
+        let b = ladder.udp("198.51.100.1").answers(a);
+        a.request("INVITE").media(HOLD).send();
+        b.receives("INVITE").responds(100);
+        ladder.wait(Duration::from_millis(200));
+        if is_stop {
+            ladder.terminate(holder);
+        } else {
+            ladder.drain(holder);
+        }
+        ladder.wait(Duration::from_secs(3));
+        assert_eq!(ladder.holder(), holder);
+        assert!(a.is_connected());
+        if is_accepted {
+            b.answers(a);
+        }
+        ladder.wait(Duration::from_secs(if is_accepted { 2 } else { 15 }));
+        assert_ne!(ladder.holder(), holder);
+    }
+}
+
+#[test]
+fn a_drained_node_keeps_its_own_address_for_a_hold_on_a_stream() {
+    let ladder = Ladder::new(1, PARTIES);
+    let node = ladder.idle_node();
+    let pbx = ladder.tcp("192.0.2.1").to((node_sip(node), 5060));
+    let a = pbx.calls(FAR);
+    let b = ladder.udp("198.51.100.1").answers(a);
+    a.request("INVITE").media(HOLD).send();
+    b.receives("INVITE").responds(100);
+    ladder.wait(Duration::from_millis(200));
+    ladder.drain(node);
+    ladder.wait(Duration::from_secs(3));
+    assert!(a.is_connected());
+    b.answers(a);
+    // The node that adopts the call moves it.
+    b.within(3).receives("INVITE");
 }
 
 #[test]

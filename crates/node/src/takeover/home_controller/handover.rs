@@ -11,9 +11,11 @@ use machine::museum::planted;
 use super::{HomeController, Release};
 use crate::lock;
 use crate::site::drain_wait::RINGING_WAIT;
+use crate::site::home::Home;
 use crate::site::replica::Leaving;
 
-/// Before a home is released, the time to wait for abandoned INVITEs whose callee may still ring.
+/// Before a home is released, the time to wait for abandoned INVITEs whose callee may still ring, and for re-INVITEs
+/// that have begun since the move was decided.
 const OPEN_ENDS_MAX: Duration = Duration::from_secs(1);
 const OPEN_ENDS_POLL: Duration = Duration::from_millis(20);
 /// The number of rounds of waiting for its calls' proposals. The outcome of one can cause another.
@@ -45,7 +47,7 @@ impl HomeController {
         };
         let must_wait = if is_own {
             self.site.drain_wait.end();
-            !self.may_close(id) || self.waits_for_remote_ringing()
+            !self.may_close(id) || self.waits_for_remote_ringing() || self.waits_for_reinvites(id)
         } else {
             self.waits_for_ringing(id)
         };
@@ -93,7 +95,7 @@ impl HomeController {
         }
     }
 
-    /// Whether the move of a floating home waits for calls that ring on its connections.
+    /// Whether the move of a floating home waits for calls on its connections that ring or have an open re-INVITE.
     pub(crate) fn waits_for_ringing(&self, id: HomeId) -> bool {
         let Some(home) = self.homes.get(id) else {
             return false;
@@ -111,10 +113,37 @@ impl HomeController {
         if forwarding.has_ringing(|flow| flow.is_reliable() && home.listens_at(flow.local)) {
             return true;
         }
+        if self.has_open_reinvite(&home) {
+            return true;
+        }
         let connections = lock(&self.switch.connection_calls);
         connections
             .at(|local| home.listens_at(local))
             .any(|call| self.calls.is_in_setup(call))
+    }
+
+    /// Whether this node keeps its own address for a re-INVITE on its connections.
+    fn waits_for_reinvites(&self, id: HomeId) -> bool {
+        let Some(home) = self.homes.get(id) else {
+            return false;
+        };
+        self.has_open_reinvite(&home) && self.site.now() < self.limit_ringing_wait(RINGING_WAIT)
+    }
+
+    /// Whether a call on a home's connections is passing a re-INVITE on. Sofia-SIP fails its re-INVITE when the
+    /// connection ends, and then sends BYE.
+    fn has_open_reinvite(&self, home: &Home) -> bool {
+        // This node may be unable to complete it.
+        if self.site.is_impaired() {
+            return false;
+        }
+        let calls: Vec<_> = lock(&self.switch.connection_calls)
+            .at(|local| home.listens_at(local))
+            .collect();
+        calls
+            .into_iter()
+            .filter_map(|call| self.site.cluster.record(call))
+            .any(|record| record.reinvite.is_some())
     }
 
     /// Whether this node keeps its own address for the calls of other nodes that ring from there. The wait is limited,
@@ -176,7 +205,7 @@ impl HomeController {
             return;
         };
         let deadline = self.site.now() + OPEN_ENDS_MAX;
-        while home.has_open_ends()
+        while (home.has_open_ends() || self.has_open_reinvite(&home))
             && self.site.now() < deadline
             && !self.site.health.is_disconnected()
         {

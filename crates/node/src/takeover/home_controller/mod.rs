@@ -86,7 +86,7 @@ pub(crate) struct Moves {
     is_deferred: AtomicBool,
     /// Whether the node has announced that it stops.
     departed: AtomicBool,
-    /// Until when a move waits for calls that ring on streams.
+    /// Until when a move waits for ringing calls and open re-INVITEs on streams.
     ringing_until: Mutex<Option<Instant>>,
     holders: Mutex<FormerHolders>,
     /// Homes that are handed over, and whose media is still relayed.
