@@ -215,6 +215,47 @@ fn a_caller_that_was_gone_before_the_answer_is_not_billed() {
 }
 
 #[test]
+fn a_caller_that_accepts_probes_after_a_lost_connection_is_billed_only_if_it_joins_the_call() {
+    for (is_takeover, has_audio, has_ack) in [
+        (true, false, false),
+        (false, false, false),
+        (false, true, false),
+        (false, false, true),
+    ] {
+        let ladder = Ladder::new(1, PARTIES);
+        let [pbx, carrier] = peers(&ladder);
+        let a = pbx.calls(FAR);
+        let b = carrier.is_called().responds(180);
+        a.receives(180);
+        end_connection(&ladder, pbx, is_takeover);
+        a.within(4).receives(180).receives("OPTIONS").responds(200);
+        ladder.wait(Duration::from_secs(1));
+        b.responds(200).receives("ACK");
+        a.receives(200);
+        if has_ack {
+            a.sends("ACK");
+        }
+        if has_audio {
+            a.sends_audio(vec![vec![0xd5; 160]; 10]);
+        }
+        b.sends_audio(vec![vec![0xd5; 160]; 10]);
+        if has_ack {
+            b.receives_nothing(5).hangs_up_on(a);
+        } else {
+            b.within(35).receives("BYE").responds(200);
+        }
+        let record = ladder.record();
+        let duration = record["duration_ms"].as_u64().unwrap();
+        if has_audio || has_ack {
+            assert!(duration >= 5_000, "{record}");
+        } else {
+            assert_eq!(record["reason"], "no ACK");
+            assert_eq!(duration, 0, "{record}");
+        }
+    }
+}
+
+#[test]
 fn a_drain_waits_a_bounded_time_for_a_call_that_rings_on_a_stream() {
     for is_answered in [true, false] {
         let ladder = Ladder::new(1, PARTIES);

@@ -6,8 +6,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use machine::Instant;
-use record::{CdrEvent, Flow, Side};
+use machine::{Instant, WallTime};
+use record::{CdrEvent, End, Flow, HangupBy, Side};
 use sip::Message;
 
 use crate::base::sides::Sides;
@@ -28,6 +28,16 @@ pub(super) struct ConnectionChecks {
     has_source_moved: bool,
     /// The peers that are checked before the answer.
     ringing: Sides<Option<RingingCheck>>,
+    /// Present from the loss of a ringing caller's connection until its ACK.
+    lost_caller: Option<LostCaller>,
+}
+
+/// A caller that may never get its 200. Its response to a probe proves nothing: baresip accepts OPTIONS in any dialog.
+#[derive(Clone, Copy, Debug)]
+enum LostCaller {
+    Ringing,
+    /// The call was answered at this time.
+    Answered(WallTime),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -225,11 +235,39 @@ impl Call {
             is_half_closed,
             is_unsent: false,
         };
-        *self
-            .connection_checks
-            .get_or_insert_default()
-            .ringing
-            .of_mut(side) = Some(check);
+        let checks = self.connection_checks.get_or_insert_default();
+        *checks.ringing.of_mut(side) = Some(check);
+        if side == Side::Ingress && !self.cx.is_answered() {
+            checks.lost_caller.get_or_insert(LostCaller::Ringing);
+        }
+    }
+
+    /// Notes the answer to a caller that has lost its connection, and its ACK.
+    pub(super) fn track_lost_caller(&mut self) {
+        let Some(checks) = &mut self.connection_checks else {
+            return;
+        };
+        if self.cx.is_answered() && !self.dialogs.awaits_ack() {
+            checks.lost_caller = None;
+        } else if matches!(checks.lost_caller, Some(LostCaller::Ringing))
+            && !self.cx.is_trying()
+            && self.dialogs.legs().with_role(Role::Caller).is_some()
+        {
+            checks.lost_caller = Some(LostCaller::Answered(self.cx.wall()));
+        }
+    }
+
+    /// Ends a call at its answer, if such a caller has sent no ACK, no BYE and no media since.
+    pub(super) fn backdate_for_lost_caller(&self, end: &mut End) {
+        let checks = self.connection_checks.as_ref();
+        let Some(LostCaller::Answered(at)) = checks.and_then(|checks| checks.lost_caller) else {
+            return;
+        };
+        // Only the callee's packets show that the relay has counted at all.
+        let is_silent = end.ingress_quality.is_none() && end.egress_quality.is_some();
+        if is_silent && !matches!(end.by, HangupBy::Caller) {
+            end.at = end.at.min(at);
+        }
     }
 
     fn take_ringing_check(&mut self, side: Side) -> Option<RingingCheck> {

@@ -112,6 +112,7 @@ impl Call {
             let [ingress, egress] = self.media.scored([ingress, egress]);
             end.ingress_quality = ingress;
             end.egress_quality = egress;
+            self.backdate_for_lost_caller(&mut end);
             self.cx.timers().clear(CallTimer::Unmeasured);
             self.propose_end(end);
         }

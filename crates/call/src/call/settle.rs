@@ -13,6 +13,7 @@ impl Call {
         self.retry_order();
         self.run(|runner| runner.drive());
         self.run_ringing_checks();
+        self.track_lost_caller();
         pending_invite::acknowledge_inherited(&mut self.dialogs, &mut self.cx, &self.media);
         self.drive_waiting_join();
         // A replacement is checked when it is committed, before its audio flows, and when it is proposed, for a successor.
