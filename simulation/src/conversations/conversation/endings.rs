@@ -290,6 +290,7 @@ impl Conversation {
         let is_ignored = |leg: &super::Leg| {
             leg.phone.device == Device::Pbx
                 && leg.phone.is_calling()
+                && !cx.devices[Device::Pbx].dialogs[leg.phone.dialog].is_trying
                 && cx.operator.may_have_applied(&[Feature::Delete], self.began)
         };
         let mut unmet = Vec::new();
