@@ -129,8 +129,6 @@ struct CommandRate {
     window_start: Instant,
     current: u32,
     previous: u32,
-    /// The number of consecutive windows, up to the previous one, with at least [`STEADY_COMMANDS_MIN`].
-    steady_windows: u32,
 }
 
 struct InFlightBatch {
@@ -247,16 +245,6 @@ impl Proposer {
         let stream = self.lock();
         let awaits_beat = stream.beat.is_some() && !stream.urgent;
         stream.in_flight.is_none() && (stream.open.is_empty() || awaits_beat)
-    }
-
-    /// Whether a command saves a batch by being lazy, and will not wait long for that: the load is steady, and no batch is
-    /// about to leave anyway.
-    pub fn is_between_frequent_batches(&self) -> bool {
-        let now = self.shared.clock.now();
-        let stream = self.lock();
-        let is_due_soon = !stream.open.is_empty()
-            && (stream.urgent || stream.wanted_by <= now + self.shared.pace.soon);
-        stream.rate.is_steady(now) && !is_due_soon
     }
 
     /// Which group the stream goes to.
@@ -564,22 +552,12 @@ impl CommandRate {
             } else {
                 0
             };
-            self.steady_windows = if self.previous >= STEADY_COMMANDS_MIN {
-                self.steady_windows.saturating_add(1)
-            } else {
-                0
-            };
             self.window_start = now;
             self.current = 0;
         }
         self.current = self
             .current
             .saturating_add(u32::try_from(commands).unwrap_or(u32::MAX));
-    }
-
-    /// Whether the load has lasted, so that a further command can be expected soon. A burst is not steady.
-    fn is_steady(&self, now: Instant) -> bool {
-        self.steady_windows >= STEADY_WINDOWS_MIN && now.since(self.window_start) < RATE_WINDOW * 2
     }
 }
 
@@ -668,9 +646,6 @@ impl Stream {
 const BATCH_MAX: usize = 512;
 /// The window over which load is measured.
 const RATE_WINDOW: Duration = Duration::from_millis(100);
-/// With this many commands in a window, batches are about 15 ms apart or less.
-const STEADY_COMMANDS_MIN: u32 = 15;
-const STEADY_WINDOWS_MIN: u32 = 5;
 const BOOT_RESEND: Duration = Duration::from_millis(5);
 
 #[cfg(test)]

@@ -216,43 +216,6 @@ fn a_lazy_command_joins_the_next_batch_or_waits_twenty_milliseconds() {
     );
 }
 
-/// Commits a batch of this many commands in each of several windows.
-fn load(proposer: &Proposer, clock: &Hand, windows: u32, commands: u32) {
-    for _ in 0..windows {
-        clock.turn(100_000);
-        for _ in 0..commands {
-            proposer.submit(Command::Tick, Urgency::Urgent);
-        }
-        apply(proposer, &sent(proposer, clock.now()).expect("at once"));
-    }
-}
-
-#[test]
-fn batches_are_frequent_only_while_a_load_lasts() {
-    let (proposer, clock) = booted();
-    load(&proposer, &clock, 10, STEADY_COMMANDS_MIN - 1);
-    assert!(!proposer.is_between_frequent_batches(), "too few");
-    load(&proposer, &clock, STEADY_WINDOWS_MIN, STEADY_COMMANDS_MIN);
-    assert!(!proposer.is_between_frequent_batches(), "a burst");
-    load(&proposer, &clock, 1, STEADY_COMMANDS_MIN);
-    assert!(proposer.is_between_frequent_batches());
-    clock.turn(200_000);
-    assert!(!proposer.is_between_frequent_batches(), "it has stopped");
-}
-
-#[test]
-fn a_batch_that_is_wanted_soon_is_about_to_leave_and_a_lazy_one_is_not() {
-    let (proposer, clock) = booted();
-    load(&proposer, &clock, 10, STEADY_COMMANDS_MIN);
-    proposer.submit(Command::Tick, Urgency::Lazy);
-    assert!(proposer.is_between_frequent_batches());
-    proposer.submit(Command::Tick, Urgency::Soon);
-    assert!(!proposer.is_between_frequent_batches());
-    let both = sent(&proposer, clock.turn(6_000)).expect("6 ms");
-    assert_eq!(both.batch.commands.len(), 2);
-    assert!(proposer.is_between_frequent_batches());
-}
-
 #[test]
 fn a_beat_with_an_offset_comes_that_long_after_each_interval() {
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);

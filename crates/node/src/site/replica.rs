@@ -168,9 +168,6 @@ impl Replica {
 
     /// Whether a call holds a slot of a trunk, gateway or tenant that is at least 90 % full. Its end is then urgent.
     fn is_near_limit(&self, call: CallId) -> bool {
-        // With shards, their router chooses the batch of an end that a queue waits for.
-        let can_join_batch = self.cluster.shards().is_used()
-            || self.cluster.proposer().is_between_frequent_batches();
         self.cluster.read(|state| {
             let Some(call) = state.live_call(call) else {
                 return false;
@@ -179,7 +176,7 @@ impl Replica {
             let slots_max = state.call_counts().all() as u64 * 2;
             call.slots().iter().any(|slot| {
                 // A waiting caller gets this channel, so no new call is refused if its release joins the next batch.
-                if can_join_batch && state.is_awaited(&slot.scope) {
+                if self.cluster.shards().is_used() && state.is_awaited(&slot.scope) {
                     return false;
                 }
                 if let trunk::Scope::Trunk(trunk) = &slot.scope
