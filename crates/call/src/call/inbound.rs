@@ -399,6 +399,16 @@ impl Call {
         }
     }
 
+    /// Whether a request is the BYE of the present callee, of which this node has seen no response with a tag. Those were
+    /// lost with a predecessor, and a late copy of the 2xx would connect the caller to nobody.
+    fn is_bye_of_unseen_answer(&self, request: &Message<'_>) -> bool {
+        let invite = self.dialer.as_ref().and_then(|dialer| dialer.invite());
+        request.method() == Some(Method::Bye)
+            && self.is_dialling()
+            && self.dialogs.early().is_empty()
+            && invite.is_some_and(|invite| invite.message().view().call_id() == request.call_id())
+    }
+
     fn serve_early(&mut self, request: Incoming) {
         let view = request.message.view();
         let side = request.side;
@@ -407,11 +417,15 @@ impl Call {
         let is_refer = view.method() == Some(Method::Refer);
         let is_dialling = self.is_dialling();
         let info = (view.method() == Some(Method::Info)).then(|| request.message.clone());
+        let has_callee_left = side == Side::Egress && self.is_bye_of_unseen_answer(&view);
         let Call {
             cx, media, dialogs, ..
         } = self;
         let Some((index, fork, received, meaning)) = dialogs.receive_early(cx, media, request)
         else {
+            if has_callee_left {
+                self.attempt_failed(408, None);
+            }
             return;
         };
         match received {

@@ -304,7 +304,7 @@ impl Call {
             cx,
             media,
             failure,
-            dialogs.early().len() > 0,
+            !dialogs.early().is_empty(),
             application.is_some(),
             numbers,
         ) {

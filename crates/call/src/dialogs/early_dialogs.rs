@@ -33,6 +33,10 @@ impl EarlyDialogs {
         self.caller_dialogs.len()
     }
 
+    pub const fn is_empty(&self) -> bool {
+        self.caller_dialogs.is_empty()
+    }
+
     /// Gives a response to its dialog. For a new dialog, `caller_dialog` makes the caller's side.
     pub fn receive(
         &mut self,

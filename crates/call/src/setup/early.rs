@@ -343,7 +343,7 @@ impl Ringing<'_> {
         });
         let restored = EarlyDialogs::restore(pairs.collect());
         if self.dialer.attempt().is_some() {
-            self.dialogs.set_has_rung(restored.len() > 0);
+            self.dialogs.set_has_rung(!restored.is_empty());
             *self.dialogs.early_mut() = restored;
         }
         if record.has_single_early_sdp(self.cx.context().epoch) {

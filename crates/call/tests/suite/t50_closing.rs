@@ -210,3 +210,19 @@ fn only_a_forked_call_waits_for_another_answer() {
     forked.after(Duration::from_secs(5));
     assert!(forked.ended);
 }
+
+/// The callee's 180 and 200 were lost with the node.
+#[test]
+fn a_callee_that_hangs_up_before_its_answer_is_seen_is_not_connected() {
+    let mut w = World::new();
+    let invite = invited(&mut w);
+    w.take_over();
+    w.commit_all();
+    w.sent.clear();
+    w.receive(CALLEE, &from_callee(&invite, "b1", "BYE", 1, ""));
+    w.commit_all();
+    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+    w.commit_all();
+    assert!(w.take("SIP/2.0 200").is_empty());
+    assert_eq!((w.take("ACK").len(), w.take("BYE").len()), (1, 1));
+}
