@@ -169,6 +169,23 @@ pub(crate) fn acknowledge(dialogs: &Dialogs, cx: &mut CallContext, side: Side) {
     }
 }
 
+/// Repeats the 2xx of an inherited re-INVITE, if it has no ACK yet. Its first copy is dropped if the call was restored
+/// without a lease, and the next would bring the peer our older SDP after a new offer.
+pub(super) fn repeat_inherited_ok(dialogs: &Dialogs, cx: &mut CallContext, side: Side) {
+    let exchanges = dialogs.exchanges.iter();
+    for exchange in exchanges.filter(|exchange| exchange.inherited.is_some()) {
+        if exchange.awaits_ack()
+            && let Some(received) = &exchange.received
+            && let Some((_, ok)) = &received.last
+            && received.side == side
+            && !received.flow.is_reliable()
+        {
+            let flow = cx.response_flow(side, &received.request.view(), received.flow);
+            cx.send(flow, ok.clone());
+        }
+    }
+}
+
 /// Repeats the ACK with a late answer, which must reach the callee before a new offer (RFC 3264 §4).
 pub(super) fn repeat_answer(
     dialogs: &mut Dialogs,

@@ -194,6 +194,7 @@ impl Dialogs {
                     && lost_acks::queue_until_committed(self, cx, side, Queued::Rehome) => {}
             Ok(()) => {
                 lost_acks::repeat_answer(self, cx, media, side);
+                lost_acks::repeat_inherited_ok(self, cx, side);
                 self.send_session(cx, side, method, &sdp);
             }
             Err(NotNow::Ended) => {}

@@ -226,3 +226,25 @@ fn a_callee_that_hangs_up_before_its_answer_is_seen_is_not_connected() {
     assert!(w.take("SIP/2.0 200").is_empty());
     assert_eq!((w.take("ACK").len(), w.take("BYE").len()), (1, 1));
 }
+
+/// The adopter has no lease at first, so what it sends when it restores the call is lost.
+#[test]
+fn the_200_of_an_inherited_reinvite_precedes_the_offer_of_a_new_home() {
+    let mut w = World::new();
+    let (_, ok) = connected(&mut w);
+    let hold = OFFER.replace("o=a 1 1", "o=a 1 2") + "a=sendonly\r\n";
+    w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &hold));
+    w.commit_all();
+    let passed = w.take("INVITE").remove(0);
+    let held = ANSWER.replace("o=b 1 1", "o=b 1 2") + "a=recvonly\r\n";
+    w.receive(CALLEE, &response(&passed, "200 OK", "", CONTACT, &held));
+    w.commit_all();
+    w.adopt_at(ELSEWHERE);
+    w.sent.clear();
+
+    w.commit_all();
+    let caller = CALLER.parse().unwrap();
+    let to_caller = w.sent.iter().filter(|sent| sent.to == caller);
+    let starts: Vec<&str> = to_caller.map(|sent| &sent.start()[..6]).collect();
+    assert_eq!(starts, ["SIP/2.", "INVITE"]);
+}
