@@ -127,7 +127,8 @@ impl Invariant for KeptSafely {
         }
         let incarnation = unleased_sender(&self.guards, sent)?;
         let Some(number) = message.number else {
-            let is_request = matches!(message.start, Start::Request(_));
+            // An ACK only reacts to a response. That of a number look-up names no call.
+            let is_request = matches!(message.start, Start::Request(method) if method != "ACK");
             return is_request
                 .then(|| format!("node {node} sends {:?} from {}", message.start, sent.from));
         };
