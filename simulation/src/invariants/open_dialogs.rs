@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent, View, Violation};
+use crate::conversations::conversation_of;
 use crate::cuts;
 use crate::fault::{Effects, storm_start};
 use crate::known_failures;
@@ -143,6 +144,13 @@ impl Leg {
                     // Over a connection it is not retransmitted (§17.2.1), so no successor can acknowledge it.
                     self.open(Item::Refusal(cseq));
                 }
+            }
+            // The 487 follows the INVITE's connection, so it never leaves if that has ended. I-44 asks a conversation's
+            // telephone itself whether it has answered instead.
+            (Start::Response(200), "CANCEL")
+                if !is_datagram && self.number.and_then(conversation_of).is_some() =>
+            {
+                self.close(Item::Ringing(cseq))
             }
             (Start::Response(200..), "BYE") => self.close(Item::Dialog(message.to_tag.to_owned())),
             (Start::Response(_), _) => {}
