@@ -264,9 +264,9 @@ impl Conversation {
         })
     }
 
-    /// Whether it is a placed call that has the trunk's only paid leg, and the agent of its queue needs another.
+    /// Whether it is a placed or outgoing call that has the trunk's only paid leg, and the agent of its queue needs another.
     pub(super) fn needs_own_paid_leg(&self, cx: &Context<'_>) -> bool {
-        self.has(Feature::Placed)
+        (self.has(Feature::Placed) || self.has(Feature::Outgoing))
             && cx.hosts.script.paid_legs == Some(1)
             && self
                 .route
@@ -274,10 +274,10 @@ impl Conversation {
                 .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward))
     }
 
-    /// A placed call has the trunk's only channel or paid leg itself, so no target of its queue is ever free.
+    /// The call has the trunk's only channel or paid leg itself, so no target of its queue is ever free.
     fn waits_for_own_channel(&self, cx: &Context<'_>) -> bool {
-        self.has(Feature::Placed)
-            && (cx.hosts.has(Feature::OneChannel) || self.needs_own_paid_leg(cx))
+        let needs_own_channel = self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel);
+        (needs_own_channel || self.needs_own_paid_leg(cx))
             && self
                 .route
                 .as_ref()
@@ -303,7 +303,8 @@ impl Conversation {
             if !self.has_part(index) || self.phase != Phase::Running {
                 unmet.push(Expectation {
                     clause: ENDS,
-                    text: format!("{} is not released", leg.role),
+                    // Each leg has a deadline of its own.
+                    text: format!("{} is not released from leg {index}", leg.role),
                     within: RELEASED_WITHIN,
                 });
             }

@@ -44,7 +44,7 @@ pub(super) enum Restriction {
     HangUp,
     /// The PBX of a deleted trunk sends an INVITE, which gets no response (I-36).
     UnknownSource,
-    /// A placed call waits in a queue for the channel or paid leg that it has itself.
+    /// A call waits in a queue for the channel or paid leg that it has itself.
     OwnChannel,
 }
 
@@ -191,6 +191,8 @@ pub(super) fn add_earlier_failures(restrictions: &mut BTreeSet<Restriction>, rou
     for (status, is_possible) in [
         (500, is_offered && has(Feature::Failover)),
         (480, is_offered && has(Feature::Absent)),
+        // A group without another member is busy.
+        (486, is_offered && has(Feature::Agent)),
         (502, !is_offered && has(Feature::LookupFails)),
         (404, !is_offered && has(Feature::Lookup)),
     ] {
