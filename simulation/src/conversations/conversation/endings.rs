@@ -253,7 +253,7 @@ impl Conversation {
     }
 
     /// Whether the PBX's INVITE may have come while its trunk was deleted.
-    fn is_unknown_source(&self, cx: &Context<'_>) -> bool {
+    pub(super) fn is_unknown_source(&self, cx: &Context<'_>) -> bool {
         self.route.as_ref().is_some_and(|route| {
             self.script.is_outgoing()
                 && route.index == 0

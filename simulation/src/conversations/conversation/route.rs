@@ -394,10 +394,16 @@ pub(super) fn expected_progress(
     } else {
         route.stage_max()
     };
-    let text = format!(
+    let mut text = format!(
         "route {} ({}) stays at {stage:?}",
         route.index, route.features
     );
+    // The INVITE of a deleted trunk is ignored until that trunk is back, so the deadline begins anew with its 100.
+    let has_100 =
+        |leg: &super::Leg| cx.devices[leg.phone.device].dialogs[leg.phone.dialog].is_trying;
+    if conversation.is_unknown_source(cx) && conversation.legs.first().is_some_and(has_100) {
+        text += " after its 100";
+    }
     Some(Expectation {
         clause: SERVED,
         text,
