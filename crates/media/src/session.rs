@@ -371,6 +371,8 @@ const PLAYER: EndpointId = EndpointId::new(2);
 const PROCESSOR: EndpointId = EndpointId::new(3);
 
 #[cfg(test)]
+mod late_decoder_tests;
+#[cfg(test)]
 mod playback_tests;
 #[cfg(test)]
 mod report_tests;

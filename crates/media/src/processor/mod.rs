@@ -547,6 +547,13 @@ impl Processor {
         self.packets.pop_front()
     }
 
+    /// Takes the destination of the last RTP packet for a side's peer; `None` if it could not be sent.
+    pub fn note_delivery(&mut self, side: RelaySide, to: Option<SocketAddr>) {
+        if let Some(outbound) = &mut of_side(&mut self.peers, side).outbound {
+            outbound.note_delivery(to);
+        }
+    }
+
     pub fn poll_output(&mut self) -> Option<(u16, AttachmentOutput)> {
         self.attachments.poll_output()
     }

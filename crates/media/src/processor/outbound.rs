@@ -1,6 +1,7 @@
 //! Turns samples and digits into one peer's RTP, in its codec, packet time and DTMF method.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 
 use codec::{Encoder, Rate, Resampler};
 use env::{AudioCodec, AudioFormat, DigitMethod, EventFormat, RelaySide};
@@ -29,6 +30,7 @@ pub(super) struct Outbound {
     shared: Option<SharedFrames>,
     /// Whether the next packet of its own encoder is silence.
     mutes_next_packet: bool,
+    last_delivery: Delivery,
     /// Samples that do not fill a packet yet.
     pending: Vec<i16>,
     source: Source,
@@ -40,6 +42,16 @@ pub(super) struct Outbound {
     segments: Segments,
     /// Whether digits have replaced audio, so that the audio's next pause is not known.
     is_interrupted: bool,
+}
+
+/// What has become of a packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Delivery {
+    /// There was none yet.
+    None,
+    /// The peer was on hold, or had no address or key.
+    Dropped,
+    Sent(SocketAddr),
 }
 
 impl Outbound {
@@ -59,6 +71,7 @@ impl Outbound {
             resampler: None,
             shared: None,
             mutes_next_packet: false,
+            last_delivery: Delivery::None,
             pending: Vec::new(),
             source,
             next_source: None,
@@ -186,14 +199,29 @@ impl Outbound {
         let Some(shared) = self.shared.take() else {
             return;
         };
-        // An Opus decoder can amplify a small difference of state for seconds, but one silent packet removes it.
         if self.format.codec == AudioCodec::Opus {
-            self.mutes_next_packet = true;
-            return;
+            return self.restart_opus();
         }
         let (encoder, resampler) = shared.into_successor();
         self.encoder = Some(encoder);
         self.resampler = resampler;
+    }
+
+    /// Takes the destination of its last packet; `None` if that could not be sent. A decoder at another address, or one
+    /// that comes back from hold, lacks the packets before it.
+    pub fn note_delivery(&mut self, to: Option<SocketAddr>) {
+        let delivery = to.map_or(Delivery::Dropped, Delivery::Sent);
+        let previous = std::mem::replace(&mut self.last_delivery, delivery);
+        let joins_late = to.is_some() && previous != Delivery::None && previous != delivery;
+        if joins_late && self.format.codec == AudioCodec::Opus && self.encoder.is_some() {
+            self.restart_opus();
+        }
+    }
+
+    /// An Opus decoder can amplify a small difference of state for seconds, but one silent packet removes it.
+    fn restart_opus(&mut self) {
+        self.encoder = None;
+        self.mutes_next_packet = true;
     }
 
     /// The format in which the peer can take shared frames now: G.722 or Opus, in packets of 20 ms.

@@ -211,6 +211,10 @@ impl RelaySession {
                 Some(path) => Some((path.remote, length)),
                 None => self.router.send(now, endpoint_of(side), packet, buffer),
             };
+            if generated.to.is_none() && component == Component::Rtp {
+                let processor = self.router.processor_mut(PROCESSOR)?;
+                processor.note_delivery(side, sent.map(|(to, _)| to));
+            }
             if let Some((to, length)) = sent {
                 let local = generated.to.map(|path| path.local);
                 return Some(Transmit {
