@@ -1,4 +1,4 @@
-# Three machines with two floating addresses: what the chart is tried with.
+# Three machines with two virtual IPs: what the chart is tried with.
 nodes:
   - { id: 1, machine: worker-a, address: 198.51.100.11 }
   - { id: 2, machine: worker-b, address: 198.51.100.12 }

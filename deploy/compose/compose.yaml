@@ -1,4 +1,4 @@
-# Three nodes and three floating addresses on one machine, to see how calls outlive a node. In this folder:
+# Three nodes and three virtual IPs on one machine, to see how calls outlive a node. In this folder:
 #
 #   openssl rand -hex 32 > cluster.key && chmod 600 cluster.key
 #   docker compose up --detach                                  # or podman-compose 1.1
@@ -12,7 +12,7 @@ x-node: &node
   # Calls go to the other nodes, or end, before a node does.
   stop_grace_period: 1h
   read_only: true
-  # Floating addresses are put onto eth0 and announced, and the kernel forwards RTP. For that a process in a container must be root.
+  # Virtual IPs are put onto eth0 and announced, and the kernel forwards RTP. For that a process in a container must be root.
   user: "0:0"
   cap_drop: [ALL]
   cap_add: [NET_ADMIN, NET_RAW, NET_BIND_SERVICE, DAC_OVERRIDE, BPF]

@@ -169,7 +169,7 @@ impl Parts {
             gauge detect_needed_milliseconds = lease.detect_needed.map_or(0, |needed| needed.as_millis());
             /// whether this node has the lease to send from its homes
             gauge lease = self.site.cluster.may_send();
-            /// floating addresses that this node keeps without a lease
+            /// virtual IPs that this node keeps without a lease
             gauge kept_addresses = self.lease.kept_count();
             /// times this node stalled and lost its lease
             counter lease_stalls_total = lease.stalls;

@@ -48,7 +48,7 @@ pub enum NodeCommand {
     /// Move a node's homes and calls to others, and let it take none until `resume`
     #[command(
         after_help = "Example:\n  banyan node drain 2 && systemctl restart banyan && banyan node resume 2\n\n\
-        Answered calls continue. Waits until the node holds no floating home and no call."
+        Answered calls continue. Waits until the node holds no virtual IP and no call."
     )]
     Drain {
         /// Its id or name
@@ -141,10 +141,10 @@ pub enum NodeCommand {
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct RingingArgs {
-    /// Let each floating home wait this long for calls that ring over TCP or TLS, in addition to --timeout
+    /// Let each virtual IP wait this long for calls that ring over TCP or TLS, in addition to --timeout
     #[arg(long, value_name = "SECONDS")]
     ringing_wait: Option<u16>,
-    /// While a home waits, answer its new calls over TCP or TLS with 503, so that callers use another floating home
+    /// While one waits, answer its new calls over TCP or TLS with 503, so that callers use another virtual IP
     #[arg(long)]
     divert: bool,
 }

@@ -12,7 +12,7 @@ use crate::syntax::problem::Problems;
 use crate::syntax::tree::{Node, Value};
 
 section! {
-    /// A further network, of the node or of a floating home: see [networks](../operate/networks.md).
+    /// A further network, of the node or of a virtual IP: see [networks](../operate/networks.md).
     Interface {
         /// Its name, for `access.interface` of trunks and gateways. The node and each home may have one of the same
         /// name.
@@ -23,7 +23,7 @@ section! {
         media: Option<IpAddr> = None, Any;
         /// The addresses that are advertised to peers.
         advertised: Advertised = Advertised::default(), Flattened;
-        /// The floating home that its addresses move with, by that home's hook or onto a device. Such a table stands in
+        /// The `[[home]]` that its addresses move with, by that home's hook or onto a device. Such a table stands in
         /// every node's file.
         home: Option<Name> = None, Any;
         /// The network device for those addresses. None: the home's `interface`.

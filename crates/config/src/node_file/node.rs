@@ -77,10 +77,10 @@ section! {
         /// Where it stands. A home goes to a node of its own region if there is one. With it, the node refuses calls of
         /// a trunk whose `region` publishes none of its addresses; without it, they go on.
         region: Option<Name> = None, Any;
-        /// What it may fail together with: a rack, a room, an availability zone. Votes and floating homes are spread
+        /// What it may fail together with: a rack, a room, an availability zone. Votes and virtual IPs are spread
         /// over zones; with three or more, calls outlive the loss of one.
         zone: Option<Name> = None, Any;
-        /// Its size beside the other nodes, such as its number of cores. Floating homes, and the calls of a lost
+        /// Its size beside the other nodes, such as its number of cores. Virtual IPs, and the calls of a lost
         /// address, are shared in this proportion.
         weight: u32 = 1, Within(1, 1_000);
         /// Whether it is a [witness](../operate/two-sites.md): it votes, but opens no SIP port, and gets no home, call,
@@ -283,10 +283,10 @@ section! {
         /// How long a node may be silent before it counts as dead.
         detect: Duration = Duration::from_millis(500), Any;
         /// What a node does without a majority. `mute`: nothing. `keep`: its own address goes on with media and BYE.
-        /// `keep-floating`: so do its floating homes that have an `interface`, until another machine announces their
-        /// address. Set `keep-floating` on all nodes or on none.
+        /// `keep-floating`: so do its virtual IPs that have an `interface`, until another machine announces
+        /// them. Set `keep-floating` on all nodes or on none.
         on_quorum_loss: OnQuorumLoss = OnQuorumLoss::Mute, Any;
-        /// How long `keep-floating` goes on at a floating home without a majority, from 1s to 24h.
+        /// How long `keep-floating` goes on at a virtual IP without a majority, from 1s to 24h.
         keep_floating_for: Duration = Duration::from_secs(3_600), Any;
         /// How many nodes keep each call: 3, which outlives the death of one of them at a time, or 5, of two. It counts
         /// once twice as many nodes say so. 0: all nodes keep all calls.
