@@ -82,6 +82,11 @@ impl Dialogs {
 
     /// Moves these transactions to the flows of their legs, and sends what is due.
     pub(super) fn drive_lost_transactions(&mut self, cx: &mut CallContext) {
+        self.redeliver_responses(cx);
+        self.poll_responses(cx);
+    }
+
+    pub(super) fn redeliver_responses(&mut self, cx: &mut CallContext) {
         for received in self.exchanges.all_received() {
             let Some(redelivery) = &mut received.redelivery else {
                 continue;
@@ -102,6 +107,9 @@ impl Dialogs {
                 cx.send(received.flow, response.clone());
             }
         }
+    }
+
+    fn poll_responses(&mut self, cx: &mut CallContext) {
         for sent in self.exchanges.all_sent() {
             let Some(poll) = &mut sent.poll else {
                 continue;

@@ -210,6 +210,8 @@ impl Dialogs {
 
     /// Sends again what waits for a connection, in the order of CSeq.
     pub fn reconnect(&mut self, cx: &mut CallContext) {
+        // A peer refuses an offer with 491 until it has the answer to its own (RFC 3261 §14.2).
+        self.redeliver_responses(cx);
         let mut waiting: Vec<_> = self
             .exchanges
             .all_sent()
