@@ -278,6 +278,27 @@ fn a_recorder_redirects_challenges_and_moves_across_a_takeover() {
 }
 
 #[test]
+fn a_bye_answers_its_own_challenge_after_that_of_a_reinvite() {
+    let ladder = cluster(WITH_ACCOUNT);
+    let recorder = ladder.udp("192.0.2.40");
+    let [caller, agent] = connect(&ladder);
+    let session = recorder.is_called();
+    accept(session);
+    let api = ladder.api();
+    api.order(&api.only_call(), "recording", &json!({ "action": "pause" }));
+    session.receives("INVITE");
+    // The call ends while the challenge is being committed, so the re-INVITE is not repeated.
+    session
+        .response(401)
+        .with(r#"WWW-Authenticate: Digest realm="srs", nonce="invite", qop="auth""#)
+        .send();
+    caller.request("BYE").send();
+    challenge(session.receives("BYE"), 401, "bye");
+    session.responds(200);
+    agent.receives("BYE").responds(200);
+}
+
+#[test]
 fn host_names_in_a_recorders_redirect_and_contact_are_resolved_also_by_a_successor() {
     for has_takeover in [false, true] {
         let ladder = cluster("recording.siprec = ['sip:192.0.2.40']");

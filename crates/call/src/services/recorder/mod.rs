@@ -319,6 +319,7 @@ impl Recorder {
             cx.relay(RelayChange::Attach(stream, self.leg.number, None));
         }
         self.state = State::Closing(cx.now() + CLOSE_TIMEOUT);
+        self.challenges = 0;
         match (&self.leg.session, &mut self.request) {
             (Some(_), request) => {
                 if request
