@@ -127,7 +127,10 @@ impl Call {
             status,
             method,
         };
-        self.dialogs.dismissals().observe(&mut self.cx, &view, &of);
+        if self.dialogs.dismissals().observe(&mut self.cx, &view, &of) {
+            // The callee may have answered already, and repeats its 2xx within T2 (RFC 3261 §13.3.1.4).
+            self.linger(Duration::ZERO);
+        }
         let is_ok = method == Method::Invite && status / 100 == 2;
         let mut is_from_callee = is_ok
             && self

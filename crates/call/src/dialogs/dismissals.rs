@@ -124,14 +124,24 @@ impl Dismissals {
         is_possible
     }
 
-    /// Observes a response, whichever transaction it belongs to.
-    pub fn observe(&mut self, cx: &mut CallContext, response: &Message<'_>, of: &Response<'_>) {
+    /// Observes a response, whichever transaction it belongs to. Returns whether it accepts the CANCEL of a
+    /// predecessor's INVITE, whose final response no transaction of ours waits for.
+    pub fn observe(
+        &mut self,
+        cx: &mut CallContext,
+        response: &Message<'_>,
+        of: &Response<'_>,
+    ) -> bool {
+        let is_inherited = |entry: &Entry| entry.cancel.is_some() && entry.concerns(response);
+        let is_accepted =
+            of.method == Method::Cancel && of.status == 200 && self.0.iter().any(is_inherited);
         let before = self.0.len();
         self.0
             .retain_mut(|entry| !entry.concerns(response) || entry.receive(cx, of));
         if self.0.len() < before {
             self.propose(cx, Waiting::Lazy);
         }
+        is_accepted
     }
 
     /// A message could not be sent along a flow. Returns whether a request gets more time to wait for a connection.
