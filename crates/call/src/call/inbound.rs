@@ -160,6 +160,7 @@ impl Call {
             .and_then(|dialer| dialer.invite_mut())
             .filter(|invite| invite.has_branch(of.branch))
         {
+            invite.follow_response(cx, flow);
             if invite.absorb(&of, &message) {
                 self.callee_responded();
             } else if invite.receive(cx.now(), &of) {

@@ -5,10 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::{Instant, Machine};
 use record::{Flow, Side};
-use sip::{Message, Method, OwnedMessage};
+use sip::{Framing, Message, Method, OwnedMessage};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use crate::base::call_context::CallContext;
+use crate::base::credentials::end_of_via;
 use crate::dialogs::exchange::Response;
 use crate::dialogs::response_poll::ResponsePoll;
 use crate::wire::route::Branch;
@@ -27,6 +28,8 @@ pub(crate) struct ClientInvite {
     withheld: Option<Box<Withheld>>,
     /// Whether its CANCEL waits for the callee's next connection.
     awaits_connection: bool,
+    /// Whether it goes by TCP for its size, although a previous owner may have fallen back to UDP.
+    may_be_on_udp: bool,
 }
 
 /// An INVITE that its callee can't know of.
@@ -53,6 +56,7 @@ impl ClientInvite {
             poll: None,
             withheld: None,
             awaits_connection: false,
+            may_be_on_udp: false,
         }
     }
 
@@ -141,12 +145,43 @@ impl ClientInvite {
         let _sent_by_dismissals = self.client.poll_output();
     }
 
-    /// A response has come along `flow`. If that is the awaited connection, the rest of the transaction takes it.
-    pub(super) fn follow_response(&mut self, cx: &CallContext, flow: Flow) {
+    /// A previous owner may have sent it by UDP, because its callee takes no connection (RFC 3261 §18.1.1).
+    pub const fn expect_udp(&mut self) {
+        self.may_be_on_udp = true;
+    }
+
+    /// A response has come along `flow`. If that is the awaited connection or the expected UDP, the rest of the
+    /// transaction takes it.
+    pub fn follow_response(&mut self, cx: &CallContext, flow: Flow) {
+        if std::mem::take(&mut self.may_be_on_udp) && !flow.is_reliable() {
+            self.move_to_udp(cx, cx.flow_back(flow).unwrap_or(flow));
+        }
         if flow.is_reliable() && std::mem::take(&mut self.awaits_connection) {
             self.flow = cx.flow_back(flow).unwrap_or(flow);
             // The copies so far have not reached the callee.
             self.poll = Some(Box::default());
+        }
+    }
+
+    /// An ACK and a CANCEL repeat the Via of the INVITE that the callee has (RFC 3261 §9.1, §17.1.1.3).
+    fn move_to_udp(&mut self, cx: &CallContext, flow: Flow) {
+        self.flow = Flow {
+            remote: self.flow.remote,
+            ..flow
+        };
+        self.poll = None;
+        let old = self.message.bytes();
+        let request_line = old.split_inclusive(|byte| *byte == b'\n').next();
+        let new = [
+            request_line.expect("it is a request"),
+            b"Via: ",
+            &cx.via_value(Side::Egress, &self.flow, &self.branch),
+            b"\r\n",
+            &old[end_of_via(old).expect("Via is the first field of our requests")..],
+        ];
+        // At the size limit, the old Via stays. Its branch still matches.
+        if let Ok(message) = OwnedMessage::parse(new.concat().into(), Framing::Datagram) {
+            self.message = message;
         }
     }
 

@@ -190,6 +190,30 @@ fn a_large_invite_goes_by_tcp_where_the_target_takes_it() {
     }
 }
 
+/// The callee drops connection attempts, so the successor's copy by TCP does not fail before the response.
+#[test]
+fn a_successor_follows_a_large_invite_that_has_fallen_back_to_udp() {
+    for (status, request) in [("486 Busy Here", "ACK"), ("180 Ringing", "CANCEL")] {
+        let large = format!("X-Note: {}\r\n", "n".repeat(1_000));
+        let mut w = World::with_tcp(&invite(OFFER, &large), |_, gateway| {
+            gateway.targets = vec![SipTarget::parse("sip:198.51.100.1:5060").unwrap()];
+        });
+        w.commit();
+        w.take("INVITE");
+        w.after(Duration::from_secs(1));
+        let by_udp = w.take("INVITE").remove(0);
+        w.take_over();
+        assert!(w.take("INVITE")[0].get("Via").starts_with("SIP/2.0/TCP"));
+
+        w.receive(CALLEE, &response(&by_udp, status, "x1", CONTACT, ""));
+        w.commit_all();
+        // The ring timer ends the attempt that rings.
+        w.after(Duration::from_secs(180));
+        w.commit_all();
+        assert_eq!(w.take(request)[0].get("Via"), by_udp.get("Via"));
+    }
+}
+
 #[test]
 fn an_invite_that_was_given_up_with_its_connections_is_cancelled_if_it_rings() {
     let mut w = World::with_tcp(&invite(OFFER, ""), |_, gateway| {

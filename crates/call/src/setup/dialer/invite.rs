@@ -267,6 +267,9 @@ impl Dialer {
             .invite
             .insert(ClientInvite::new(flow, branch, invite, client));
         prepare_sending(cx, invite, attempt.is_inherited);
+        if attempt.is_inherited && is_tcp_for_size && flow.is_reliable() {
+            invite.expect_udp();
+        }
         attempt.hops = hops;
         // The timer starts when the INVITE is sent, so DNS time does not count against the host.
         if !is_ringing && let Some(settings) = cx.settings(Side::Egress) {
