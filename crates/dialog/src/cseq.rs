@@ -43,6 +43,11 @@ impl LocalCseq {
         Ok(number)
     }
 
+    /// Leaves out the numbers up to `last`.
+    pub fn skip_past(&mut self, last: u32) {
+        self.next = self.next.max(last.saturating_add(1));
+    }
+
     /// The block up to `reserved_to` is recorded. Never takes a reservation back.
     pub fn reserve(&mut self, reserved_to: u32) {
         self.reserved_to = self.reserved_to.max(reserved_to);

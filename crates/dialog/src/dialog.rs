@@ -402,6 +402,11 @@ impl Dialog {
         self.state.cseq.reserve(reserved_to);
     }
 
+    /// Numbers up to `last` are not used any more.
+    pub fn skip_cseq_past(&mut self, last: u32) {
+        self.state.cseq.skip_past(last);
+    }
+
     /// Ends the dialog without a message: nothing more is expected, and no timer fires.
     pub fn end(&mut self) {
         self.ended = true;

@@ -126,6 +126,9 @@ impl Dialogs {
     ) -> Option<SentRequest> {
         let dialog = self.early.get_mut(side, fork)?;
         let mut extra = Vec::with_capacity(32);
+        if side == Side::Ingress {
+            dialog.skip_cseq_past(self.last_caller_cseq);
+        }
         let cseq = dialog.take_cseq().ok()?;
         match method {
             Method::Prack => dialog.write_rack(&mut extra, dialog.state().invite_cseq),
@@ -133,8 +136,9 @@ impl Dialogs {
             _ => cx.push_capabilities(&mut extra, side),
         }
         dialog.sent_request(method, cseq, body.is_some() && method != Method::Info);
-        if side == Side::Egress {
-            self.last_early_cseq = self.last_early_cseq.max(cseq);
+        match side {
+            Side::Ingress => self.last_caller_cseq = cseq,
+            Side::Egress => self.last_early_cseq = self.last_early_cseq.max(cseq),
         }
         let request = Request {
             method,

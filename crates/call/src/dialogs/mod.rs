@@ -98,6 +98,9 @@ pub(crate) struct Dialogs {
     pending_invite: Option<u32>,
     /// The last CSeq of a request in an early dialog with a callee.
     last_early_cseq: u32,
+    /// The CSeq of our last request in any early dialog with the caller. Its other dialogs continue above that, because
+    /// some callers keep one remote CSeq for all our tags.
+    last_caller_cseq: u32,
     /// Whether the caller has been sent an 18x of the present attempt, and so knows the dialog before its 200.
     has_rung: bool,
     /// Until when a callee whose ACK is lost waits for it.
@@ -157,7 +160,7 @@ impl Dialogs {
     pub fn connect(
         &mut self,
         cx: &mut CallContext,
-        caller: Leg,
+        mut caller: Leg,
         callee: Option<Leg>,
         is_delayed: bool,
     ) {
@@ -167,6 +170,7 @@ impl Dialogs {
                 "only the application gives its place to a callee"
             );
         } else {
+            caller.dialog.skip_cseq_past(self.last_caller_cseq);
             self.legs.add(caller);
         }
         let end = callee.map_or(End::Application, |mut callee| {

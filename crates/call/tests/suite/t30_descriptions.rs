@@ -238,9 +238,10 @@ fn an_offer_in_an_early_update_is_passed_on_and_so_is_its_answer() {
     assert_eq!(remotes(&w), now);
 }
 
-/// RFC 3261 §8.1.1.7. With the same branch, the caller would take the second UPDATE for a copy of the first.
+/// RFC 3261 §8.1.1.7. With the same branch, the caller would take the second UPDATE for a copy of the first. With the
+/// same CSeq, a caller that does not tell our tags apart would refuse it.
 #[test]
-fn the_updates_of_two_early_dialogs_have_different_branches() {
+fn the_requests_of_two_early_dialogs_have_different_branches_and_rising_cseqs() {
     let (mut w, asked, _) = ringing_reliably("");
     let moved = ANSWER.replace("o=b 1 1", "o=b 1 2").replace("6000", "6300");
     w.receive(CALLEE, &from_callee(&asked, "b1", "UPDATE", 1, &moved));
@@ -260,8 +261,19 @@ fn the_updates_of_two_early_dialogs_have_different_branches() {
     w.receive(CALLEE, &from_callee(&asked, "b2", "UPDATE", 2, &moved));
     let second = w.expect(CALLER, "UPDATE");
     assert_ne!(first.get("From"), second.get("From"));
-    assert_eq!(first.get("CSeq"), second.get("CSeq"));
+    assert_eq!(first.get("CSeq"), "1 UPDATE");
+    assert_eq!(second.get("CSeq"), "2 UPDATE");
     assert_ne!(first.get("Via"), second.get("Via"));
+    w.receive(CALLER, &response(&second, "200 OK", "", "", OFFER));
+    w.commit_all();
+
+    w.receive(CALLEE, &response(&asked, "200 OK", "b1", CONTACT, ""));
+    w.commit_all();
+    let ok = w.take("SIP/2.0 200").pop().unwrap();
+    w.receive(CALLER, &from_caller(&ok, "ACK", 1, ""));
+    w.receive(CALLEE, &from_callee(&asked, "b1", "BYE", 3, ""));
+    w.commit_all();
+    assert_eq!(w.take("BYE")[0].get("CSeq"), "3 BYE");
 }
 
 /// RFC 3311 §5.1: the callee of a dialog makes no offer before the PRACK of its answer.
