@@ -144,7 +144,7 @@ async fn check_for_leaks(
     if let Some(lent) = unreturned_quota(injector).await {
         injector.oracle.found(clock.now(), LIVENESS, lent);
     }
-    if let Some(leak) = find_leftovers(injector, tasks_before).await {
+    if let Some(leak) = find_leftovers(injector, tasks_before, wait).await {
         injector
             .oracle
             .found(clock.now(), LIVENESS, after_all_calls(injector, &leak));
@@ -234,8 +234,12 @@ fn tasks(injector: &Injector<'_>) -> Vec<usize> {
 
 /// Reports call state that nodes keep after the last call, once ports are out of quarantine and old deadlines have passed. Tasks
 /// of homes, links and connections vary with those, and are unchanged only in a run without faults.
-async fn find_leftovers(injector: &mut Injector<'_>, before: &[usize]) -> Option<String> {
-    let deadline = injector.world.clock.now() + LINGER_MAX;
+async fn find_leftovers(
+    injector: &mut Injector<'_>,
+    before: &[usize],
+    at_most: Duration,
+) -> Option<String> {
+    let deadline = injector.world.clock.now() + at_most;
     let is_clean = |injector: &Injector<'_>| {
         injector
             .members
@@ -354,7 +358,7 @@ const HEAL_MAX: Duration = Duration::from_secs(30);
 const CATCH_UP: Duration = Duration::from_secs(2);
 /// A 2xx that nobody acknowledges is repeated for 64·T1, and the BYE that must wait for that (RFC 3261 §15) as long again.
 const LINGER_MAX: Duration = Duration::from_secs(70);
-/// A BYE waits 64 s for a registered peer's connection, and its transaction lasts a further 64·T1.
+/// A BYE or a CANCEL waits 64 s for a registered peer's connection, and its transaction lasts a further 64·T1.
 const LAST_BYE_MAX: Duration = Duration::from_secs(100);
 /// Time for which accounts are observed to stay registered.
 const REGISTERED: Duration = Duration::from_secs(3);

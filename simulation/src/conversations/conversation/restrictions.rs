@@ -184,7 +184,15 @@ impl Context<'_> {
 /// Adds the status with which a route ends if one of `restrictions` leaves out its person.
 pub(super) fn add_earlier_failures(restrictions: &mut BTreeSet<Restriction>, route: &Route) {
     let has = |feature| route.features.has(feature);
-    if !has(Feature::Forward) || !restrictions.contains(&Restriction::Block) {
+    if !has(Feature::Forward) {
+        return;
+    }
+    let is_blocked = restrictions.contains(&Restriction::Block);
+    // A rule that comes after a group's choice skips the agent's number, and the group has no other member.
+    if has(Feature::Agent) && (is_blocked || restrictions.contains(&Restriction::Suspension)) {
+        restrictions.insert(Restriction::EarlierFailure(480));
+    }
+    if !is_blocked {
         return;
     }
     let is_offered = route.offered.is_some();
