@@ -54,6 +54,13 @@ impl Conversation {
         }
     }
 
+    /// Whether the cluster may still wait for a target whose answer was lost in an outage. No ring timer counts that time.
+    pub(super) fn may_ring_after_outage(&self, now: Instant) -> bool {
+        let mut targets = self.legs.iter().filter(|leg| !leg.phone.is_caller);
+        self.outage_end.is_some_and(|end| now < end + RING)
+            && targets.any(|leg| leg.phone.timed_out.is_some() && !leg.phone.is_confirmed)
+    }
+
     pub(super) fn handle_end(&mut self, cx: &mut Context<'_>, index: usize) {
         self.note_timeouts(cx);
         let leg = &self.legs[index];
@@ -200,6 +207,7 @@ impl Conversation {
             .filter(|transfer| transfer.route.is_some())
         {
             let is_silent = transfer.is_unreported()
+                || transfer.is_result_overtaken(self, cx)
                 || self.lost_message(cx, transfer.began).is_some()
                 || cx.is_restricted(transfer.began);
             if is_silent {
@@ -397,3 +405,5 @@ impl Conversation {
 
 /// A transferor that stays gets its BYE after 2 s.
 const RELEASED_WITHIN: Duration = Duration::from_secs(4);
+/// The default of `timers.ring`.
+const RING: Duration = Duration::from_secs(60);

@@ -343,6 +343,7 @@ impl Conversation {
             {
                 Some(Exception::Storm)
             }
+            ENDS if self.may_ring_after_outage(cx.now) => Some(Exception::Storm),
             ENDS if cx.effects.must_find_hang_up(self.call_number())
                 && !self.uses_fixed_home(cx) =>
             {

@@ -24,6 +24,8 @@ pub(super) enum Restriction {
     EndedConsultation,
     /// A fault has let a later request of the transferor overtake its REFER (RFC 3261 §12.2.2).
     OvertakenRefer,
+    /// A flow's target has just answered, and the node that gets the order has not applied that yet.
+    LeftFlow,
     /// The destination is on a block list.
     Block,
     /// Another rule has left out the last target, and the caller gets this status of the target before it.
@@ -80,6 +82,7 @@ impl Restriction {
                 &[(&[481], ""), (&[403], "Replaces names no established call")]
             }
             Restriction::OvertakenRefer => &[(&[500], "")],
+            Restriction::LeftFlow => &[(&[409], "no flow or bot has the call")],
             Restriction::Block => &[
                 (&[403, 409], "blocklist.destinations:"),
                 (&[409], "may not call this target"),
@@ -188,9 +191,10 @@ pub(super) fn add_earlier_failures(restrictions: &mut BTreeSet<Restriction>, rou
         return;
     }
     let is_blocked = restrictions.contains(&Restriction::Block);
-    // A rule that comes after a group's choice skips the agent's number, and the group has no other member.
+    // The agent's number is skipped. A group without another member is busy, or unreachable if the rule has come after
+    // its choice.
     if has(Feature::Agent) && (is_blocked || restrictions.contains(&Restriction::Suspension)) {
-        restrictions.insert(Restriction::EarlierFailure(480));
+        restrictions.extend([480, 486].map(Restriction::EarlierFailure));
     }
     if !is_blocked {
         return;
@@ -199,8 +203,6 @@ pub(super) fn add_earlier_failures(restrictions: &mut BTreeSet<Restriction>, rou
     for (status, is_possible) in [
         (500, is_offered && has(Feature::Failover)),
         (480, is_offered && has(Feature::Absent)),
-        // A group without another member is busy.
-        (486, is_offered && has(Feature::Agent)),
         (502, !is_offered && has(Feature::LookupFails)),
         (404, !is_offered && has(Feature::Lookup)),
     ] {

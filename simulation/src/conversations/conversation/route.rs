@@ -289,10 +289,12 @@ pub(super) fn follow_route(
         Some(Tone::Menu(part)) if route.features.has(Feature::Menu) => {
             // A key is lost if its node fails before the commit. The menu then plays again, and the caller repeats the key.
             let (stage, since) = route.stage();
+            // Without a majority, that commit waits until the cluster has recovered.
+            let committed_by = cx.conditions.disturbance_at(since).end;
             if stage > Stage::Menu
                 && now.since(since) > Duration::from_secs(1)
                 && !is_leaving
-                && cx.conditions.has_cluster_changed(since, since)
+                && cx.conditions.has_cluster_changed(since, committed_by)
             {
                 route.stages.retain(|(stage, _)| *stage < Stage::Menu);
                 conversation.verdict.exceptions.insert(Exception::AudioGap);

@@ -40,6 +40,8 @@ pub(super) struct Transfer {
     is_success_reported: bool,
     is_failure_reported: bool,
     is_passed_on: bool,
+    /// The leg that was passed the REFER, and the CSeq of its final NOTIFY.
+    passed_result: Option<(usize, u32)>,
 }
 
 impl Transfer {
@@ -56,6 +58,17 @@ impl Transfer {
     /// Whether its failure would be signalled to no party.
     pub fn is_unreported(&self) -> bool {
         self.step.action == Feature::ApiTransfer || self.is_hand_over()
+    }
+
+    /// Whether a fault may have let a later request of the customer overtake its NOTIFY, which then gets 500
+    /// (RFC 3261 §12.2.2).
+    pub fn is_result_overtaken(&self, conversation: &Conversation, cx: &Context<'_>) -> bool {
+        let Some((leg, cseq)) = self.passed_result else {
+            return false;
+        };
+        let phone = &conversation.legs[leg].phone;
+        cseq < cx.devices[phone.device].dialogs[phone.dialog].cseq()
+            && conversation.verdict.disturbed_at >= Some(self.began)
     }
 
     fn is_hand_over(&self) -> bool {
@@ -128,6 +141,7 @@ pub(super) fn begin_transfer(
         is_success_reported: false,
         is_failure_reported: false,
         is_passed_on: false,
+        passed_result: None,
     });
     poll_transfer(conversation, cx);
     true
@@ -481,6 +495,13 @@ fn transfer_restrictions(
     {
         restrictions.insert(Restriction::OvertakenRefer);
     }
+    let has_just_answered = |leg: &super::Leg| {
+        let answered = leg.phone.answered.filter(|_| !leg.phone.is_caller);
+        answered.is_some_and(|at| at <= transfer.began && transfer.began < at + APPLIED_WITHIN)
+    };
+    if action == Feature::ApiTransfer && conversation.legs.iter().any(has_just_answered) {
+        restrictions.insert(Restriction::LeftFlow);
+    }
     let awaits_response =
         action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;
     if awaits_response && restrictions.contains(&Restriction::Deletion) {
@@ -581,6 +602,7 @@ fn perform_passed_refer(
     ];
     let phone = &conversation.legs[leg].phone;
     phone.send(&mut cx.devices[phone.device], "NOTIFY", &fields, result);
+    transfer.passed_result = Some((leg, cx.devices[phone.device].dialogs[phone.dialog].cseq()));
     conversation
         .verdict
         .features
@@ -639,3 +661,6 @@ fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
         );
     }
 }
+
+/// The time in which a callee's answer is committed, and reaches a node that is no close follower.
+const APPLIED_WITHIN: Duration = Duration::from_millis(250);
