@@ -94,6 +94,7 @@ impl RelaySession {
     }
 
     fn apply_formats(&mut self, now: Instant, entry: RelayEntry) {
+        let running = [RelaySide::Ingress, RelaySide::Egress].map(|side| self.running_tone(side));
         let methods = entry.digits.map(|digits| (digits.ingress, digits.egress));
         let reversed = methods.map(|(ingress, egress)| (egress, ingress));
         for (side, methods) in [(RelaySide::Ingress, methods), (RelaySide::Egress, reversed)] {
@@ -104,6 +105,18 @@ impl RelaySession {
         if entry.audio.is_some() || self.audio.is_some() {
             self.set_audio(now, entry.audio);
         }
+        if let Some(processor) = self.router.processor_mut(PROCESSOR)
+            && processor.transcodes()
+        {
+            for (side, key) in running.into_iter().flatten() {
+                processor.continue_tone(now, side, key);
+            }
+        }
+    }
+
+    /// A side's tone that its link is sending as an event. A processor that takes over must not detect it again.
+    fn running_tone(&mut self, from: RelaySide) -> Option<(RelaySide, char)> {
+        Some((from, self.link_from(from)?.running_key()?))
     }
 
     /// Handles the datagram in the first `length` octets of `buffer`, which is decrypted and encrypted in place. SRTP needs
@@ -370,6 +383,8 @@ const EGRESS: EndpointId = EndpointId::new(1);
 const PLAYER: EndpointId = EndpointId::new(2);
 const PROCESSOR: EndpointId = EndpointId::new(3);
 
+#[cfg(test)]
+mod digit_tests;
 #[cfg(test)]
 mod late_decoder_tests;
 #[cfg(test)]

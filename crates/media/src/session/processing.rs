@@ -170,13 +170,11 @@ impl RelaySession {
 
     /// Queues a digit of `ms` milliseconds for a side.
     pub fn send_digit(&mut self, now: Instant, to: RelaySide, digit: char, ms: u16) {
-        let running = self
-            .link_from(to.other())
-            .and_then(|link| link.running_key());
+        let running = self.running_tone(to.other());
         if let Some(processor) = self.ensure_processor(now) {
             processor.press(now, to, (digit, ms), false);
-            if let Some(key) = running {
-                processor.continue_tone(now, to.other(), key);
+            if let Some((from, key)) = running {
+                processor.continue_tone(now, from, key);
             }
         }
         self.relink(now);
