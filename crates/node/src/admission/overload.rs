@@ -80,6 +80,21 @@ impl Overload {
                 ShedReason::Stopping
             });
         }
+        self.load_reason()
+    }
+
+    /// The same for a call that a live one begins. A drain lets live calls continue, and so it lets them be transferred.
+    pub(crate) fn linked_shed_reason(&self) -> Option<ShedReason> {
+        let readiness = &self.site.readiness;
+        match self.shed_reason() {
+            Some(ShedReason::Stopping) if readiness.has_started() && readiness.is_writable() => {
+                self.load_reason()
+            }
+            reason => reason,
+        }
+    }
+
+    fn load_reason(&self) -> Option<ShedReason> {
         let load = self.load();
         lock(&self.gate).shed_reason(self.site.now(), load)
     }

@@ -84,7 +84,7 @@ impl Invites {
         if self.lease.is_cut_off() {
             return self.overload.refuse_unleased(incoming);
         }
-        let shed_reason = self.shed_reason(&key);
+        let shed_reason = self.shed_reason(incoming, &key);
         if let Some(why) = shed_reason
             && !self.has_room_for_emergency(incoming, &key)
         {
@@ -125,7 +125,7 @@ impl Invites {
         };
         let is_exempt =
             || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
-        let shed_reason = self.shed_reason(&key);
+        let shed_reason = self.shed_reason(incoming, &key);
         if call::replaced_call(&incoming.message).is_some() {
             // It adds no call, so it is never shed.
             self.replace(incoming);
@@ -222,10 +222,13 @@ impl Invites {
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
-    fn shed_reason(&self, key: &InviteKey) -> Option<ShedReason> {
-        self.overload
-            .shed_reason()
-            .or_else(|| self.overload.has_refused(key).then_some(ShedReason::Busy))
+    fn shed_reason(&self, incoming: &Incoming<'_>, key: &InviteKey) -> Option<ShedReason> {
+        let reason = if incoming.flow.is_internal() && !key.is_placed() {
+            self.overload.linked_shed_reason()
+        } else {
+            self.overload.shed_reason()
+        };
+        reason.or_else(|| self.overload.has_refused(key).then_some(ShedReason::Busy))
     }
 
     /// Whether a drain sends this INVITE to another home, because its connection is about to end.

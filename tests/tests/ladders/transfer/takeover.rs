@@ -46,6 +46,30 @@ fn after_the_refer() {
     }
 }
 
+/// A ringing call keeps the node at its own address, with the answered one.
+#[test]
+fn a_drained_node_transfers_the_calls_that_it_still_has() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let node = ladder.idle_node();
+    let pbx = ladder.udp("192.0.2.1").named(OWN);
+    let peers = Peers {
+        pbx: pbx.to((node_sip(node), 5060)),
+        ..Peers::of(&ladder)
+    };
+    let (agent, customer) = peers.outgoing(CUSTOMER);
+    peers.pbx.calls("+31600000000");
+    peers.carrier.is_called().responds(180);
+    ladder.wait(Duration::from_secs(1));
+    ladder.drain(node);
+    ladder.wait(Duration::from_secs(2));
+
+    refer(agent, TARGET).send().receives(202);
+    let target = peers.carrier.is_called().responds(200).receives("ACK");
+    assert_eq!(target.first().user(), TARGET);
+    is_notified(agent, 200);
+    customer.talks_with(target);
+}
+
 /// The 202 is lost with its node, and a later request reaches the successor before the REFER's next copy.
 #[test]
 fn an_accepted_refer_gets_202_also_out_of_order() {
