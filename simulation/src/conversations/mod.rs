@@ -353,6 +353,12 @@ pub(crate) fn device_name(address: std::net::IpAddr) -> Option<String> {
         .or_else(|| parties::Device::at(address).map(|device| format!("{device:?}")))
 }
 
+/// Whether an address is that of a tenant's portability server.
+pub(crate) fn is_portability_server(address: std::net::IpAddr) -> bool {
+    centre::device_name(address).is_none()
+        && parties::Device::at(address) == Some(parties::Device::Portability)
+}
+
 /// Whether a periodic task is due. If so, it is scheduled again at a fixed rate.
 fn is_due(next: &mut Instant, now: Instant, interval: Duration) -> bool {
     let is_due = now >= *next;

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Invariant, Sent, View, Violation};
-use crate::conversations::conversation_of;
+use crate::conversations::{conversation_of, is_portability_server};
 use crate::cuts;
 use crate::fault::{Effects, storm_start};
 use crate::known_failures;
@@ -61,7 +61,6 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
     }
     Some(Box::new(NothingLeftOpen {
         legs: BTreeMap::new(),
-
         effects: world.effects.clone(),
     }))
 }
@@ -97,6 +96,13 @@ impl Invariant for NothingLeftOpen {
             leg.send(message, sent.connection.is_none());
         } else {
             leg.receive(message);
+        }
+        // A look-up is in no record, so no successor knows of it. Its server's Timer H ends it (RFC 3261 §17.2.1).
+        if is_from_peer
+            && is_portability_server(peer.ip())
+            && self.effects.was_node_lost_near(sent.at)
+        {
+            leg.close(Item::Refusal(message.cseq.0));
         }
         None
     }

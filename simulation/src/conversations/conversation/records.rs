@@ -138,6 +138,12 @@ fn judge_events_and_copies(
                 .had_outage(kind.service(), conversation.began, ended);
         let is_reported = kind.failure_events().iter().any(has_event);
         let is_siprec = kind == CopyKind::Siprec;
+        let has_just_stalled = kind == CopyKind::Listener
+            && !cx.conditions.had_outage(
+                kind.service(),
+                conversation.began,
+                ended - STALL_FOUND_WITHIN,
+            );
         match (had_outage || is_siprec && is_disturbed, is_reported) {
             _ if is_siprec
                 && cx
@@ -147,6 +153,7 @@ fn judge_events_and_copies(
                 Ok(Exception::Storm)
             }
             (true, true) => Ok(Exception::ServiceOutage),
+            (true, false) if has_just_stalled => Ok(Exception::ServiceOutage),
             (true, false) if had_outage => Err("after an outage that no event reports".to_owned()),
             _ => Err(format!("with the events {events:?}")),
         }
@@ -400,4 +407,6 @@ fn read_file(frames: &[[i16; 2]]) -> Recording {
     }
 }
 
+/// A listener is pinged every 200 ms, and has 1 s to respond.
+const STALL_FOUND_WITHIN: Duration = Duration::from_millis(1_200);
 const PASSED_ON_WITHIN: Duration = Duration::from_secs(1);

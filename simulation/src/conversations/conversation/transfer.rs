@@ -217,6 +217,7 @@ pub(super) fn follow_transfer(
 /// The REFER or the order was accepted.
 pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
     let replaces_linked_flow = replaces_linked_flow(conversation, cx);
+    let is_joined = conversation.is_joined();
     let Some(transfer) = &mut conversation.transfer else {
         return;
     };
@@ -237,10 +238,14 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
                 && leg.phone.is_live()
                 && !leg.phone.is_up()
         });
+    // The flow of a linked call knows nothing of the order, so its person may have answered, and not be heard yet.
+    let has_answered =
+        |leg: &super::Leg| is_joined && Some(leg.role) == person && leg.phone.is_up();
+    let partner = conversation
+        .partner
+        .or_else(|| conversation.legs.iter().position(has_answered));
     match transfer.transferor {
-        None if conversation.partner.is_some() && transfer.route.is_some() => {
-            transfer.transferor = conversation.partner
-        }
+        None if partner.is_some() && transfer.route.is_some() => transfer.transferor = partner,
         None if has_flow_continued && !replaces_linked_flow => {
             fail_transfer(conversation, cx, &Failure::silent("its flow continues"))
         }
