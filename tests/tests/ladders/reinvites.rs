@@ -92,6 +92,27 @@ fn a_successor_does_not_repeat_a_refused_reinvite() {
 }
 
 /// RFC 3261 §14.2: the callee refuses a second INVITE until it has answered the first.
+/// A successor would send the 487 of RFC 3261 §15.1.2, so the callee's refusal must not pass.
+#[test]
+fn a_reinvite_gets_487_if_its_refusal_follows_the_end_of_its_call() {
+    let ladder = cluster(3);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    caller.request("INVITE").media(HOLD).send();
+    callee.receives("INVITE");
+    ladder.wait(Duration::from_millis(200));
+    let refusal = callee.response(488);
+    callee.sends("BYE");
+    refusal.send();
+    let [received] = super::transfer::settle(&ladder, [caller], 1);
+    let names: Vec<&str> = received.iter().map(|message| message.name()).collect();
+    assert!(
+        names.contains(&"487") && !names.contains(&"488"),
+        "{names:?}"
+    );
+}
+
 #[test]
 fn a_successor_retries_at_a_slow_callee_and_needs_no_ack() {
     let ladder = cluster(4);

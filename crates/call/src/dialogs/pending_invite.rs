@@ -182,6 +182,12 @@ pub(crate) fn final_status(dialogs: &Dialogs) -> Option<u16> {
     })
 }
 
+/// Whether the call's end has decided on 487 for an exchange. A successor would send that, whatever the other leg says now.
+pub(super) fn is_terminated(dialogs: &Dialogs, cx: &CallContext, index: usize) -> bool {
+    let number = dialogs.exchanges.get(index).map(|exchange| exchange.number);
+    cx.has_ended() && dialogs.pending_invite == number && final_status(dialogs) == Some(487)
+}
+
 /// Sends that response for a call that has ended at another node.
 pub(crate) fn finish(
     dialogs: &mut Dialogs,

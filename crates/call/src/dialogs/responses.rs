@@ -25,7 +25,9 @@ impl Dialogs {
 
     /// Sends the final response to a request. The refusal of a recorded re-INVITE is committed first.
     pub fn respond(&mut self, cx: &mut CallContext, index: usize, reply: &Reply<'_>) {
-        if !pending_invite::hold_refusal(self, cx, index, reply) {
+        if reply.status >= 300 && pending_invite::is_terminated(self, cx, index) {
+            self.respond_now(cx, index, &Reply::of(487));
+        } else if !pending_invite::hold_refusal(self, cx, index, reply) {
             self.respond_now(cx, index, reply);
         }
     }
