@@ -250,12 +250,13 @@ impl TransportLayer {
     }
 
     /// Repeats those requests. The other node may have died with them, and no transaction retransmits over a stream.
-    pub(crate) fn repeat_forwarded(&self, is_live: impl Fn(CallId) -> bool) {
+    pub(crate) fn repeat_forwarded(&self, runs_here: impl Fn(CallId) -> bool) {
+        // The successor of a call that has left uses higher sequence numbers, and may send through this node (I-12).
+        lock(&self.forwarded).retain_senders(runs_here);
         if lock(&self.forwarded).is_empty() || !self.site.cluster.may_send() {
             return;
         }
-        let overdue =
-            lock(&self.forwarded).overdue(self.site.now(), self.site.config.times.t1, is_live);
+        let overdue = lock(&self.forwarded).overdue(self.site.now(), self.site.config.times.t1);
         for (flow, bytes) in overdue {
             self.dispatch(None, flow, bytes);
         }

@@ -103,19 +103,11 @@ impl Unanswered {
         Some(self.requests.get(&Key::of(sender, request)?)?.flow)
     }
 
-    /// The requests of live senders that were last sent `interval` ago, in order. They count as sent now.
-    pub(crate) fn overdue(
-        &mut self,
-        now: Instant,
-        interval: Duration,
-        is_live: impl Fn(CallId) -> bool,
-    ) -> Vec<(Flow, Bytes)> {
+    /// The requests that were last sent `interval` ago, in order. They count as sent now.
+    pub(crate) fn overdue(&mut self, now: Instant, interval: Duration) -> Vec<(Flow, Bytes)> {
         let mut overdue = BTreeMap::new();
-        for (key, request) in &mut self.requests {
-            if now.since(request.sent_at) >= interval
-                && now < request.expires
-                && is_live(key.sender)
-            {
+        for request in self.requests.values_mut() {
+            if now.since(request.sent_at) >= interval && now < request.expires {
                 request.sent_at = now;
                 overdue.insert(request.number, (request.flow, request.bytes.clone()));
             }
@@ -207,10 +199,16 @@ impl Unanswered {
 
     /// Forgets the requests whose time has passed.
     pub(crate) fn expire(&mut self, now: Instant) {
-        for (_, request) in self
-            .requests
-            .extract_if(.., |_, request| now >= request.expires)
-        {
+        self.remove_if(|_, request| now >= request.expires);
+    }
+
+    /// Forgets the requests of all other senders.
+    pub(crate) fn retain_senders(&mut self, is_kept: impl Fn(CallId) -> bool) {
+        self.remove_if(|key, _| !is_kept(key.sender));
+    }
+
+    fn remove_if(&mut self, is_removed: impl FnMut(&Key, &mut Request) -> bool) {
+        for (_, request) in self.requests.extract_if(.., is_removed) {
             self.by_connection
                 .remove(&(request.flow.connection, request.number));
         }
@@ -354,6 +352,19 @@ mod tests {
         assert!(preceding("OPTIONS", "CSeq: 1").is_empty());
         assert!(preceding("ACK", "CSeq: 2").is_empty());
         assert_eq!(preceding("BYE", "CSeq: 2"), [(flow(1), probe)]);
+    }
+
+    #[test]
+    fn the_requests_of_a_call_that_has_left_precede_nothing() {
+        let mut table = Unanswered::default();
+        write(&mut table, 1, &request("OPTIONS", "a", ";tag=2"));
+        let text = String::from_utf8_lossy(&request("OPTIONS", "b", ";tag=2"))
+            .replace("CSeq: 1", "CSeq: 65");
+        let later = Message::parse(text.as_bytes(), Framing::Stream).unwrap();
+        table.retain_senders(|call| call == CALL);
+        assert_eq!(table.preceding(at(1), CALL, &later).len(), 1);
+        table.retain_senders(|call| call != CALL);
+        assert_eq!(table.preceding(at(1), CALL, &later), []);
     }
 
     #[test]
