@@ -35,7 +35,17 @@ impl VirtualClock {
             start: tokio::time::Instant::now(),
         };
         RUNNING.set(Some((clock, None)));
+        LAST_JUMP.set(None);
         clock
+    }
+
+    /// Notes the time when the runtime has waited. Asking tokio for each reading takes a twelfth of a world's CPU time.
+    pub(crate) fn note_jump() {
+        LAST_JUMP.set(Some(tokio::time::Instant::now()));
+    }
+
+    fn elapsed(&self) -> Duration {
+        LAST_JUMP.get().unwrap_or_else(tokio::time::Instant::now) - self.start
     }
 
     /// The clock of this thread's world, and the node whose task runs: 0 for the peers and the world itself.
@@ -53,16 +63,18 @@ impl VirtualClock {
 
 impl Clock for VirtualClock {
     fn now(&self) -> Instant {
-        Instant::from_nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        Instant::from_nanos(u64::try_from(self.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
     fn wall(&self) -> WallTime {
-        WallTime(EPOCH.0 + i64::try_from(self.start.elapsed().as_millis()).unwrap_or(0))
+        WallTime(EPOCH.0 + i64::try_from(self.elapsed().as_millis()).unwrap_or(0))
     }
 }
 
 thread_local! {
     static RUNNING: Cell<Option<(VirtualClock, Option<u64>)>> = const { Cell::new(None) };
+    /// The time, if the runtime reports each of its waits.
+    static LAST_JUMP: Cell<Option<tokio::time::Instant>> = const { Cell::new(None) };
     /// The nodes of the tasks that were not started through [`Spawn`].
     static OWNERS: RefCell<BTreeMap<tokio::task::Id, u64>> = const { RefCell::new(BTreeMap::new()) };
 }
@@ -119,6 +131,9 @@ impl NodeClock {
 
     /// This clock's reading when the world's clock reads `at`.
     fn reading(&self, at: Instant) -> Instant {
+        if self.drift_ppm == 0 {
+            return at;
+        }
         let nanos = i128::from(at.as_nanos());
         let reading = nanos + nanos * i128::from(self.drift_ppm) / MILLION;
         Instant::from_nanos(u64::try_from(reading).unwrap_or(0))

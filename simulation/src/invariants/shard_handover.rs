@@ -59,17 +59,17 @@ impl Invariant for CallsAwaited {
 /// The homes of a node that should wait, by its own clock: since when, and at which address.
 fn awaiting(handle: &NodeHandle) -> Vec<(HomeId, ClusterTime, IpAddr)> {
     let node = handle.cluster().node();
-    let now = handle.cluster().time();
     let mut claimed: Vec<_> = handle.cluster().read(|state| {
         let held = state.homes().filter(|(_, home)| home.holder == Some(node));
-        let claimed = held.filter_map(|(id, home)| {
+        held.filter_map(|(id, home)| {
             Some((id, state.shards().claimed_at(id)?, home.floating()?.address))
-        });
-        claimed
-            .filter(|(_, at, _)| now.since(*at) < DETECT * WAIT_IN_DETECTS)
-            .collect()
+        })
+        .collect()
     });
-    claimed.retain(|(home, ..)| !has_every_record(handle, *home));
+    claimed.retain(|(home, at, _)| {
+        handle.cluster().time().since(*at) < DETECT * WAIT_IN_DETECTS
+            && !has_every_record(handle, *home)
+    });
     claimed
 }
 

@@ -30,6 +30,7 @@ use crate::peer_behaviour::PeerBehaviour;
 use crate::peers::{self, Peer, PeerState};
 use crate::plan::{self, Plan, config};
 use crate::sip_text::SipText;
+use crate::time::VirtualClock;
 use crate::world::{DETECT, World};
 use phases::run_phases;
 
@@ -109,6 +110,7 @@ impl Run {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
+            .on_thread_unpark(VirtualClock::note_jump)
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         let mut run = runtime.block_on(play(plan, options));
