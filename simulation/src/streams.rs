@@ -578,6 +578,10 @@ impl Stream for MemoryStream {
         let connection = self.connection.clone();
         let mut connection = lock(&connection);
         if self.process.is_over() || self.is_over(&connection) {
+            // A peer that has not read of the reset yet does not write its message again.
+            if self.process.node() == 0 {
+                self.wire.lose_with_connection(bytes);
+            }
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         if !self.wire.guards.has(self.process.node(), self.local.ip()) {

@@ -34,6 +34,8 @@ struct KeptSafely {
     answered: BTreeMap<(u32, call::CallId), (call::Incarnation, Option<Instant>)>,
     /// Whether nothing but partitions and crashes happens, so that a node with a lease reaches the others at once.
     has_no_delays: bool,
+    /// When each node was last seen with a lease.
+    leased_at: BTreeMap<u64, Instant>,
 }
 
 impl KeptSafely {
@@ -54,6 +56,7 @@ impl KeptSafely {
             hung_up: BTreeSet::new(),
             answered: BTreeMap::new(),
             has_no_delays,
+            leased_at: BTreeMap::new(),
         })
     }
 
@@ -127,9 +130,15 @@ impl Invariant for KeptSafely {
         }
         let incarnation = unleased_sender(&self.guards, sent)?;
         let Some(number) = message.number else {
+            // A connection's task writes what was queued under the lease.
+            let was_queued = sent.connection.is_some()
+                && self
+                    .leased_at
+                    .get(&node)
+                    .is_some_and(|at| sent.at.since(*at) <= WRITE_DELAY);
             // An ACK only reacts to a response. That of a number look-up names no call.
             let is_request = matches!(message.start, Start::Request(method) if method != "ACK");
-            return is_request
+            return (is_request && !was_queued)
                 .then(|| format!("node {node} sends {:?} from {}", message.start, sent.from));
         };
         if self.variety.is_emergency(number) || sent.is_of_emergency_conversation() {
@@ -159,6 +168,10 @@ impl Invariant for KeptSafely {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        let clusters = view.nodes.iter().map(node::NodeHandle::cluster);
+        for cluster in clusters.filter(|cluster| cluster.may_send()) {
+            self.leased_at.insert(cluster.node().0, view.at);
+        }
         let all = self.guards.holdings();
         let mut kept = all.iter().filter(|holding| view.at >= holding.until);
         kept.find_map(|holding| judge(view.at, self.limit, holding, &all))
@@ -243,5 +256,7 @@ impl Invariant for ExceptKept {
 const ANNOUNCEMENT_GAP_MAX: Duration = Duration::from_millis(1_100);
 /// The transit of a message, and the delay of a late thread in both directions.
 const REACTION: Duration = Duration::from_millis(100);
+/// The delay of a late task, and the interval of the inspections.
+const WRITE_DELAY: Duration = Duration::from_millis(15);
 /// The time for a takeover and a report. A holder that is not notified probes the peers only after 5 s.
 const REPORTED_WITHIN: Duration = Duration::from_secs(2);

@@ -331,7 +331,8 @@ impl Conversation {
 
     /// Reports an overdue expectation, and ends the conversation, since nothing after it could be judged.
     fn report_overdue(&mut self, cx: &mut Context<'_>, overdue: Expectation) {
-        if overdue.clause == SERVED && self.fail_silently(cx) {
+        let may_ring = self.may_ring_after_outage(cx.now);
+        if overdue.clause == SERVED && !may_ring && self.fail_silently(cx) {
             return;
         }
         let since = self.deadlines.unmet_since();
@@ -343,7 +344,7 @@ impl Conversation {
             {
                 Some(Exception::Storm)
             }
-            ENDS if self.may_ring_after_outage(cx.now) => Some(Exception::Storm),
+            ENDS | SERVED if may_ring => Some(Exception::Storm),
             ENDS if cx.effects.must_find_hang_up(self.call_number())
                 && !self.uses_fixed_home(cx) =>
             {
