@@ -51,11 +51,8 @@ fn after_the_refer() {
 fn a_drained_node_transfers_the_calls_that_it_still_has() {
     let ladder = Ladder::new(1, RESOURCES);
     let node = ladder.idle_node();
-    let pbx = ladder.udp("192.0.2.1").named(OWN);
-    let peers = Peers {
-        pbx: pbx.to((node_sip(node), 5060)),
-        ..Peers::of(&ladder)
-    };
+    let mut peers = Peers::of(&ladder);
+    peers.pbx = peers.pbx.to((node_sip(node), 5060));
     let (agent, customer) = peers.outgoing(CUSTOMER);
     peers.pbx.calls("+31600000000");
     peers.carrier.is_called().responds(180);
