@@ -124,24 +124,25 @@ impl Dismissals {
         is_possible
     }
 
-    /// Observes a response, whichever transaction it belongs to. Returns whether it accepts the CANCEL of a
-    /// predecessor's INVITE, whose final response no transaction of ours waits for.
+    /// Observes a response, whichever transaction it belongs to. Returns whether it completes a CANCEL that a
+    /// dismissal has sent itself. No transaction of ours waits for the final response to that INVITE.
     pub fn observe(
         &mut self,
         cx: &mut CallContext,
         response: &Message<'_>,
         of: &Response<'_>,
     ) -> bool {
-        let is_inherited = |entry: &Entry| entry.cancel.is_some() && entry.concerns(response);
-        let is_accepted =
-            of.method == Method::Cancel && of.status == 200 && self.0.iter().any(is_inherited);
+        // After its 2xx, a callee responds with 481 (RFC 3261 §9.2), or with 200 if it follows RFC 6026.
+        let completes_cancel = of.method == Method::Cancel
+            && of.status >= 200
+            && self.0.iter().any(|entry| entry.has_cancelled(response));
         let before = self.0.len();
         self.0
             .retain_mut(|entry| !entry.concerns(response) || entry.receive(cx, of));
         if self.0.len() < before {
             self.propose(cx, Waiting::Lazy);
         }
-        is_accepted
+        completes_cancel
     }
 
     /// A message could not be sent along a flow. Returns whether a request gets more time to wait for a connection.
@@ -194,6 +195,11 @@ impl Dismissals {
 }
 
 impl Entry {
+    /// Whether it has sent a CANCEL of its own in the transaction of this response.
+    fn has_cancelled(&self, response: &Message<'_>) -> bool {
+        self.cancel.is_some() && self.concerns(response)
+    }
+
     const fn is_bye(&self) -> bool {
         self.stored.ack.is_some()
     }

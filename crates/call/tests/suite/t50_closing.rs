@@ -211,21 +211,23 @@ fn only_a_forked_call_waits_for_another_answer() {
     assert!(forked.ended);
 }
 
-/// The first 200 was lost with the node, and a CANCEL that follows it gets 200 too (RFC 3261 §9.2).
+/// The first 200 was lost with the node, and a CANCEL that follows it gets 481 (RFC 3261 §9.2) or 200 (RFC 6026).
 #[test]
 fn an_answer_that_has_preceded_the_cancel_of_a_new_home_gets_ack_and_bye() {
-    let mut w = World::new();
-    let invite = ringing(&mut w);
-    w.adopt_at(ELSEWHERE);
-    w.commit_all();
-    let refusal = w.take("SIP/2.0 503").remove(0);
-    w.receive(CALLER, &from_caller(&refusal, "ACK", 1, ""));
-    let cancel = w.take("CANCEL").remove(0);
-    w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
-    w.after(Duration::from_secs(4));
-    assert!(!w.ended);
-    w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
-    assert_eq!((w.take("ACK").len(), w.take("BYE").len()), (1, 1));
+    for status in ["200 OK", "481 Call/Transaction Does Not Exist"] {
+        let mut w = World::new();
+        let invite = ringing(&mut w);
+        w.adopt_at(ELSEWHERE);
+        w.commit_all();
+        let refusal = w.take("SIP/2.0 503").remove(0);
+        w.receive(CALLER, &from_caller(&refusal, "ACK", 1, ""));
+        let cancel = w.take("CANCEL").remove(0);
+        w.receive(CALLEE, &response(&cancel, status, "b1", "", ""));
+        w.after(Duration::from_secs(4));
+        assert!(!w.ended);
+        w.receive(CALLEE, &response(&invite, "200 OK", "b1", CONTACT, ANSWER));
+        assert_eq!((w.take("ACK").len(), w.take("BYE").len()), (1, 1));
+    }
 }
 
 /// The callee's 180 and 200 were lost with the node.
