@@ -91,7 +91,6 @@ fn a_successor_does_not_repeat_a_refused_reinvite() {
     callee.receives_nothing(5).talks_with(caller);
 }
 
-/// RFC 3261 §14.2: the callee refuses a second INVITE until it has answered the first.
 /// A successor would send the 487 of RFC 3261 §15.1.2, so the callee's refusal must not pass.
 #[test]
 fn a_reinvite_gets_487_if_its_refusal_follows_the_end_of_its_call() {
@@ -113,6 +112,7 @@ fn a_reinvite_gets_487_if_its_refusal_follows_the_end_of_its_call() {
     );
 }
 
+/// RFC 3261 §14.2: the callee refuses a second INVITE until it has answered the first.
 #[test]
 fn a_successor_retries_at_a_slow_callee_and_needs_no_ack() {
     let ladder = cluster(4);

@@ -188,9 +188,13 @@ impl Dialogs {
             }
             return;
         }
-        let Some(numbers) = self.early.get(side, fork).map(|dialog| dialog.state().cseq) else {
+        let Some(dialog) = self.early.get_mut(side, fork) else {
             return;
         };
+        if side == Side::Ingress {
+            dialog.skip_cseq_past(self.last_caller_cseq);
+        }
+        let numbers = dialog.state().cseq;
         if side == Side::Egress && numbers.left() < 2 * CSEQS_KEPT {
             Dialogs::reserve_cseqs(cx, side, numbers.reserved_to());
         }

@@ -10,13 +10,13 @@ use crate::base::profile::CallProfile;
 use crate::wire::challenge::{AccountAt, Used, is_stale, lines, topmost};
 
 /// Stores the challenge in the response to a request on `flow`. `None` if it is not to be answered.
-/// `is_retry`: the request has repeated one that was challenged.
+/// `is_final`: a second challenge of fresh credentials means that they are wrong.
 pub(super) fn take_challenge(
     profile: &CallProfile,
     leg: &mut RecorderLeg,
     response: &Message<'_>,
     flow: Flow,
-    is_retry: bool,
+    is_final: bool,
 ) -> Option<()> {
     let (header, by_proxy) = lines(response.status()?)?;
     account(profile, leg)?;
@@ -30,7 +30,7 @@ pub(super) fn take_challenge(
         .find(|known| known.challenge.by_proxy == by_proxy)
     {
         // A fresh nonce is refused only for a wrong password (RFC 7616 §3.3).
-        if is_retry
+        if is_final
             && known.since == cseq
             && known.challenge.host == challenge.host
             && !is_stale(response, header)

@@ -174,9 +174,9 @@ impl Recorder {
             return false;
         }
         // A BYE may be the first to answer the challenge of a re-INVITE, and a recorder may bind a nonce to its request.
-        let is_retry = method != Method::Bye || self.challenges > 0;
+        let is_final = method != Method::Bye || self.challenges > 0;
         let is_challenged = self.challenges < ANSWERS_MAX
-            && digest::take_challenge(cx, &mut self.leg, response, flow, is_retry).is_some();
+            && digest::take_challenge(cx, &mut self.leg, response, flow, is_final).is_some();
         self.challenges += u8::from(is_challenged);
         let State::Inviting(hops, _) = &mut self.state else {
             // A re-INVITE is sent again because the recorder still lacks the call's state.
