@@ -85,9 +85,8 @@ impl Overload {
 
     /// The same for a call that a live one begins. A drain lets live calls continue, and so it lets them be transferred.
     pub(crate) fn linked_shed_reason(&self) -> Option<ShedReason> {
-        let readiness = &self.site.readiness;
         match self.shed_reason() {
-            Some(ShedReason::Stopping) if readiness.has_started() && readiness.is_writable() => {
+            Some(ShedReason::Stopping) if self.site.readiness.takes_linked_calls() => {
                 self.load_reason()
             }
             reason => reason,

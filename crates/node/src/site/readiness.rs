@@ -10,6 +10,7 @@ pub(crate) struct Readiness {
     draining: AtomicBool,
     drained: AtomicBool,
     leaving: AtomicBool,
+    closing: AtomicBool,
 }
 
 impl Readiness {
@@ -21,6 +22,7 @@ impl Readiness {
             draining: AtomicBool::new(false),
             drained: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
+            closing: AtomicBool::new(false),
         }
     }
 
@@ -57,6 +59,11 @@ impl Readiness {
         self.drained.store(drained, Ordering::Relaxed);
     }
 
+    /// Sets whether the node is releasing its own address.
+    pub(crate) fn set_closing(&self, closing: bool) {
+        self.closing.store(closing, Ordering::Relaxed);
+    }
+
     /// Sets whether commands are being committed. Returns whether that has changed.
     pub(crate) fn set_writable(&self, writable: bool) -> bool {
         self.writable.swap(writable, Ordering::Relaxed) != writable
@@ -90,6 +97,11 @@ impl Readiness {
     /// Whether new calls may begin, as far as the node itself goes.
     pub(crate) fn takes_calls(&self) -> bool {
         self.is_active() && !self.is_drained() && self.is_writable()
+    }
+
+    /// Whether a live call may begin another during a drain. The answer of its target needs an open address.
+    pub(crate) fn takes_linked_calls(&self) -> bool {
+        self.has_started() && self.is_writable() && !self.closing.load(Ordering::Relaxed)
     }
 }
 

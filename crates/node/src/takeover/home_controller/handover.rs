@@ -33,6 +33,8 @@ impl HomeController {
     /// re-INVITE. False if the home stays.
     pub(crate) async fn hand_over_home(&self) -> bool {
         let _one_at_a_time = self.moves.handover.lock().await;
+        // The last attempt may have been given up halfway.
+        self.site.readiness.set_closing(false);
         let mut leaving = self.site.cluster.to_yield();
         if leaving.is_none()
             && self.site.health.disconnected_for(self.site.now()) >= Some(OTHERS_REPORT_WITHIN)
@@ -54,6 +56,7 @@ impl HomeController {
         if must_wait {
             return false;
         }
+        self.site.readiness.set_closing(is_own);
         // The next holder then finds all calls in the main group, and need not wait for a shard.
         self.site.cluster.cluster().shards().gather(id).await;
         if planted("yielding-home-left-early") {
@@ -71,6 +74,7 @@ impl HomeController {
         self.leave(id, Release::Planned).await;
         let moved = self.site.cluster.yield_home(id, epoch).await;
         *lock(&self.moves.yielding) = None;
+        self.site.readiness.set_closing(false);
         self.site.drain_wait.end();
         if !moved {
             tracing::info!("no other node can take the home, so it stays here");
