@@ -459,8 +459,8 @@ impl MemoryStream {
         connection.broken[self.side]
     }
 
-    /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
-    fn record_dropped(&self, connection: &mut Connection, bytes: &[u8]) {
+    /// Records the loss of a message that this end has written.
+    fn record_lost(&self, connection: &Connection, bytes: &[u8]) {
         let message = SipText::read(bytes);
         let number = message.as_ref().and_then(|message| message.number);
         self.wire.lose_with_connection(bytes);
@@ -476,6 +476,12 @@ impl MemoryStream {
                 self.wire.effects.lose_bye_unnoticed(number);
             }
         }
+    }
+
+    /// Records dropped bytes. A kernel gives up a connection whose bytes stay unacknowledged.
+    fn record_dropped(&self, connection: &mut Connection, bytes: &[u8]) {
+        self.record_lost(connection, bytes);
+        let number = SipText::read(bytes).and_then(|message| message.number);
         if connection.state == State::Orphaned {
             self.wire
                 .reset_when_held(self.wire.arrival(), Arc::downgrade(&self.connection));
@@ -580,7 +586,7 @@ impl Stream for MemoryStream {
         if self.process.is_over() || self.is_over(&connection) {
             // A peer that has not read of the reset yet does not write its message again.
             if self.process.node() == 0 {
-                self.wire.lose_with_connection(bytes);
+                self.record_lost(&connection, bytes);
             }
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }

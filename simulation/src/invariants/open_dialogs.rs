@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use machine::Instant;
+
 use super::{Invariant, Sent, View, Violation};
 use crate::conversations::{conversation_of, is_portability_server};
 use crate::cuts;
@@ -28,6 +30,8 @@ struct Leg {
     number: Option<u32>,
     uses_fixed_home: bool,
     uses_connection: bool,
+    /// The node that has sent a portability look-up, and when.
+    asked_by: Option<(u64, Instant)>,
     /// All that was ever opened, and whether it still is. A retransmission opens nothing again.
     items: BTreeMap<Item, bool>,
     /// The items of re-INVITEs that the peer retransmits while they are open.
@@ -98,9 +102,11 @@ impl Invariant for NothingLeftOpen {
             leg.receive(message);
         }
         // A look-up is in no record, so no successor knows of it. Its server's Timer H ends it (RFC 3261 §17.2.1).
-        if is_from_peer
-            && is_portability_server(peer.ip())
-            && self.effects.was_node_lost_near(sent.at)
+        if !is_from_peer && is_portability_server(peer.ip()) {
+            leg.asked_by.get_or_insert((sent.process.node(), sent.at));
+        }
+        if let Some((node, at)) = leg.asked_by
+            && self.effects.was_unavailable(node, at, sent.at)
         {
             leg.close(Item::Refusal(message.cseq.0));
         }

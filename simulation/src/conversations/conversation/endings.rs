@@ -57,7 +57,13 @@ impl Conversation {
     /// Whether the cluster may still wait for a target whose answer was lost in an outage. No ring timer counts that time.
     pub(super) fn may_ring_after_outage(&self, now: Instant) -> bool {
         let mut targets = self.legs.iter().filter(|leg| !leg.phone.is_caller);
-        self.outage_end.is_some_and(|end| now < end + RING)
+        let Some(end) = self.outage_end else {
+            return false;
+        };
+        // A party that hangs up ends that wait.
+        let mut endings = self.legs.iter().filter_map(|leg| leg.phone.ended.as_ref());
+        now < end + RING
+            && !endings.any(|(at, ending)| *at > end && *ending == Ending::Left)
             && targets.any(|leg| leg.phone.timed_out.is_some() && !leg.phone.is_confirmed)
     }
 

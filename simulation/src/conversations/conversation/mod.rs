@@ -344,12 +344,12 @@ impl Conversation {
             {
                 Some(Exception::Storm)
             }
-            ENDS | SERVED if may_ring => Some(Exception::Storm),
             ENDS if cx.effects.must_find_hang_up(self.call_number())
                 && !self.uses_fixed_home(cx) =>
             {
                 None
             }
+            ENDS | SERVED if may_ring => Some(Exception::Storm),
             ENDS => self.lost_message(cx, since).filter(|cause| {
                 *cause != Exception::FlowLost || !flows::bye_can_follow(self, cx, since)
             }),

@@ -130,7 +130,7 @@ fn judge_events_and_copies(
     );
     let is_disturbed = conversation.verdict.disturbed_at.is_some();
     let ended = conversation.ended(cx);
-    let explain = |kind: CopyKind| {
+    let explain = |kind: CopyKind, missing: u32| {
         // The spools outlast an outage of the storage, and the loss of a node during it.
         let had_outage = kind != CopyKind::File
             && cx
@@ -139,6 +139,7 @@ fn judge_events_and_copies(
         let is_reported = kind.failure_events().iter().any(has_event);
         let is_siprec = kind == CopyKind::Siprec;
         let has_just_stalled = kind == CopyKind::Listener
+            && Duration::from_millis(20) * missing <= STALL_FOUND_WITHIN
             && !cx.conditions.had_outage(
                 kind.service(),
                 conversation.began,

@@ -217,7 +217,9 @@ pub(super) fn follow_transfer(
 /// The REFER or the order was accepted.
 pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<'_>) {
     let replaces_linked_flow = replaces_linked_flow(conversation, cx);
-    let is_joined = conversation.is_joined();
+    let partner = conversation
+        .partner
+        .or_else(|| person_of_linked_flow(conversation));
     let Some(transfer) = &mut conversation.transfer else {
         return;
     };
@@ -238,12 +240,6 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
                 && leg.phone.is_live()
                 && !leg.phone.is_up()
         });
-    // The flow of a linked call knows nothing of the order, so its person may have answered, and not be heard yet.
-    let has_answered =
-        |leg: &super::Leg| is_joined && Some(leg.role) == person && leg.phone.is_up();
-    let partner = conversation
-        .partner
-        .or_else(|| conversation.legs.iter().position(has_answered));
     match transfer.transferor {
         None if partner.is_some() && transfer.route.is_some() => transfer.transferor = partner,
         None if has_flow_continued && !replaces_linked_flow => {
@@ -260,6 +256,22 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
         }
         Some(_) => {}
     }
+}
+
+/// The flow of a linked call knows nothing of an order, so its person may have answered, and not be heard yet.
+fn person_of_linked_flow(conversation: &Conversation) -> Option<usize> {
+    let person = Role::Staff(conversation.route.as_ref()?.index);
+    let mut legs = conversation.legs.iter();
+    legs.position(|leg| leg.role == person && leg.phone.is_up())
+        .filter(|_| conversation.is_joined())
+}
+
+/// Whether a callee has answered so shortly before an order that the order's node may not know it.
+fn follows_answer(conversation: &Conversation, transfer: &Transfer) -> bool {
+    let callees = conversation.legs.iter().filter(|leg| !leg.phone.is_caller);
+    callees
+        .filter_map(|leg| leg.phone.answered)
+        .any(|at| (at..at + APPLIED_WITHIN).contains(&transfer.began))
 }
 
 /// Whether a transfer that no rule forbids is to replace a linked call. The flow of that call knows nothing of it, and
@@ -411,7 +423,10 @@ pub(super) fn fail_transfer(
         } else {
             conversation.exception(cx, transfer.began)
         };
-        let restrictions = transfer_restrictions(conversation, cx, &transfer, route);
+        let mut restrictions = transfer_restrictions(conversation, cx, &transfer, route);
+        if failure.status() == Some(409) && follows_answer(conversation, &transfer) {
+            restrictions.insert(Restriction::LeftFlow);
+        }
         // A flow whose target is at a limit ends with 480, and only its record names that limit.
         let is_flow_limited = route.has_flow()
             && failure.status() == Some(480)
@@ -499,13 +514,6 @@ fn transfer_restrictions(
         && conversation.verdict.disturbed_at >= Some(transfer.began)
     {
         restrictions.insert(Restriction::OvertakenRefer);
-    }
-    let has_just_answered = |leg: &super::Leg| {
-        let answered = leg.phone.answered.filter(|_| !leg.phone.is_caller);
-        answered.is_some_and(|at| at <= transfer.began && transfer.began < at + APPLIED_WITHIN)
-    };
-    if action == Feature::ApiTransfer && conversation.legs.iter().any(has_just_answered) {
-        restrictions.insert(Restriction::LeftFlow);
     }
     let awaits_response =
         action == Feature::Replaces || action == Feature::Attended && !transfer.is_requested;

@@ -87,13 +87,13 @@ impl Copies {
         }
     }
 
-    /// `explain` gives the exception for an incomplete kind, or else the circumstances.
+    /// `explain` gives the exception for a kind that lacks a number of frames, or else the circumstances.
     pub fn judge(
         &self,
         conversation: u8,
         copies: &[Recording],
         context: &str,
-        explain: impl Fn(CopyKind) -> Result<Exception, String>,
+        explain: impl Fn(CopyKind, u32) -> Result<Exception, String>,
         verdict: &mut Verdict,
     ) {
         for Recording { kind, tracks, keys } in copies {
@@ -134,7 +134,7 @@ impl Copies {
             if frames + EDGE_FRAMES >= due * 9 / 10 {
                 continue;
             }
-            match explain(kind) {
+            match explain(kind, due * 9 / 10 - frames) {
                 Ok(exception) => {
                     verdict.exceptions.insert(exception);
                 }
