@@ -111,6 +111,15 @@ pub fn closing_call(node: &NodeHandle) -> Option<call::CallId> {
     })
 }
 
+/// Whether a node's replica of a shard has a call. A node that was cut off catches up with its shards last.
+pub fn has_call_in_shard(node: &NodeHandle) -> bool {
+    let mut has_call = false;
+    node.cluster()
+        .shards()
+        .read(|_, _, shard| has_call |= shard.calls().next().is_some());
+    has_call
+}
+
 /// A witness without a vote, or a node without one whose zone has two votes fewer than another.
 fn unbalanced_voters(nodes: &[NodeHandle]) -> Option<String> {
     let knows_zones =

@@ -13,7 +13,7 @@ use crate::backup::{self, Backup};
 use crate::cuts;
 use crate::fault::{Injector, perform};
 use crate::invariants::{live_number, media};
-use crate::liveness::{Progress, closing_call, find_problem, leaked_call};
+use crate::liveness::{Progress, closing_call, find_problem, has_call_in_shard, leaked_call};
 use crate::peers::{Instruction, PeerState};
 use crate::plan;
 use crate::variety::Homes;
@@ -241,11 +241,9 @@ async fn find_leftovers(
 ) -> Option<String> {
     let deadline = injector.world.clock.now() + at_most;
     let is_clean = |injector: &Injector<'_>| {
-        injector
-            .members
-            .alive()
-            .iter()
-            .all(|node| node.leftovers() == [0; 3] && closing_call(node).is_none())
+        injector.members.alive().iter().all(|node| {
+            node.leftovers() == [0; 3] && closing_call(node).is_none() && !has_call_in_shard(node)
+        })
     };
     while !is_clean(injector) && injector.world.clock.now() < deadline {
         injector
