@@ -61,7 +61,9 @@ impl Dispatch {
             group: main.group.clone(),
             rounds: Rounds::new(crate::shard::concurrent_batches(&main)),
             time: Arc::new(move |term| {
-                time.stamp(term, copy.last_batch_time(), !copy.keeps_calendar())
+                let stamp = time.stamp(term, copy.last_batch_time(), !copy.keeps_calendar());
+                copy.note_stamp(term, stamp);
+                stamp
             }),
             seams: main.seams.clone(),
         };

@@ -84,6 +84,8 @@ pub(crate) struct Replica {
     marks: Mutex<Marks>,
     /// The time on the last batch, and when it was applied.
     last_batch_time: Mutex<(ClusterTime, Instant)>,
+    /// The term and the time of the last batch that this node has stamped as the leader.
+    last_stamp: Mutex<Option<(u64, ClusterTime)>>,
     /// Whether the state keeps a calendar. The proposer reads it under its own lock, which `apply` takes after that of the state.
     keeps_calendar: AtomicBool,
 }
@@ -111,6 +113,7 @@ impl Replica {
             node,
             clock,
             last_batch_time,
+            last_stamp: Mutex::default(),
             keeps_calendar: AtomicBool::new(state.calendar().is_kept()),
             marks: Mutex::default(),
             state: Mutex::new(state),
@@ -235,6 +238,26 @@ impl Replica {
     pub(crate) fn time(&self) -> ClusterTime {
         let (time, at) = self.last_batch_time();
         ClusterTime(time.0 + self.clock.now().since(at).as_millis() as u64)
+    }
+
+    /// Notes the time that this node has given a batch as the leader of a term.
+    pub(crate) fn note_stamp(&self, term: u64, time: ClusterTime) {
+        *self
+            .last_stamp
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some((term, time));
+    }
+
+    /// How far its time is behind that stamp. A batch of an earlier leader that is applied late sets it back.
+    pub(crate) fn lag_behind_stamp(&self, term: u64) -> std::time::Duration {
+        let last = *self
+            .last_stamp
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        match last {
+            Some((of, time)) if of == term && time > self.time() => time.since(self.time()),
+            _ => std::time::Duration::ZERO,
+        }
     }
 
     fn note_batch_time(&self, time: ClusterTime) {
