@@ -248,7 +248,7 @@ impl Replica {
             .unwrap_or_else(PoisonError::into_inner) = Some((term, time));
     }
 
-    /// How far its time is behind that stamp. A batch of an earlier leader that is applied late sets it back.
+    /// The lag of the replica's time behind the last stamp of this term. Applying an earlier term's batch late causes one.
     pub(crate) fn lag_behind_stamp(&self, term: u64) -> std::time::Duration {
         let last = *self
             .last_stamp

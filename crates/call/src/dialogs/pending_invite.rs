@@ -182,7 +182,7 @@ pub(crate) fn final_status(dialogs: &Dialogs) -> Option<u16> {
     })
 }
 
-/// Whether the call's end has decided on 487 for an exchange. A successor would send that, whatever the other leg says now.
+/// Whether the call has ended with this re-INVITE unanswered. It must get 487, which a successor would send too.
 pub(super) fn is_terminated(dialogs: &Dialogs, cx: &CallContext, index: usize) -> bool {
     let number = dialogs.exchanges.get(index).map(|exchange| exchange.number);
     cx.has_ended() && dialogs.pending_invite == number && final_status(dialogs) == Some(487)

@@ -258,7 +258,7 @@ pub(super) fn accept_transfer(conversation: &mut Conversation, cx: &mut Context<
     }
 }
 
-/// The flow of a linked call knows nothing of an order, so its person may have answered, and not be heard yet.
+/// The answered leg of a linked call's flow. An API order does not cancel it, and its audio may not have arrived yet.
 fn person_of_linked_flow(conversation: &Conversation) -> Option<usize> {
     let person = Role::Staff(conversation.route.as_ref()?.index);
     let mut legs = conversation.legs.iter();
