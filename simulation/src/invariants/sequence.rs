@@ -104,6 +104,13 @@ impl Sequence {
         }
     }
 
+    /// Whether a request is a retransmission within an early dialog. Its transaction outlives the dialog.
+    fn is_early_copy(&self, message: &SipText<'_>, peer: IpAddr) -> bool {
+        self.legs
+            .get(&(format!("{}{}", message.call_id, message.from_tag), peer))
+            .is_some_and(|leg| leg.branches.get(message.branch) == Some(&message.cseq.0))
+    }
+
     /// The key that distinguishes further dialogs with a peer from the first; each has its own CSeqs. A callee has one
     /// for a second fork (`peer::Manner::Fork`), and one if a name resolved to it twice and it answered both times.
     fn dialog<'a>(&self, message: &SipText<'a>, peer: IpAddr) -> &'a str {
@@ -161,6 +168,9 @@ impl Invariant for Sequence {
         let number = message
             .number
             .filter(|number| !self.effects.is_corrupted(*number))?;
+        if self.is_early_copy(&message, sent.to.ip()) {
+            return None;
+        }
         let dialog = self.dialog(&message, sent.to.ip());
         let leg = self
             .legs
@@ -224,6 +234,22 @@ mod tests {
             ["first", "second", "unknown"].map(dialog),
             ["", "second", ""]
         );
+    }
+
+    #[test]
+    fn i12_only_a_request_that_was_sent_in_an_early_dialog_is_its_copy() {
+        let mut sequence = Sequence::new(Arc::default(), false);
+        let peer = IpAddr::from([10, 0, 1, 1]);
+        let early = sequence.legs.entry(("cearly".to_owned(), peer));
+        let probe = message("OPTIONS", 5, "a", "early");
+        assert_eq!(early.or_default().check_request(&probe, "OPTIONS"), None);
+        assert!(sequence.is_early_copy(&probe, peer));
+        for other in [
+            message("BYE", 6, "b", "early"),
+            message("OPTIONS", 5, "a", "confirmed"),
+        ] {
+            assert!(!sequence.is_early_copy(&other, peer));
+        }
     }
 
     #[test]
