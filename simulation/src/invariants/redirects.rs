@@ -236,6 +236,7 @@ impl Chain {
     }
 
     /// The attempt whose 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that.
+    /// The wire doesn't show which of several it was, so this is the one with the shortest chain.
     fn forwarder_of(&self, uri: &str) -> Option<&Attempt> {
         let has_number = |contact: &String| {
             classify(contact) == ContactClass::Untrusted
@@ -243,7 +244,8 @@ impl Chain {
         };
         self.attempts
             .iter()
-            .find(|attempt| attempt.contacts_offered.iter().any(has_number))
+            .filter(|attempt| attempt.contacts_offered.iter().any(has_number))
+            .min_by_key(|attempt| attempt.hops)
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
@@ -693,6 +695,19 @@ mod tests {
             record_attempt(&mut Chain::default(), "e", B, B).is_some(),
             "no gateway's target"
         );
+    }
+
+    #[test]
+    fn i25_a_forward_counts_from_the_shortest_chain_that_names_its_number() {
+        let untrusted = vec!["sip:2@10.0.4.1".to_owned()];
+        let mut chain = redirected_chain(&[B]);
+        assert_eq!(record_attempt(&mut chain, "b", B, A), None);
+        chain.attempts[1].contacts_offered = untrusted.clone();
+        assert_eq!(record_attempt(&mut chain, "c", C, C), None);
+        chain.attempts[2].contacts_offered = untrusted;
+        let forward = "sip:2@10.0.2.1:5060";
+        assert_eq!(record_attempt(&mut chain, "d", forward, forward), None);
+        assert_eq!(chain.attempts[3].hops, 1);
     }
 
     #[test]
