@@ -172,7 +172,8 @@ impl Members {
             .find_map(|machine| machine.handle.as_ref())
     }
 
-    /// Whether this is the own address of a node that does not run, or that the others have evicted.
+    /// Whether this is the own address of a node that does not run, that the others have evicted, or that a drain has
+    /// made give it up.
     pub fn is_address_lost(&self, address: IpAddr) -> bool {
         if crate::plan::node_at(address).is_none() {
             return false;
@@ -187,7 +188,15 @@ impl Members {
             .filter_map(|machine| machine.handle.as_ref());
         nodes.any(|node| {
             let cluster = node.cluster();
-            cluster.read(|state| state.node(id).is_some_and(|entry| !entry.alive))
+            cluster.read(|state| {
+                let is_released = || {
+                    let mut homes = state.homes();
+                    homes.any(|(_, home)| home.is_fixed_of(id) && home.holder.is_none())
+                };
+                state
+                    .node(id)
+                    .is_some_and(|entry| !entry.alive || entry.drained.is_some() && is_released())
+            })
         })
     }
 
