@@ -197,7 +197,13 @@ impl Customer {
     }
 
     fn receive(&mut self, dialog: usize, message: &Message) {
-        match (message.status(), message.cseq().1) {
+        // In a corrupted request the two methods may differ, and the dialog goes by the first line.
+        let method = if message.status().is_some() {
+            message.cseq().1
+        } else {
+            message.name()
+        };
+        match (message.status(), method) {
             (Some(200..300), "INVITE") => {
                 self.send(dialog, "ACK");
                 if let Some(until) = self.planned.remove(&dialog) {
