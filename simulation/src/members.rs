@@ -172,8 +172,7 @@ impl Members {
             .find_map(|machine| machine.handle.as_ref())
     }
 
-    /// Whether this is the own address of a node that does not run, that the others have evicted, or that a drain has
-    /// made give it up.
+    /// Whether this is the own address of a node that does not run, or that the others have evicted.
     pub fn is_address_lost(&self, address: IpAddr) -> bool {
         if crate::plan::node_at(address).is_none() {
             return false;
@@ -188,14 +187,18 @@ impl Members {
             .filter_map(|machine| machine.handle.as_ref());
         nodes.any(|node| {
             let cluster = node.cluster();
-            cluster.read(|state| {
-                let is_released = || {
-                    let mut homes = state.homes();
-                    homes.any(|(_, home)| home.is_fixed_of(id) && home.holder.is_none())
-                };
-                state
-                    .node(id)
-                    .is_some_and(|entry| !entry.alive || entry.drained.is_some() && is_released())
+            cluster.read(|state| state.node(id).is_some_and(|entry| !entry.alive))
+        })
+    }
+
+    /// Whether this is the own address of a drained node that has given it up, by that node's own replica.
+    pub fn is_address_released(&self, address: IpAddr) -> bool {
+        self.running_at(address).is_some_and(|owner| {
+            let id = owner.cluster().node();
+            owner.cluster().read(|state| {
+                let mut homes = state.homes();
+                state.node(id).is_some_and(|node| node.drained.is_some())
+                    && homes.any(|(_, home)| home.is_fixed_of(id) && home.holder.is_none())
             })
         })
     }

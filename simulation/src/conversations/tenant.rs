@@ -355,7 +355,10 @@ impl Tenant {
 
     /// Notes the devices that need a registration, and have none at a floating home or a node in service.
     fn observe_flows(&mut self, tick: &Tick<'_>) {
-        let is_served = |address: &SocketAddr| !tick.members.is_address_lost(address.ip());
+        let is_served = |address: &SocketAddr| {
+            !tick.members.is_address_lost(address.ip())
+                && !tick.members.is_address_released(address.ip())
+        };
         for device in [Device::Pbx, Device::Carrier, Device::SecondCarrier] {
             let addresses: Vec<SocketAddr> = match &self.shared.devices[device].registrar {
                 Some(registrar) => registrar.sources().collect(),
