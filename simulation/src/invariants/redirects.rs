@@ -155,10 +155,13 @@ impl Chain {
         let hops = match &followed {
             Some(Ok(hops)) => *hops,
             Some(Err(_)) => 0,
+            // The wire doesn't show which of several has forwarded it, so the shortest chain counts.
             None => self
-                .forwarder_of(uri)
+                .forwarders_of(uri)
                 .filter(|attempt| attempt.uri.split('@').next() != uri.split('@').next())
-                .map_or(0, |attempt| attempt.hops + 1),
+                .map(|attempt| attempt.hops + 1)
+                .min()
+                .unwrap_or(0),
         };
         let foreign = || {
             let host = uri.split_once('@').map_or("", |(_, host)| host);
@@ -235,17 +238,15 @@ impl Chain {
         (wanted != uri).then(|| format!("it is sent on to {wanted}, and {uri} is asked"))
     }
 
-    /// The attempt whose 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that.
-    /// The wire doesn't show which of several it was, so this is the one with the shortest chain.
-    fn forwarder_of(&self, uri: &str) -> Option<&Attempt> {
-        let has_number = |contact: &String| {
+    /// The attempts whose 3xx had an untrusted Contact with the number of this URI. A trunk may forward the call to that.
+    fn forwarders_of(&self, uri: &str) -> impl Iterator<Item = &Attempt> {
+        let has_number = move |contact: &String| {
             classify(contact) == ContactClass::Untrusted
                 && contact.split([':', '@']).nth(1) == uri.split([':', '@']).nth(1)
         };
         self.attempts
             .iter()
-            .filter(|attempt| attempt.contacts_offered.iter().any(has_number))
-            .min_by_key(|attempt| attempt.hops)
+            .filter(move |attempt| attempt.contacts_offered.iter().any(has_number))
     }
 
     /// The Contact to try next, according to the last attempt's 3xx.
@@ -407,12 +408,13 @@ impl Redirected {
                 at: sent.to,
                 sender_knows_ringing,
             };
-            let is_forwarded = self.forwards && uri == to_uri && chain.forwarder_of(uri).is_some();
+            let is_forwarded =
+                self.forwards && uri == to_uri && chain.forwarders_of(uri).next().is_some();
             // A forward has queued its number at each gateway, and such a target keeps its place.
             let is_queued = self.forwards
                 && chain.wanted(max_hops).is_some_and(|wanted| {
                     let host = wanted.split_once('@').map_or("", |(_, host)| host);
-                    self.gateways.contains(host) && chain.forwarder_of(wanted).is_some()
+                    self.gateways.contains(host) && chain.forwarders_of(wanted).next().is_some()
                 });
             // Only a call that skips its Contact needs an excuse.
             let strict = is_redirected
