@@ -441,6 +441,11 @@ impl Cluster {
         (leader == Leader::Me).then_some(term)
     }
 
+    /// The time that this node would give a batch now, if it has given one in this term as the leader.
+    pub fn stamp_time(&self, term: u64) -> Option<machine::ClusterTime> {
+        self.shared.replica.stamp_time(term)
+    }
+
     /// The newest term that this node knows of.
     pub fn term(&self) -> u64 {
         self.shared.raft.group.leader().1

@@ -18,9 +18,6 @@ use crate::model::sink::SinkReport;
 use crate::replica::proposer::Urgency;
 use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_user_share};
 
-/// The time by which a replica may follow the stamps of its own node while it reports the calendar.
-const STAMP_LAG_MAX: std::time::Duration = std::time::Duration::from_millis(500);
-
 impl Cluster {
     /// A handle whose changes are for these tenants. They are refused if they would reach a later tenant of the same name, or
     /// the next owner of a trunk.
@@ -288,10 +285,6 @@ impl Cluster {
 
     /// Proposes the leader's report of calendar time.
     pub fn report_calendar(&self, report: CalendarReport) {
-        // It would report an outage that the leader's stamps have counted already, and calls would pay twice.
-        if self.shared.replica.lag_behind_stamp(report.term) > STAMP_LAG_MAX {
-            return;
-        }
         let is_supported = self.read(|state| state.version().keeps_calendar());
         if is_supported && self.may_send() && self.proposer().backlog().commands < BACKLOG_MAX {
             self.proposer()

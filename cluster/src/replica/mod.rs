@@ -84,10 +84,17 @@ pub(crate) struct Replica {
     marks: Mutex<Marks>,
     /// The time on the last batch, and when it was applied.
     last_batch_time: Mutex<(ClusterTime, Instant)>,
-    /// The term and the time of the last batch that this node has stamped as the leader.
-    last_stamp: Mutex<Option<(u64, ClusterTime)>>,
+    last_stamp: Mutex<Option<Stamp>>,
     /// Whether the state keeps a calendar. The proposer reads it under its own lock, which `apply` takes after that of the state.
     keeps_calendar: AtomicBool,
+}
+
+/// The time that this node has given a batch as the leader, and when it did.
+#[derive(Clone, Copy)]
+struct Stamp {
+    term: u64,
+    time: ClusterTime,
+    at: Instant,
 }
 
 struct Listeners {
@@ -242,22 +249,21 @@ impl Replica {
 
     /// Notes the time that this node has given a batch as the leader of a term.
     pub(crate) fn note_stamp(&self, term: u64, time: ClusterTime) {
+        let at = self.clock.now();
         *self
             .last_stamp
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some((term, time));
+            .unwrap_or_else(PoisonError::into_inner) = Some(Stamp { term, time, at });
     }
 
-    /// The lag of the replica's time behind the last stamp of this term. Applying an earlier term's batch late causes one.
-    pub(crate) fn lag_behind_stamp(&self, term: u64) -> std::time::Duration {
+    /// The present time by this node's stamps, if it has stamped a batch in this term.
+    pub(crate) fn stamp_time(&self, term: u64) -> Option<ClusterTime> {
         let last = *self
             .last_stamp
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        match last {
-            Some((of, time)) if of == term && time > self.time() => time.since(self.time()),
-            _ => std::time::Duration::ZERO,
-        }
+        let stamp = last.filter(|stamp| stamp.term == term)?;
+        Some(stamp.time + self.clock.now().since(stamp.at))
     }
 
     fn note_batch_time(&self, time: ClusterTime) {

@@ -94,9 +94,14 @@ impl Site {
     pub(crate) fn follow_clocks(&self, survey: Survey) {
         let cluster = self.cluster.cluster();
         let leads = cluster.leads();
-        if let Some(report) =
-            self.with_time(|timekeeper, readings| timekeeper.update(readings, survey, leads))
-        {
+        // An earlier leader's batch that is applied late sets the replica's time back, but not this leader's stamps.
+        // By that time it would report an outage that they have counted, and calls would pay for it twice.
+        let stamped = leads.and_then(|term| cluster.stamp_time(term));
+        let report = self.with_time(|timekeeper, mut readings| {
+            readings.elapsed = readings.elapsed.max(stamped.unwrap_or_default());
+            timekeeper.update(readings, survey, leads)
+        });
+        if let Some(report) = report {
             cluster.report_calendar(report);
         }
         let offset_ms = self.clock_offset_ms();
