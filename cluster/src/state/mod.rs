@@ -453,14 +453,24 @@ impl State {
 
     /// Whether the next free channel of a limit goes to a caller in a queue.
     pub fn is_awaited(&self, scope: &Scope) -> bool {
-        self.calls.queues().is_awaited(scope)
+        let queues = self.calls.queues();
+        let Scope::Member(name) = scope else {
+            return queues.is_awaited(scope);
+        };
+        let member = self.resources().members.get(name.as_str());
+        let mut groups = member.into_iter().flat_map(|member| &member.groups);
+        queues.is_awaited(scope)
+            || groups.any(|group| queues.is_awaited(&Scope::Group(group.clone())))
     }
 
     /// Whether a queued caller may get its turn when a call gives up all its slots but `kept`.
     pub(crate) fn is_release_awaited(&self, call: CallId, kept: usize) -> bool {
         self.live_call(call).is_some_and(|call| {
             call.slots().len() > kept
-                && call.slots().iter().any(|slot| self.is_awaited(&slot.scope))
+                && call
+                    .slots()
+                    .iter()
+                    .any(|slot| self.calls.queues().may_be_awaited(&slot.scope))
         })
     }
 

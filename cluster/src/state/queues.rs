@@ -175,14 +175,19 @@ impl Queues {
             .take_while(|scope| scope.is_of_members())
     }
 
-    /// Whether a caller waits for a channel of a limit. A caller of any group counts for every member.
+    /// Whether a caller waits for a channel of this very limit.
     pub(super) fn is_awaited(&self, scope: &Scope) -> bool {
-        if scope.is_of_members() {
-            return self.awaited_members().next().is_some();
-        }
         self.by_scope
             .get(scope)
             .is_some_and(|callers| callers.values().rev().any(|has_channel| !has_channel))
+    }
+
+    /// The same, but a caller of any group counts for every member.
+    pub(super) fn may_be_awaited(&self, scope: &Scope) -> bool {
+        if scope.is_of_members() {
+            return self.awaited_members().next().is_some();
+        }
+        self.is_awaited(scope)
     }
 
     /// The callers for whom a limit has room, with that limit. `free` gives the free channels of a limit; without a limit, one

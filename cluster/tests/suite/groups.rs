@@ -265,3 +265,20 @@ fn no_call_overtakes_a_long_queue_when_many_agents_log_in() {
     centre.assert_turns(1..=16);
     assert_eq!(centre.call(1), "-");
 }
+
+#[test]
+fn a_member_is_awaited_only_by_the_callers_of_its_own_groups() {
+    let seller = Member {
+        groups: vec![name("sales")],
+        ..agent("b")
+    };
+    let mut centre = Centre::new(Strategy::InOrder, [agent("a"), seller]);
+    let awaited = |centre: &Centre| {
+        ["a", "b"].map(|member| centre.bench.state.is_awaited(&Scope::Member(name(member))))
+    };
+    assert_eq!(awaited(&centre), [false, false]);
+    centre.wait_for("support");
+    assert_eq!(awaited(&centre), [true, false]);
+    centre.wait_for("sales");
+    assert_eq!(awaited(&centre), [true, true]);
+}
