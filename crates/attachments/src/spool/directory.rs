@@ -30,16 +30,25 @@ impl SpoolDirectory {
     /// Opens the folder, which is created if need be.
     ///
     /// # Errors
-    /// It can't be created, or its file of slots can't be opened.
+    /// It can't be created.
     pub fn open(path: PathBuf) -> io::Result<SpoolDirectory> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&path)?;
-        let slots = match SlotFile::open(&path.join(SLOTS)) {
+        let file = path.join(SLOTS);
+        let slots = match SlotFile::open(&file) {
             Ok(slots) => Some(Arc::new(slots)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => return Err(error),
+            // The node must take calls all the same. The file stays, for a process that can open it.
+            Err(error) => {
+                tracing::error!(
+                    file = %file.display(),
+                    %error,
+                    "the spool's earlier audio can't be opened; check this file's owner and disk, and restart the node"
+                );
+                None
+            }
         };
         Ok(SpoolDirectory {
             path,

@@ -1,8 +1,8 @@
 //! The spool: audio on the node's own disk, until the storage has it.
 //!
-//! It consists of segments. Each is a file `NAME@OFFSET.NUMBER`, with `~` for each `/` of the recording's name, and holds
-//! consecutive frames without a header. So whatever a crash leaves of a segment is valid. The name of a copy of another
-//! node's audio begins with `copy-NODE-BOOT~`.
+//! It consists of segments. Each has a name `NAME@OFFSET.NUMBER`, with `~` for each `/` of the recording's name, and holds
+//! only consecutive frames. So whatever a crash leaves of a segment is valid. The name of a copy of another node's audio
+//! begins with `copy-NODE-BOOT~`.
 
 mod directory;
 mod slots;
@@ -170,10 +170,10 @@ impl Segment {
 
     /// What its file still has. Waiting for a file that was deleted or cut would only hold up the rest of the recording.
     pub fn intact_part(&self, spool: &dyn Spool) -> io::Result<Segment> {
-        // If the last frame is there, so are all others.
+        // If the last frame is there, so are all others, unless a power failure has left a gap before it.
         let last_frame = self.offset.max(self.end().saturating_sub(1))..self.end();
         let frames = match self.read_frames(spool, &last_frame) {
-            Ok(last) if last.len() as u64 == FRAME_BYTES => self.frames,
+            Ok(last) if last.len() as u64 == FRAME_BYTES && !self.is_sealed => self.frames,
             Ok(_) => self.read(spool)?.len() as u64 / FRAME_BYTES,
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(error),

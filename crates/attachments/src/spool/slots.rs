@@ -83,7 +83,7 @@ impl SlotFile {
                 Ok(None) => table.removed.push(Slot { start, length: 0 }),
                 Err(error) => {
                     table.has_unread = true;
-                    tracing::error!(%error, "a part of the spool can't be read; check the disk of node.data_dir");
+                    tracing::error!(position = start, %error, "a part of the spool can't be read; check the disk of node.data_dir");
                 }
             }
         }
@@ -200,11 +200,19 @@ impl SlotFile {
 
         let mut table = lock(&self.table);
         table.removed_bytes -= removed.iter().map(|slot| slot.length).sum::<u64>();
-        if punched.is_ok() && synced.is_ok() && is_linked {
+        if punched.is_err() {
+            // Their audio must not stay on the disk, so the next sync tries again. Their space can't be counted on.
+            let again = removed.iter().map(|slot| Slot { length: 0, ..*slot });
+            table.removed.extend(again);
+            table.is_dirty = true;
+        }
+        let error = punched.and(synced).err();
+        if error.is_none() && is_linked {
             table.free.extend(removed.iter().map(|slot| slot.start));
         } else if !table.is_closed {
             table.is_closed = true;
             tracing::error!(
+                error = error.map(tracing::field::display),
                 "the spool's file has failed or was deleted, so new audio goes to other files; check node.data_dir"
             );
         }

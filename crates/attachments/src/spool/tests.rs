@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt as _;
 
 use tempfile::TempDir;
 
-use super::{Spool, SpoolDirectory};
+use super::{Segment, Spool, SpoolDirectory};
 
 const SLOT: usize = 2 << 20;
 
@@ -114,6 +114,32 @@ fn a_segment_ends_before_a_block_that_a_power_failure_has_lost() {
     open(&disk).append("a", 0, &[1; 20_000]).unwrap();
     slot_file(&disk).write_all_at(&[0; 4_096], 8_192).unwrap();
     assert_recovered(&disk, &[("a", &[1; 8_192 - 512])]);
+}
+
+#[test]
+fn a_gap_long_before_the_end_shortens_a_recovered_segment() {
+    let disk = TempDir::new().unwrap();
+    open(&disk).append("a", 0, &vec![1; 400_000]).unwrap();
+    slot_file(&disk).write_all_at(&[0; 4_096], 8_192).unwrap();
+    let recovered = Segment {
+        file: "a".to_owned(),
+        offset: 0,
+        frames: 100_000,
+        is_sealed: true,
+    };
+    let intact = recovered.intact_part(&open(&disk)).unwrap();
+    assert_eq!(intact.bytes(), 8_192 - 512);
+}
+
+#[test]
+fn a_file_of_slots_that_cannot_be_opened_stays_and_new_audio_gets_plain_files() {
+    let disk = TempDir::new().unwrap();
+    fs::create_dir(disk.path().join("slots")).unwrap();
+    let spool = open(&disk);
+    spool.append("a", 0, b"llrr").unwrap();
+    spool.sync();
+    assert_eq!(files(&disk), ["a", "slots"]);
+    assert_recovered(&disk, &[("a", b"llrr")]);
 }
 
 #[test]
