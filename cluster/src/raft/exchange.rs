@@ -9,6 +9,7 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use machine::Instant;
 
+use super::encoded_entries::EncodedEntries;
 use super::followers::Followers;
 use super::frame::{Answer, Frame, Request, Ticket};
 use crate::model::shard::ShardId;
@@ -20,6 +21,7 @@ pub(super) struct Exchange {
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
     open: Mutex<Open>,
+    encoded: Mutex<EncodedEntries>,
     /// Those to which this node sends entries, if it leads.
     pub(super) followers: Followers,
 }
@@ -56,6 +58,7 @@ impl Exchange {
             clock,
             spawn,
             open,
+            encoded: Mutex::default(),
             followers: Followers::default(),
         })
     }
@@ -81,6 +84,19 @@ impl Exchange {
         self.frames
             .as_ref()
             .is_some_and(|frames| frames.send(to, purpose, frame.encode(self.shard)))
+    }
+
+    /// Sends a request; `false` if it is lost.
+    fn ask(&self, to: u64, purpose: Purpose, ticket: Ticket, request: Request) -> bool {
+        let Request::Append(append) = request else {
+            return self.send(to, purpose, &Frame::Ask(ticket, request));
+        };
+        let mut known = self.encoded.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = Frame::encode_append(self.shard, ticket, append, &mut known);
+        drop(known);
+        self.frames
+            .as_ref()
+            .is_some_and(|frames| frames.send(to, purpose, bytes))
     }
 
     /// A node has answered to a chunk of a snapshot.
@@ -164,9 +180,8 @@ impl Channel {
                 is_awaited,
             );
         }
-        let frame = Frame::Ask(ticket, request);
         self.exchange
-            .send(self.to, purpose, &frame)
+            .ask(self.to, purpose, ticket, request)
             .then_some(number)
     }
 

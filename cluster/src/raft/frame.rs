@@ -10,6 +10,7 @@ use openraft::raft::{
 use record::Incarnation;
 use serde::{Deserialize, Serialize};
 
+use super::encoded_entries::EncodedEntries;
 use super::members::{Change, ChangeError};
 use super::newcomer::Met;
 use super::repair::{Inquiry, Reply};
@@ -119,6 +120,29 @@ impl Frame {
             bytes.extend(shard.0.to_le_bytes());
         }
         codec::encode(self, &mut bytes);
+        bytes
+    }
+
+    /// Encodes an `Ask` with an `Append` as [`Frame::encode`] does, but reuses the bytes of `known` entries.
+    pub(super) fn encode_append(
+        shard: ShardId,
+        ticket: Ticket,
+        mut request: AppendEntriesRequest<TypeConfig>,
+        known: &mut EncodedEntries,
+    ) -> Vec<u8> {
+        let entries = std::mem::take(&mut request.entries);
+        let commit = request.leader_commit;
+        let mut bytes = Frame::Ask(ticket, Request::Append(request)).encode(shard);
+        if entries.is_empty() {
+            return bytes;
+        }
+        // The request ends with the number of its entries, here 0, and the commit.
+        bytes.truncate(bytes.len() - codec::size(&0_u64) - codec::size(&commit));
+        codec::append(&(entries.len() as u64), &mut bytes);
+        for entry in &entries {
+            known.append(entry, &mut bytes);
+        }
+        codec::append(&commit, &mut bytes);
         bytes
     }
 

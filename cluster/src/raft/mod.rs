@@ -6,6 +6,7 @@
 mod compaction;
 mod election;
 mod election_timer;
+mod encoded_entries;
 mod exchange;
 mod followers;
 mod frame;
