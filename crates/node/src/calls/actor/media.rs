@@ -166,7 +166,7 @@ impl MediaActor {
             }
             Msg::Event(event) => self.handle_event(session, event),
             Msg::Restore(recorded) => self.restore(state, *recorded),
-            Msg::Remove(call) => self.remove(session, call),
+            Msg::Remove(call) => remove(&self.calls, session, call),
             #[cfg(test)]
             Msg::Panic => std::panic::panic_any("planted"),
         }
@@ -275,24 +275,25 @@ impl MediaActor {
         // The call may have ended already.
         self.calls.send(session.call, call::Msg::input(input));
     }
+}
 
-    fn remove(&self, session: Session, call: Option<ActorRef<call::Msg>>) {
-        if self.calls.common.sessions.remove(session) {
-            sub(&self.calls.site.metrics.media);
-        }
-        let mut ingress = None;
-        let mut egress = None;
-        // Streams are numbered without a gap.
-        let removed = (0..STREAMS_MAX)
-            .map_while(|index| self.calls.site.world.relay.remove(session.stream(index)));
-        for figures in removed {
-            // The first stream is the audio: its quality is the call's.
-            ingress = ingress.or_else(|| quality(&figures.ingress));
-            egress = egress.or_else(|| quality(&figures.egress));
-        }
-        if let Some(call) = call {
-            let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
-        }
+/// Removes a session's streams, and sends their statistics to the call's actor.
+fn remove(calls: &Calls, session: Session, call: Option<ActorRef<call::Msg>>) {
+    if calls.common.sessions.remove(session) {
+        sub(&calls.site.metrics.media);
+    }
+    let mut ingress = None;
+    let mut egress = None;
+    // Streams are numbered without a gap.
+    let removed =
+        (0..STREAMS_MAX).map_while(|index| calls.site.world.relay.remove(session.stream(index)));
+    for figures in removed {
+        // The first stream is the audio: its quality is the call's.
+        ingress = ingress.or_else(|| quality(&figures.ingress));
+        egress = egress.or_else(|| quality(&figures.egress));
+    }
+    if let Some(call) = call {
+        let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
     }
 }
 

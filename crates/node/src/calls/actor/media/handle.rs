@@ -58,6 +58,12 @@ impl MediaHandle {
     pub(crate) fn send(&self, msg: Msg) {
         let mut runner = lock(&self.0.runner);
         if let Runner::Passivated(state) = &mut *runner {
+            // No earlier message is waiting, and the last one needs no state. For a plain call it is the only one.
+            if let Msg::Remove(call) = msg {
+                *runner = Runner::Stopped;
+                drop(runner);
+                return self.remove(call);
+            }
             let state = state.take().map_or_else(State::default, |state| *state);
             *runner = self.spawn(state).map_or(Runner::Stopped, Runner::Actor);
         }
@@ -156,6 +162,15 @@ impl MediaHandle {
         let last = std::mem::replace(&mut *lock(&self.0.runner), Runner::Stopped);
         if let Runner::Actor(running) = last {
             running.actor.stop(None);
+        }
+    }
+
+    /// Removes the streams, unless the node is stopping.
+    fn remove(&self, call: Option<ActorRef<call::Msg>>) {
+        if let Some(calls) = self.calls()
+            && calls.supervisors.current().is_some()
+        {
+            super::remove(&calls, self.session(), call);
         }
     }
 
