@@ -71,6 +71,11 @@ impl CreatedFiles {
         let mut count = 0;
         loop {
             match reader.next() {
+                Ok(event) if event.events().contains(ReadFlags::QUEUE_OVERFLOW) => {
+                    return Err(io::Error::other(
+                        "too many files were created to count them",
+                    ));
+                }
                 Ok(event) => count += u32::from(event.events().contains(ReadFlags::CREATE)),
                 Err(Errno::AGAIN) => return Ok(count),
                 Err(error) => return Err(error.into()),
