@@ -174,6 +174,8 @@ impl Call {
         dialogs.follow_local_addresses(cx);
         let lacks_answer = lacks_answer_to_callee(confirm);
         if lacks_answer && is_acked {
+            // After a transfer it is built from another caller's SDP, and must not have the first answer's version.
+            media.advance_versions(record, time);
             media.restore_answer(cx, &confirm.ingress.remote_sdp);
         }
         if lacks_answer && !is_acked {
