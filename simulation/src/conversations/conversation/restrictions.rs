@@ -290,6 +290,10 @@ fn is_refusal(record: &Value, route: usize, restrictions: &BTreeSet<Restriction>
     {
         return true;
     }
+    // The conversation's own order may end the call before its transfer is seen to be complete.
+    if restrictions.contains(&Restriction::HangUp) && record["reason"] == "operator" {
+        return true;
+    }
     // A call to a flow by its name has no route's number.
     let called = record["to"].as_str().and_then(Number::find);
     let status = record["sip_status"]
