@@ -81,7 +81,9 @@ static void happens(nua_event_t event, int status, char const *phrase, nua_t *n,
         int state = nua_callstate_init;
         tl_gets(tags, NUTAG_CALLSTATE_REF(state), TAG_END());
         if (state == nua_callstate_ready) puts("confirmed");
-        if (state == nua_callstate_terminated) sending = 0, puts("disconnected");
+        /* A queue's next INVITE can arrive before the 200 to our BYE. The old call's end must not silence the new one. */
+        if (state == nua_callstate_terminated && handle == call) sending = 0;
+        if (state == nua_callstate_terminated) puts("disconnected");
     }
 }
 
