@@ -315,6 +315,18 @@ fn t20_both_paths_mark_their_packets() {
     }
 }
 
+/// Whether iptables refuses a rule because the kernel was built without its target. No node on that kernel can meet such a rule.
+fn is_target_missing(rule: &str) -> bool {
+    let net = Net::build(&["node"]);
+    let output = net
+        .command("node", "sh")
+        .args(["-ec", rule])
+        .output()
+        .expect("there is a shell");
+    !output.status.success()
+        && String::from_utf8_lossy(&output.stderr).contains("missing kernel module")
+}
+
 #[test]
 fn t20_a_stateless_rule_keeps_only_the_streams_that_it_can_translate_from_the_kernel() {
     // The node sends from 10.2.0.1 or fd01::1, port 20002, to port 6000. Each rule comes with the families that it translates.
@@ -388,7 +400,11 @@ fn t20_a_stateless_rule_keeps_only_the_streams_that_it_can_translate_from_the_ke
         })
         .to_vec();
     let prefixes = "ip6tables-nft -t mangle -A POSTROUTING -s fd01::/64 -j SNPT --src-pfx fd01::/64 --dst-pfx fd09::/64";
-    scripts.push((prefixes.to_owned(), [false, true]));
+    if is_target_missing(prefixes) {
+        eprintln!("this kernel has no SNPT target, so only the tests of `ebpf` cover it");
+    } else {
+        scripts.push((prefixes.to_owned(), [false, true]));
+    }
     for (script, expected) in scripts {
         let is_translated = [false, true].map(|is_ipv6| {
             let bench = Bench::behind_firewall(is_ipv6, true, Arc::new(Frozen), &script);

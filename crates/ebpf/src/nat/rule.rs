@@ -339,3 +339,40 @@ const NFT_META_NFPROTO: u32 = 15;
 const NFT_META_L4PROTO: u32 = 16;
 const NFT_PAYLOAD_NETWORK_HEADER: u32 = 1;
 const NFT_PAYLOAD_TRANSPORT_HEADER: u32 = 2;
+
+#[cfg(test)]
+mod tests {
+    use syscall::netlink::attribute;
+
+    use super::*;
+
+    fn encode(members: &[(u16, &[u8])]) -> Vec<u8> {
+        let mut body = Vec::new();
+        for (kind, value) in members {
+            attribute(&mut body, *kind, value);
+        }
+        body
+    }
+
+    /// A rule of `ip6tables-nft` that has only a target. The numbers are those of linux/netfilter/nf_tables.h and
+    /// nf_tables_compat.h.
+    fn ipv6_rule(target: &str) -> Vec<u8> {
+        let data = encode(&[(1, format!("{target}\0").as_bytes())]);
+        let expression = encode(&[(1, b"target\0"), (2, &data)]);
+        let expressions = encode(&[(1, &expression)]);
+        let rule = encode(&[(1, b"mangle\0"), (2, b"POSTROUTING\0"), (4, &expressions)]);
+        [&[10, 0, 0, 0][..], &rule].concat()
+    }
+
+    #[test]
+    fn a_prefix_translation_is_stateless_and_affects_only_ipv6() {
+        let socket = |text: &str| text.parse().unwrap();
+        for target in ["SNPT", "DNPT"] {
+            let rule = NatRule::read(&ipv6_rule(target)).unwrap();
+            assert!(!rule.is_tracked());
+            assert!(rule.may_translate(socket("[fd01::1]:20002"), socket("[fd02::2]:6000")));
+            assert!(!rule.may_translate(socket("10.2.0.1:20002"), socket("10.3.0.2:6000")));
+        }
+        assert_eq!(NatRule::read(&ipv6_rule("DSCP")), None);
+    }
+}
