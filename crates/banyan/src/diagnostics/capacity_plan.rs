@@ -186,6 +186,25 @@ impl Plan {
         lines
     }
 
+    /// The calls that begin each second if all channels are busy. A caller who waits is counted when an agent takes it.
+    fn calls_per_second(&self) -> u64 {
+        (self.channels - self.waiting).div_ceil(SECONDS_PER_CALL)
+    }
+
+    /// The lines about shards, if the cluster is large enough to have them.
+    fn shards(&self) -> String {
+        if self.nodes < SHARDED_FROM {
+            return String::new();
+        }
+        let rate = self.calls_per_second();
+        let advice = if rate > SHARDS_PAY_ABOVE {
+            USE_SHARDS
+        } else {
+            SHARDS_SAVE_MEMORY
+        };
+        format!("rate       {rate:>7}  new calls a second, if each lasts five minutes\n\n{advice}")
+    }
+
     fn json(&self, expected: &Expected) -> serde_json::Value {
         let mut plan = json!({
             "channels": self.channels,
@@ -233,11 +252,7 @@ impl Plan {
                 channels - waiting
             ),
         };
-        let shards = if *nodes >= SHARDED_FROM {
-            USE_SHARDS
-        } else {
-            ""
-        };
+        let shards = self.shards();
         let megabits = kbit_per_second.div_ceil(1_000);
         let each = megabits.div_ceil(nodes - 1);
         let port_warning = if *ports > PORTS_MAX {
@@ -245,8 +260,8 @@ impl Plan {
         } else {
             ""
         };
-        let seats_warning = if self.waiting > 0 && channels - self.waiting > SEATS_MAX {
-            TOO_MANY_SEATS
+        let rate_warning = if self.calls_per_second() > CALLS_PER_SECOND_MAX {
+            TOO_MANY_CALLS
         } else {
             ""
         };
@@ -255,23 +270,27 @@ impl Plan {
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
              ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}{seats_warning}"
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}{rate_warning}"
         )
     }
 }
 
 /// The size of the smallest cluster that can have shards.
 const SHARDED_FROM: u64 = 6;
-const USE_SHARDS: &str = "\nSet [cluster] shard_size = 3, so that three nodes keep each call, and not all.\n\
-     That saves memory, and above about 30 calls a second work on the leader. Each commit takes up to 50 ms longer.\n";
+/// Above so many calls a second, shards share the rounds of the main group (`docs/operate/shards.md`).
+const SHARDS_PAY_ABOVE: u64 = 10;
+const SECONDS_PER_CALL: u64 = 300;
+const USE_SHARDS: &str = "Set [cluster] shard_size = 3, so that three nodes keep each call, and not all. That saves memory, and work on the leader.\n\
+     But only one node of each three may die at once, a commit takes up to 50 ms longer, and a free agent waits 70 ms longer.\n";
+const SHARDS_SAVE_MEMORY: &str = "At that rate, shards ([cluster] shard_size = 3) only save memory, and fewer nodes may die at once with them.\n";
 
 /// The number of ports from 10,000 up.
 const PORTS_MAX: u64 = 55_536;
 const TOO_MANY_PORTS: &str = "\nThat is more ports than one address has: use fewer cores and more nodes, or give each node several [[home]]s.\n";
 
-/// With calls of five minutes, more seats need over 300 calls a second, which every node must apply on one thread.
-const SEATS_MAX: u64 = 90_000;
-const TOO_MANY_SEATS: &str = "\nOne cluster may not keep up with the calls of so many seats, however many nodes it has: measure it, or plan several clusters.\n";
+/// Every node applies the start and the end of each call on one thread.
+const CALLS_PER_SECOND_MAX: u64 = 300;
+const TOO_MANY_CALLS: &str = "\nOne cluster may not keep up with so many new calls, however many nodes it has: measure it, or plan several clusters.\n";
 
 #[cfg(test)]
 mod tests {
@@ -365,6 +384,24 @@ mod tests {
         // 16 cores carry 5,334 recorded calls, and 2 % of 5,443 are 109, rounded up.
         let plan = planned(&["--seats", "100000", "--cores", "16", "--recorded", "100"]);
         assert_eq!(plan["ports"], 4 * 5_443);
+    }
+
+    #[test]
+    fn the_rate_of_calls_decides_about_shards_and_further_clusters() {
+        let table = |channels, nodes| {
+            let plan = Plan {
+                nodes,
+                ..Plan::of(channels, 16)
+            };
+            plan.table()
+        };
+        // 3,000 calls of five minutes are ten a second, and 90,000 are 300.
+        assert!(!table(30_000, 5).contains("shard"));
+        assert!(table(3_000, 6).contains("only save memory"));
+        assert!(table(3_300, 6).contains("Set [cluster] shard_size = 3"));
+        assert!(table(3_300, 6).contains(" 11  new calls a second"));
+        assert!(!table(90_000, 7).contains("several clusters"));
+        assert!(table(90_300, 7).contains("several clusters"));
     }
 
     #[test]
