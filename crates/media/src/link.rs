@@ -2,7 +2,7 @@
 
 use env::DigitsAs;
 
-use crate::dtmf::converter::Converter;
+use crate::dtmf::converter::{Converter, EventId};
 use crate::dtmf::reports::Omitted;
 use crate::endpoint::EndpointId;
 use crate::events::{Event, Events};
@@ -16,6 +16,8 @@ pub(crate) struct Link {
     from: EndpointId,
     to: EndpointId,
     transform: Transform,
+    /// An event that an earlier conversion has delivered. Its remaining packets would repeat the digit.
+    delivered: Option<EventId>,
     /// A paused link carries RTCP but no RTP.
     is_paused: bool,
     /// A cut link carries nothing: the processor terminates both RTP and RTCP.
@@ -39,6 +41,7 @@ impl Link {
             from,
             to,
             transform: Transform::Pass,
+            delivered: None,
             is_paused: false,
             is_cut: false,
         }
@@ -83,6 +86,11 @@ impl Link {
 
     /// Sets the DTMF methods of the source and the destination; `None`: no conversion.
     pub fn convert_dtmf(&mut self, methods: Option<(DigitsAs, DigitsAs)>) {
+        if let Transform::Dtmf(converter) = &self.transform
+            && !methods.is_some_and(|(from, to)| converter.has_methods(from, to))
+        {
+            self.delivered = converter.delivered_event().or(self.delivered);
+        }
         match (methods, &mut self.transform) {
             (None, transform) => *transform = Transform::Pass,
             (Some((from, to)), Transform::Dtmf(converter)) => converter.change(from, to),
@@ -134,6 +142,11 @@ impl Link {
         }
         if self.is_cut {
             return Err(DropReason::Transcoded);
+        }
+        if let Some(event) = self.delivered
+            && packet.header().is_some_and(|header| event.has(&header))
+        {
+            return Err(DropReason::Converted);
         }
         let (converter, header) = match (&mut self.transform, packet.header()) {
             (Transform::Dtmf(converter), Some(header)) => (converter, header),

@@ -67,6 +67,21 @@ struct IncomingEvent {
     is_over: bool,
 }
 
+/// What all packets of an event have in common (RFC 4733 §2.5.1.2).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EventId {
+    payload: u8,
+    timestamp: u32,
+}
+
+impl EventId {
+    /// Whether a packet belongs to the event.
+    #[inline]
+    pub const fn has(self, header: &RtpHeader) -> bool {
+        header.payload == self.payload && header.timestamp == self.timestamp
+    }
+}
+
 /// The time span that a packet covers, in samples at 8 kHz.
 #[derive(Clone, Copy, Debug)]
 struct Span {
@@ -135,7 +150,7 @@ impl Converter {
 
     /// Applies the methods of a new offer or answer. A running digit continues if only a law or a payload type changes.
     pub fn change(&mut self, from: DigitsAs, to: DigitsAs) {
-        let continues = is_same_method(from, self.from) && is_same_method(to, self.to);
+        let continues = self.has_methods(from, to);
         if from != self.from || to != self.to {
             self.law = None;
         }
@@ -144,6 +159,23 @@ impl Converter {
         if !continues {
             self.reset();
         }
+    }
+
+    /// Whether it converts between these methods, in any law or payload type.
+    pub fn has_methods(&self, from: DigitsAs, to: DigitsAs) -> bool {
+        is_same_method(from, self.from) && is_same_method(to, self.to)
+    }
+
+    /// The last received event, if the receiver has got its digit. An INFO is sent only at the event's end.
+    pub fn delivered_event(&self) -> Option<EventId> {
+        let DigitsAs::Events { inbound, .. } = self.from else {
+            return None;
+        };
+        let event = self.event?;
+        (event.is_over || self.to != DigitsAs::Info).then_some(EventId {
+            payload: inbound,
+            timestamp: event.timestamp,
+        })
     }
 
     /// Discards all digits in progress. The offset of the sequence numbers is kept.

@@ -1,4 +1,4 @@
-//! A caller's tone that is running when the session changes.
+//! A caller's digit that is running when the session changes.
 
 use env::{Audio, AudioCodec, AudioFormat, DigitMethod, Digits, DigitsAs, EventFormat, Law};
 
@@ -118,6 +118,52 @@ fn a_tone_is_one_event_if_another_digit_is_sent_meanwhile() {
         count_events(|session, now| session.send_digit(now, RelaySide::Egress, '1', 60)),
         2
     );
+}
+
+/// The INFO digits and the event packets that the callee gets of a press with three updates and three ends, if the
+/// conversion from events to INFO ends after so many packets.
+fn count_infos_and_packets(converted_packets: u16) -> (usize, usize) {
+    let plain = || RelayEntry {
+        digits: None,
+        ..converted()
+    };
+    let digits = Some(Digits {
+        ingress: DigitsAs::Events {
+            inbound: EVENT,
+            outbound: EVENT,
+            clock_rate: 8_000,
+        },
+        egress: DigitsAs::Info,
+    });
+    let mut session = RelaySession::new(at(0), ID, RelayEntry { digits, ..plain() });
+    let (mut infos, mut packets) = (0, 0);
+    let mut buffer = [0; 1_500];
+    for sequence in 0..6u16 {
+        let now = at(u64::from(sequence) * 20);
+        if sequence == converted_packets {
+            session.update(now, plain());
+        }
+        let mut packet = vec![0x80, EVENT];
+        packet.extend(sequence.to_be_bytes());
+        packet.extend([0, 0, 1, 0, 0, 0, 0, 7]);
+        packet.extend([5, if sequence < 3 { 0x0A } else { 0x8A }]);
+        packet.extend((160 * (sequence.min(3) + 1)).to_be_bytes());
+        buffer[..packet.len()].copy_from_slice(&packet);
+        let from = addr("192.0.2.1:4000");
+        let (side, rtp) = (RelaySide::Ingress, Component::Rtp);
+        let verdict = session.received(now, side, rtp, from, &mut buffer, packet.len());
+        packets += usize::from(matches!(verdict, Verdict::Forward { .. }));
+        while let Some(event) = session.poll_event() {
+            infos += usize::from(matches!(event, RelayEvent::InfoDigit { .. }));
+        }
+    }
+    (infos, packets)
+}
+
+#[test]
+fn an_event_is_one_digit_if_its_conversion_ends_meanwhile() {
+    assert_eq!(count_infos_and_packets(2), (0, 4));
+    assert_eq!(count_infos_and_packets(4), (1, 0));
 }
 
 const EVENT: u8 = 101;
