@@ -382,6 +382,11 @@ impl Dialogs {
         cx.propose(Change::Update(Box::new(Update { side, leg, far })), waiting);
     }
 
+    /// Proposes a leg's present state. No action waits for it.
+    pub fn propose_leg(&self, cx: &mut CallContext, media: &Media, side: Side) {
+        self.propose_update(cx, media, side, false, Waiting::Lazy);
+    }
+
     /// Proposes the answer of the callee that this attempt reached, or of the application.
     pub fn propose_confirm(&self, cx: &mut CallContext, media: &Media, attempt: u16, status: u16) {
         let state = |side: Side| {

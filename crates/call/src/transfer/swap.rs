@@ -125,6 +125,10 @@ impl Transferring<'_> {
         link: Option<Link>,
         anchor: Option<Rehome>,
     ) -> Option<()> {
+        if side == Side::Ingress && self.media.asks_offer() {
+            // A successor rebuilds our answer to a late offer from the caller's SDP, which now leaves the record.
+            self.dialogs.propose_leg(self.cx, self.media, Side::Egress);
+        }
         self.dialogs.detach(self.cx, side);
         // A reservation in progress is applied to whichever leg has the side then.
         if let Some(reserved_to) = self.cx.reserving(side) {
