@@ -103,4 +103,5 @@ impl Peers {
 }
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
-const MISSED_MAX: u32 = 3;
+/// With the second of silence before the first miss, an unknown leader is accepted within 3 s of the last one's end.
+const MISSED_MAX: u32 = 2;
