@@ -366,9 +366,11 @@ impl Conversation {
                 action.name(),
                 self.circumstances(cx)
             );
-            // An attempt that was admitted before the change is sent only when a fault lets it.
-            let was_held_back = began <= since
-                && self.verdict.disturbed_at >= Some(cx.now - Duration::from_millis(100));
+            // An attempt that was admitted before the change is sent only when a fault lets it. Over TCP it then waits
+            // for the next SYN, which follows the first after 1 s (RFC 6298 §2).
+            let is_udp = invite.header("Via").starts_with("SIP/2.0/UDP");
+            let delay = Duration::from_millis(if is_udp { 100 } else { 1_100 });
+            let was_held_back = began <= since && self.verdict.disturbed_at >= Some(cx.now - delay);
             if !was_held_back {
                 self.verdict.fail(RULES, found);
             }
