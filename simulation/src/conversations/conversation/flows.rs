@@ -22,6 +22,9 @@ pub(in crate::conversations) fn judge_source(
     message: &Message,
 ) {
     let began = conversation.began;
+    if conversation.stranded_at.is_some() && message.name() == "INVITE" && message.has_to_tag() {
+        conversation.missed_move_at = Some(cx.now);
+    }
     // An INVITE that gets no response is tried again from the call's own home.
     let may_be_retry = !message.is_response() && !message.has_to_tag();
     let exception = if has_lost_flow(conversation, cx, began) {

@@ -102,6 +102,8 @@ pub(super) struct Conversation {
     is_redirected_by_order: bool,
     /// When a node first stopped serving whose own address is the only one that a leg's peer admits.
     stranded_at: Option<Instant>,
+    /// When such a peer last missed a re-INVITE, which came from another node.
+    missed_move_at: Option<Instant>,
     /// The earliest time of the next OPTIONS.
     probe_at: Instant,
     /// With whom, and since when, the customer has had an unchanged two-way session.
@@ -150,6 +152,7 @@ impl Conversation {
             was_transferred_in_pause: false,
             is_redirected_by_order: false,
             stranded_at: None,
+            missed_move_at: None,
             probe_at: Instant::ZERO,
             steady: None,
             orders: Orders::default(),
@@ -353,6 +356,14 @@ impl Conversation {
             ENDS => self.lost_message(cx, since).filter(|cause| {
                 *cause != Exception::FlowLost || !flows::bye_can_follow(self, cx, since)
             }),
+            // The cluster ends the call when that re-INVITE times out. Until then, a hold or its end restarts the deadline.
+            AUDIO
+                if self
+                    .missed_move_at
+                    .is_some_and(|at| cx.now < at + TRANSACTION_TIMEOUT) =>
+            {
+                Some(Exception::FlowLost)
+            }
             // Until that request times out, its party refuses the re-INVITE that would restore the audio.
             AUDIO if self.has_interrupted_request() => cx
                 .effects
