@@ -42,12 +42,14 @@ pub struct Column {
 }
 
 /// Prints the conditions of the measurement.
-pub fn conditions(real_time: bool, kamailio: &str, is_cluster: bool) {
-    if is_cluster {
+pub fn conditions(real_time: bool, kamailio: &str, kinds: &[Kind]) {
+    if kinds.contains(&Kind::Cluster) {
         println!(
             "cluster: three nodes, each with a home that takes a third of the calls, data on disk (fdatasync),"
         );
         println!("         media direct; CPU of all three, all on core 0; fdatasync of all three");
+    } else if kinds.contains(&Kind::Anchored) {
+        println!("anchored: one node, data on disk (fdatasync), media ports but no RTP; core 0");
     } else {
         println!("banyan: one node, data on disk (fdatasync), media direct; core 0");
     }

@@ -92,7 +92,7 @@ impl Settings {
 /// When a subject does not start, the data directory is in memory, or the generator fails.
 pub fn run(settings: &Settings) -> Result<(), BenchError> {
     let real_time = system::real_time_permitted();
-    report::conditions(real_time, KAMAILIO, settings.kinds.contains(&Kind::Cluster));
+    report::conditions(real_time, KAMAILIO, &settings.kinds);
     let mut columns: BTreeMap<Kind, Column> = BTreeMap::new();
     if settings.wants("cost") {
         cost(settings, real_time, &mut columns)?;
