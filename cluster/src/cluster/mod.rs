@@ -364,6 +364,11 @@ impl Cluster {
         self.shared.replica.time()
     }
 
+    /// The same, but a batch that is applied late does not set it back within a term.
+    pub fn undelayed_time(&self) -> machine::ClusterTime {
+        self.shared.replica.undelayed_time()
+    }
+
     /// Notes for the history of takeovers that this node has begun to receive at a home.
     pub fn note_opened(&self, home: record::HomeId, epoch: record::Epoch) {
         let now = self.time();

@@ -85,16 +85,25 @@ pub(crate) struct Replica {
     /// The time on the last batch, and when it was applied.
     last_batch_time: Mutex<(ClusterTime, Instant)>,
     last_stamp: Mutex<Option<Stamp>>,
+    /// The batch of the last applied term that shows the latest time now, and when it was applied.
+    least_delayed: Mutex<Option<Stamp>>,
     /// Whether the state keeps a calendar. The proposer reads it under its own lock, which `apply` takes after that of the state.
     keeps_calendar: AtomicBool,
 }
 
-/// The time that this node has given a batch as the leader, and when it did.
+/// The time on a batch, and when this node has given or applied it.
 #[derive(Clone, Copy)]
 struct Stamp {
     term: u64,
     time: ClusterTime,
     at: Instant,
+}
+
+impl Stamp {
+    /// The earliest time that its leader can have reached, whose clock may be 3 % slower than this node's.
+    fn continued_slowly(self, now: Instant) -> ClusterTime {
+        self.time + now.since(self.at) * 97 / 100
+    }
 }
 
 struct Listeners {
@@ -120,6 +129,7 @@ impl Replica {
             node,
             clock,
             last_batch_time,
+            least_delayed: Mutex::default(),
             last_stamp: Mutex::default(),
             keeps_calendar: AtomicBool::new(state.calendar().is_kept()),
             marks: Mutex::default(),
@@ -247,6 +257,16 @@ impl Replica {
         ClusterTime(time.0 + self.clock.now().since(at).as_millis() as u64)
     }
 
+    /// The same, but a batch that is applied late does not set it back within a term.
+    pub(crate) fn undelayed_time(&self) -> ClusterTime {
+        let least_delayed = *self
+            .least_delayed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let continued = least_delayed.map(|stamp| stamp.continued_slowly(self.clock.now()));
+        self.time().max(continued.unwrap_or_default())
+    }
+
     /// Notes the time that this node has given a batch as the leader of a term.
     pub(crate) fn note_stamp(&self, term: u64, time: ClusterTime) {
         let at = self.clock.now();
@@ -274,6 +294,20 @@ impl Replica {
             .unwrap_or_else(PoisonError::into_inner);
         if time > last_batch_time.0 {
             *last_batch_time = (time, now);
+        }
+        let term = self.term.load(Ordering::Relaxed);
+        let mut least_delayed = self
+            .least_delayed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if least_delayed
+            .is_none_or(|stamp| stamp.term != term || stamp.continued_slowly(now) <= time)
+        {
+            *least_delayed = Some(Stamp {
+                term,
+                time,
+                at: now,
+            });
         }
     }
 

@@ -77,7 +77,17 @@ impl Site {
 
     /// The present time of a recorded call.
     pub(crate) fn time_of_call(&self, record: &CallRecord) -> WallTime {
-        self.with_time(|timekeeper, readings| timekeeper.time_of_call(readings, record))
+        // A call keeps this clock until it ends, so the delay of the last batch would be missing from its bill.
+        let elapsed = self.cluster.cluster().undelayed_time();
+        self.with_time(|timekeeper, readings| {
+            timekeeper.time_of_call(
+                Readings {
+                    elapsed,
+                    ..readings
+                },
+                record,
+            )
+        })
     }
 
     /// Whether that time still lacks an outage of all nodes.
