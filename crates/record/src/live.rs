@@ -426,7 +426,8 @@ impl CallRecord {
         u8::try_from(refused.count()).unwrap_or(u8::MAX)
     }
 
-    /// The first of the attempts that went to the current one's target in a row: they are one call there.
+    /// The first of the attempts that went to the current one's target in a row: they are one call there. A flow's
+    /// attempt that was cancelled after a move ends such a row, since its target then gets a new call.
     pub fn first_attempt(&self) -> u16 {
         let Some(current) = self.attempts.last() else {
             return self.attempt;
@@ -437,8 +438,13 @@ impl CallRecord {
             .rev()
             .skip(1)
             .take_while(|tried| tried.target == current.target);
-        self.attempt
-            .saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX))
+        let first = self
+            .attempt
+            .saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX));
+        match self.ivr.as_ref().and_then(|ivr| ivr.lost_attempt) {
+            Some(lost) if lost < self.attempt => first.max(lost + 1),
+            _ => first,
+        }
     }
 
     /// The target that the current attempt goes to; absent once answered.

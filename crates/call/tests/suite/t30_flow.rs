@@ -414,8 +414,8 @@ fn a_flow_resumes_in_another_home_after_the_reinvite() {
     assert_eq!(w.expect(CALLEE, "INVITE").from, ELSEWHERE.parse().unwrap());
 }
 
-#[test]
-fn a_flows_target_is_called_again_from_the_new_home() {
+/// A flow's call that has moved while its target rang, and the INVITE that the target has then received.
+fn called_again() -> (World, Sent) {
     let steps = [
         table(&[("answer", table(&[]))]),
         table(&[("connect", text("sip:198.51.100.1:5060"))]),
@@ -439,10 +439,27 @@ fn a_flows_target_is_called_again_from_the_new_home() {
     w.expect(CALLER, "ACK");
     let second = w.expect(CALLEE, "INVITE");
     assert_ne!(second.get("Call-ID"), lost.get("Call-ID"));
+    (w, second)
+}
+
+#[test]
+fn a_flows_target_is_called_again_from_the_new_home() {
+    let (mut w, second) = called_again();
     w.receive(CALLEE, &response(&second, "200 OK", "b2", CONTACT, ANSWER));
     w.commit_all();
     w.expect(CALLEE, "ACK");
     w.expect_silence();
+}
+
+#[test]
+fn a_successor_repeats_the_invite_from_the_new_home_under_its_own_call_id() {
+    let (mut w, second) = called_again();
+    w.take_over();
+    w.commit_all();
+    let copy = w.expect(CALLEE, "INVITE");
+    for name in ["Via", "Call-ID", "CSeq"] {
+        assert_eq!(copy.get(name), second.get(name));
+    }
 }
 
 #[test]
