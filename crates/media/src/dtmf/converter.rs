@@ -25,6 +25,8 @@ pub const REPLACED_MAX: usize = 12 + PACKET_MAX as usize;
 /// A generated tone lasts at least 50 ms and is followed by a pause of 40 ms: ITU-T Q.24 requires 40 ms of each.
 const TONE_MIN: u32 = 400;
 const PAUSE: u32 = 320;
+/// A receiver recognises a tone of 40 ms (ITU-T Q.24).
+const TONE_RECOGNISED: u32 = 320;
 /// The number of times that the end of an event is sent (RFC 4733 §2.5.1.4).
 const END_REPEATS: u8 = 3;
 /// An event without a packet for 100 ms has ended.
@@ -172,7 +174,17 @@ impl Converter {
             return None;
         };
         let event = self.event?;
-        (event.is_over || self.to != DigitsAs::Info).then_some(EventId {
+        let is_delivered = match self.to {
+            DigitsAs::Info => event.is_over,
+            DigitsAs::Events { .. } => true,
+            // The event is the last of the presses, and only the first is being played.
+            DigitsAs::Tones { .. } => match self.presses.len() {
+                0 => true,
+                1 => self.tone_sent >= TONE_RECOGNISED,
+                _ => false,
+            },
+        };
+        is_delivered.then_some(EventId {
             payload: inbound,
             timestamp: event.timestamp,
         })

@@ -83,7 +83,8 @@ fn count_events(change: impl Fn(&mut RelaySession, Instant)) -> usize {
             }
         };
         let from = addr("192.0.2.1:4000");
-        let (side, rtp) = (RelaySide::Ingress, Component::Rtp);
+        let side = RelaySide::Ingress;
+        let rtp = Component::Rtp;
         if let Verdict::Forward { length, .. } =
             session.received(now, side, rtp, from, &mut buffer, length)
         {
@@ -121,8 +122,8 @@ fn a_tone_is_one_event_if_another_digit_is_sent_meanwhile() {
 }
 
 /// The INFO digits and the event packets that the callee gets of a press with three updates and three ends, if the
-/// conversion from events to INFO ends after so many packets.
-fn count_infos_and_packets(converted_packets: u16) -> (usize, usize) {
+/// conversion from events to `egress` ends after so many packets.
+fn count_infos_and_packets(egress: DigitsAs, converted_packets: u16) -> (usize, usize) {
     let plain = || RelayEntry {
         digits: None,
         ..converted()
@@ -133,10 +134,11 @@ fn count_infos_and_packets(converted_packets: u16) -> (usize, usize) {
             outbound: EVENT,
             clock_rate: 8_000,
         },
-        egress: DigitsAs::Info,
+        egress,
     });
     let mut session = RelaySession::new(at(0), ID, RelayEntry { digits, ..plain() });
-    let (mut infos, mut packets) = (0, 0);
+    let mut infos = 0;
+    let mut packets = 0;
     let mut buffer = [0; 1_500];
     for sequence in 0..6u16 {
         let now = at(u64::from(sequence) * 20);
@@ -150,9 +152,11 @@ fn count_infos_and_packets(converted_packets: u16) -> (usize, usize) {
         packet.extend((160 * (sequence.min(3) + 1)).to_be_bytes());
         buffer[..packet.len()].copy_from_slice(&packet);
         let from = addr("192.0.2.1:4000");
-        let (side, rtp) = (RelaySide::Ingress, Component::Rtp);
+        let side = RelaySide::Ingress;
+        let rtp = Component::Rtp;
         let verdict = session.received(now, side, rtp, from, &mut buffer, packet.len());
-        packets += usize::from(matches!(verdict, Verdict::Forward { .. }));
+        let is_event = buffer[1] & 0x7F == EVENT;
+        packets += usize::from(is_event && matches!(verdict, Verdict::Forward { .. }));
         while let Some(event) = session.poll_event() {
             infos += usize::from(matches!(event, RelayEvent::InfoDigit { .. }));
         }
@@ -162,8 +166,18 @@ fn count_infos_and_packets(converted_packets: u16) -> (usize, usize) {
 
 #[test]
 fn an_event_is_one_digit_if_its_conversion_ends_meanwhile() {
-    assert_eq!(count_infos_and_packets(2), (0, 4));
-    assert_eq!(count_infos_and_packets(4), (1, 0));
+    assert_eq!(count_infos_and_packets(DigitsAs::Info, 2), (0, 4));
+    assert_eq!(count_infos_and_packets(DigitsAs::Info, 4), (1, 0));
+}
+
+#[test]
+fn an_event_continues_unless_its_tone_has_lasted_40_ms() {
+    let tones = DigitsAs::Tones {
+        law: Law::Mu,
+        relaxed: false,
+    };
+    assert_eq!(count_infos_and_packets(tones, 1), (0, 5));
+    assert_eq!(count_infos_and_packets(tones, 2), (0, 0));
 }
 
 const EVENT: u8 = 101;
