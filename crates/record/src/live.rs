@@ -74,6 +74,12 @@ pub struct Tried {
 }
 
 impl Tried {
+    /// Whether its host timed out, was unreachable or sent 503, so that the target's next host is tried (RFC 3263 §4.3).
+    pub fn has_host_failed(&self) -> bool {
+        self.ended
+            .is_some_and(|end| matches!(end.status, 408 | 503))
+    }
+
     fn has_failed(&self) -> bool {
         self.ended.is_some_and(|end| end.status >= 300)
     }
@@ -413,38 +419,37 @@ impl CallRecord {
         described == 1 && !rang_before && !may_be_adopted && epoch.0 <= self.epoch.0 + 1
     }
 
-    /// The number of times that the current target has refused an offer with 488.
-    pub fn refusals(&self) -> u8 {
-        let Some((current, before)) = self.attempts.split_last() else {
-            return 0;
-        };
-        let before = before
-            .iter()
-            .rev()
-            .take_while(|tried| tried.target == current.target);
-        let refused = before.filter(|tried| tried.ended.is_some_and(|end| end.status == 488));
-        u8::try_from(refused.count()).unwrap_or(u8::MAX)
-    }
-
-    /// The first of the attempts that went to the current one's target in a row: they are one call there. A flow's
-    /// attempt that was cancelled after a move ends such a row, since its target then gets a new call.
-    pub fn first_attempt(&self) -> u16 {
-        let Some(current) = self.attempts.last() else {
-            return self.attempt;
-        };
-        let before = self
+    /// The last attempts that went to the current one's target in a row: they are one call there. A flow's attempt that
+    /// was cancelled after a move ends such a row, since its target then gets a new call.
+    pub fn series(&self) -> &[Tried] {
+        let target = self.attempts.last().map(|current| current.target);
+        let mut count = self
             .attempts
             .iter()
             .rev()
-            .skip(1)
-            .take_while(|tried| tried.target == current.target);
-        let first = self
-            .attempt
-            .saturating_sub(u16::try_from(before.count()).unwrap_or(u16::MAX));
-        match self.ivr.as_ref().and_then(|ivr| ivr.lost_attempt) {
-            Some(lost) if lost < self.attempt => first.max(lost + 1),
-            _ => first,
+            .take_while(|tried| Some(tried.target) == target)
+            .count();
+        if let Some(lost) = self.ivr.as_ref().and_then(|ivr| ivr.lost_attempt)
+            && lost < self.attempt
+        {
+            count = count.min(usize::from(self.attempt - lost));
         }
+        &self.attempts[self.attempts.len() - count..]
+    }
+
+    /// The number of times that the current host of the current target has refused an offer with 488.
+    pub fn refusals(&self) -> u8 {
+        let before = self.series().iter().rev().skip(1);
+        let at_host = before.take_while(|tried| !tried.has_host_failed());
+        let refused = at_host.filter(|tried| tried.ended.is_some_and(|end| end.status == 488));
+        u8::try_from(refused.count()).unwrap_or(u8::MAX)
+    }
+
+    /// The number of the first attempt of the [series](CallRecord::series).
+    pub fn first_attempt(&self) -> u16 {
+        let before = self.series().len().saturating_sub(1);
+        self.attempt
+            .saturating_sub(u16::try_from(before).unwrap_or(u16::MAX))
     }
 
     /// The target that the current attempt goes to; absent once answered.

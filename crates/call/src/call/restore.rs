@@ -332,6 +332,7 @@ impl Call {
         } else if runner.cx.is_answered() {
             runner.play_while_ringing();
             self.open_dialer();
+            self.media.restore_refusals(record);
             let dialer = self.dialer.as_mut().expect("it was just made");
             let application = self.application.as_ref().expect("it is dialling");
             application.configure(dialer);

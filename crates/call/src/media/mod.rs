@@ -232,6 +232,12 @@ impl Media {
         media
     }
 
+    /// Takes the refusals of a flow's target from a record, so that its INVITE is repeated with the same offer. The
+    /// caller's own set-up is over by then.
+    pub fn restore_refusals(&mut self, record: &CallRecord) {
+        self.refusals = record.refusals();
+    }
+
     pub const fn end_setup(&mut self) {
         self.refusals = 0;
         self.is_emergency = false;

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use call::{HangupBy, Input};
 use env::{Law, OpusParameters, Playback, Sound};
-use trunk::{FalloutVia, Flow, FlowValue, Name, Number, Resource, TargetSpec, Trunk};
+use trunk::{
+    FalloutVia, Flow, FlowValue, Hop, Name, Number, Resource, TargetSpec, Transport, Trunk,
+};
 
 use crate::ladder::*;
 
@@ -414,20 +416,19 @@ fn a_flow_resumes_in_another_home_after_the_reinvite() {
     assert_eq!(w.expect(CALLEE, "INVITE").from, ELSEWHERE.parse().unwrap());
 }
 
-/// A flow's call that has moved while its target rang, and the INVITE that the target has then received.
-fn called_again() -> (World, Sent) {
+/// A flow that has answered and calls this target.
+fn connecting(target: &str) -> World {
     let steps = [
         table(&[("answer", table(&[]))]),
-        table(&[("connect", text("sip:198.51.100.1:5060"))]),
+        table(&[("connect", text(target))]),
     ];
     let mut w = world(&invite(OFFER, ""), None, &steps);
     answered(&mut w);
-    let lost = w.expect(CALLEE, "INVITE");
-    w.playbacks.clear();
-    w.adopt_at(ELSEWHERE);
-    let cancel = w.expect(CALLEE, "CANCEL");
-    assert_eq!(cancel.get("Call-ID"), lost.get("Call-ID"));
-    w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
+    w
+}
+
+/// The caller accepts the re-INVITE from the new home.
+fn caller_moves(w: &mut World) {
     w.commit_all();
     let again = w.expect(CALLER, "INVITE");
     let contact = "Contact: <sip:al@192.0.2.1:5060>\r\n";
@@ -437,6 +438,18 @@ fn called_again() -> (World, Sent) {
     w.receive(CALLER, &response(&again, "200 OK", "", contact, &answer));
     w.commit_all();
     w.expect(CALLER, "ACK");
+}
+
+/// A flow's call that has moved while its target rang, and the INVITE that the target has then received.
+fn called_again() -> (World, Sent) {
+    let mut w = connecting("sip:198.51.100.1:5060");
+    let lost = w.expect(CALLEE, "INVITE");
+    w.playbacks.clear();
+    w.adopt_at(ELSEWHERE);
+    let cancel = w.expect(CALLEE, "CANCEL");
+    assert_eq!(cancel.get("Call-ID"), lost.get("Call-ID"));
+    w.receive(CALLEE, &response(&cancel, "200 OK", "b1", "", ""));
+    caller_moves(&mut w);
     let second = w.expect(CALLEE, "INVITE");
     assert_ne!(second.get("Call-ID"), lost.get("Call-ID"));
     (w, second)
@@ -460,6 +473,65 @@ fn a_successor_repeats_the_invite_from_the_new_home_under_its_own_call_id() {
     for name in ["Via", "Call-ID", "CSeq"] {
         assert_eq!(copy.get(name), second.get(name));
     }
+}
+
+#[test]
+fn an_attempt_that_a_move_has_cancelled_is_no_failure_of_its_host() {
+    let invite_after_dns = |w: &mut World| {
+        w.input(Input::Located(vec![Hop {
+            transport: Transport::Udp,
+            address: CALLEE.parse().unwrap(),
+        }]));
+        w.expect(CALLEE, "INVITE")
+    };
+    let mut w = connecting("sip:pbx.example");
+    invite_after_dns(&mut w);
+    w.adopt_at(ELSEWHERE);
+    caller_moves(&mut w);
+    let second = invite_after_dns(&mut w);
+    w.take_over();
+    w.commit_all();
+    assert_eq!(invite_after_dns(&mut w).get("Via"), second.get("Via"));
+}
+
+#[test]
+fn a_successor_repeats_the_offer_that_has_followed_a_488() {
+    let mut w = connecting("sip:198.51.100.1:5060");
+    let first = w.expect(CALLEE, "INVITE");
+    let refusal = response(&first, "488 Not Acceptable Here", "b1", "", "");
+    w.receive(CALLEE, &refusal);
+    w.commit_all();
+    w.expect(CALLEE, "ACK");
+    let second = w.expect(CALLEE, "INVITE");
+    assert_ne!(second.body(), first.body());
+    w.take_over();
+    w.commit_all();
+    assert_eq!(w.expect(CALLEE, "INVITE").body(), second.body());
+}
+
+#[test]
+fn a_successor_does_not_count_the_488_of_a_host_that_has_failed() {
+    const OTHER: &str = "198.51.100.2:5060";
+    let located = || {
+        let hop = |address: &str| Hop {
+            transport: Transport::Udp,
+            address: address.parse().unwrap(),
+        };
+        Input::Located(vec![hop(CALLEE), hop(OTHER)])
+    };
+    let mut w = connecting("sip:pbx.example");
+    w.input(located());
+    for status in ["488 Not Acceptable Here", "503 Service Unavailable"] {
+        let invite = w.expect(CALLEE, "INVITE");
+        w.receive(CALLEE, &response(&invite, status, "b1", "", ""));
+        w.commit_all();
+        w.expect(CALLEE, "ACK");
+    }
+    let sent = w.expect(OTHER, "INVITE");
+    w.take_over();
+    w.commit_all();
+    w.input(located());
+    assert_eq!(w.expect(OTHER, "INVITE").body(), sent.body());
 }
 
 #[test]

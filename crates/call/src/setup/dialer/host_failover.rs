@@ -1,7 +1,7 @@
 //! Failover between the hosts of one target (RFC 3263 §4.3). Unlike failover between targets, it keeps the party, its
 //! slot and its credentials.
 
-use record::{CallRecord, Tried};
+use record::CallRecord;
 use smallvec::SmallVec;
 use trunk::Hop;
 
@@ -19,12 +19,11 @@ impl HostFailover {
         let Some(target) = record.attempts.last().map(|tried| tried.target) else {
             return HostFailover::default();
         };
-        let of_target = record
-            .attempts
+        let series = record.series();
+        let failed = series
             .iter()
-            .rev()
-            .take_while(|tried| tried.target == target);
-        let failed = of_target.filter(|tried| has_failed(tried)).count();
+            .filter(|tried| tried.has_host_failed())
+            .count();
         HostFailover {
             target,
             passed: u16::try_from(failed).unwrap_or(u16::MAX),
@@ -44,17 +43,10 @@ impl HostFailover {
     }
 }
 
-/// §4.3: the host timed out, was unreachable or sent 503.
-fn has_failed(tried: &Tried) -> bool {
-    tried
-        .ended
-        .is_some_and(|ended| matches!(ended.status, 408 | 503))
-}
-
 #[cfg(test)]
 mod tests {
     use machine::WallTime;
-    use record::AttemptEnd;
+    use record::{AttemptEnd, Tried};
     use trunk::{Name, Party, Transport};
 
     use super::*;
@@ -105,9 +97,9 @@ mod tests {
                 at: WallTime(0),
             }),
         };
-        let failed = [Some(408), Some(503)].map(|status| has_failed(&tried(status)));
+        let failed = [Some(408), Some(503)].map(|status| tried(status).has_host_failed());
         let others =
-            [Some(407), Some(486), Some(500), None].map(|status| has_failed(&tried(status)));
+            [Some(407), Some(486), Some(500), None].map(|status| tried(status).has_host_failed());
         assert_eq!((failed, others), ([true; 2], [false; 4]));
     }
 }
