@@ -65,7 +65,7 @@ impl Link {
 
     /// Whether it carries RTP unchanged.
     pub const fn is_plain(&self) -> bool {
-        !self.has_transform() && !self.is_paused && !self.is_cut
+        !self.has_transform() && !self.is_paused && !self.is_cut && self.delivered.is_none()
     }
 
     /// The packets that the transform has omitted from the source's stream.
@@ -144,9 +144,14 @@ impl Link {
             return Err(DropReason::Transcoded);
         }
         if let Some(event) = self.delivered
-            && packet.header().is_some_and(|header| event.has(&header))
+            && let Some(header) = packet.header()
         {
-            return Err(DropReason::Converted);
+            if event.has(&header) {
+                return Err(DropReason::Converted);
+            }
+            if event.is_past(&header) {
+                self.delivered = None;
+            }
         }
         let (converter, header) = match (&mut self.transform, packet.header()) {
             (Transform::Dtmf(converter), Some(header)) => (converter, header),

@@ -82,6 +82,12 @@ impl EventId {
     pub const fn has(self, header: &RtpHeader) -> bool {
         header.payload == self.payload && header.timestamp == self.timestamp
     }
+
+    /// Whether the source's clock is so far from the event that no packet of it can follow. Its duration has 16 bits.
+    pub const fn is_past(self, header: &RtpHeader) -> bool {
+        let distance = header.timestamp.wrapping_sub(self.timestamp).cast_signed();
+        distance.unsigned_abs() > 2 * u16::MAX as u32
+    }
 }
 
 /// The time span that a packet covers, in samples at 8 kHz.
@@ -174,15 +180,13 @@ impl Converter {
             return None;
         };
         let event = self.event?;
-        let is_delivered = match self.to {
-            DigitsAs::Info => event.is_over,
-            DigitsAs::Events { .. } => true,
-            // The event is the last of the presses, and only the first is being played.
-            DigitsAs::Tones { .. } => match self.presses.len() {
-                0 => true,
-                1 => self.tone_sent >= TONE_RECOGNISED,
-                _ => false,
-            },
+        // The event is the last of the presses, and only the first is being sent.
+        let is_delivered = match (self.to, self.presses.len()) {
+            (DigitsAs::Info, _) => event.is_over,
+            (_, 0) => true,
+            (DigitsAs::Events { .. }, 1) => self.outgoing.is_some(),
+            (DigitsAs::Tones { .. }, 1) => self.tone_sent >= TONE_RECOGNISED,
+            (_, _) => false,
         };
         is_delivered.then_some(EventId {
             payload: inbound,

@@ -121,9 +121,33 @@ fn a_tone_is_one_event_if_another_digit_is_sent_meanwhile() {
     );
 }
 
-/// The INFO digits and the event packets that the callee gets of a press with three updates and three ends, if the
-/// conversion from events to `egress` ends after so many packets.
-fn count_infos_and_packets(egress: DigitsAs, converted_packets: u16) -> (usize, usize) {
+/// What the callee gets of a press.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Delivery {
+    infos: usize,
+    event_packets: usize,
+    tone_ms: usize,
+}
+
+/// Sends the caller's RTP packet, and adds what the callee gets of it.
+fn deliver(session: &mut RelaySession, now: Instant, packet: &[u8], delivery: &mut Delivery) {
+    let mut buffer = [0; 1_500];
+    buffer[..packet.len()].copy_from_slice(packet);
+    let from = addr("192.0.2.1:4000");
+    let side = RelaySide::Ingress;
+    let verdict = session.received(now, side, Component::Rtp, from, &mut buffer, packet.len());
+    match verdict {
+        Verdict::Forward { .. } if buffer[1] & 0x7F == EVENT => delivery.event_packets += 1,
+        Verdict::Forward { length, .. } => delivery.tone_ms += (length - 12) / 8,
+        Verdict::Drop(_) => {}
+    }
+    while let Some(event) = session.poll_event() {
+        delivery.infos += usize::from(matches!(event, RelayEvent::InfoDigit { .. }));
+    }
+}
+
+/// A press with three updates and three ends, whose conversion to `egress` ends after so many packets.
+fn press(egress: DigitsAs, converted_packets: u16) -> (RelaySession, Delivery) {
     let plain = || RelayEntry {
         digits: None,
         ..converted()
@@ -137,9 +161,7 @@ fn count_infos_and_packets(egress: DigitsAs, converted_packets: u16) -> (usize, 
         egress,
     });
     let mut session = RelaySession::new(at(0), ID, RelayEntry { digits, ..plain() });
-    let mut infos = 0;
-    let mut packets = 0;
-    let mut buffer = [0; 1_500];
+    let mut delivery = Delivery::default();
     for sequence in 0..6u16 {
         let now = at(u64::from(sequence) * 20);
         if sequence == converted_packets {
@@ -150,24 +172,20 @@ fn count_infos_and_packets(egress: DigitsAs, converted_packets: u16) -> (usize, 
         packet.extend([0, 0, 1, 0, 0, 0, 0, 7]);
         packet.extend([5, if sequence < 3 { 0x0A } else { 0x8A }]);
         packet.extend((160 * (sequence.min(3) + 1)).to_be_bytes());
-        buffer[..packet.len()].copy_from_slice(&packet);
-        let from = addr("192.0.2.1:4000");
-        let side = RelaySide::Ingress;
-        let rtp = Component::Rtp;
-        let verdict = session.received(now, side, rtp, from, &mut buffer, packet.len());
-        let is_event = buffer[1] & 0x7F == EVENT;
-        packets += usize::from(is_event && matches!(verdict, Verdict::Forward { .. }));
-        while let Some(event) = session.poll_event() {
-            infos += usize::from(matches!(event, RelayEvent::InfoDigit { .. }));
-        }
+        deliver(&mut session, now, &packet, &mut delivery);
     }
-    (infos, packets)
+    (session, delivery)
+}
+
+fn check_press(egress: DigitsAs, converted_packets: u16, expected: [usize; 3]) {
+    let (_, got) = press(egress, converted_packets);
+    assert_eq!([got.infos, got.event_packets, got.tone_ms], expected);
 }
 
 #[test]
 fn an_event_is_one_digit_if_its_conversion_ends_meanwhile() {
-    assert_eq!(count_infos_and_packets(DigitsAs::Info, 2), (0, 4));
-    assert_eq!(count_infos_and_packets(DigitsAs::Info, 4), (1, 0));
+    check_press(DigitsAs::Info, 2, [0, 4, 0]);
+    check_press(DigitsAs::Info, 4, [1, 0, 0]);
 }
 
 #[test]
@@ -176,8 +194,24 @@ fn an_event_continues_unless_its_tone_has_lasted_40_ms() {
         law: Law::Mu,
         relaxed: false,
     };
-    assert_eq!(count_infos_and_packets(tones, 1), (0, 5));
-    assert_eq!(count_infos_and_packets(tones, 2), (0, 0));
+    check_press(tones, 1, [0, 5, 20]);
+    check_press(tones, 2, [0, 0, 40]);
+}
+
+#[test]
+fn the_kernel_gets_a_stream_only_when_its_delivered_event_is_past() {
+    let (mut session, mut delivery) = press(DigitsAs::Info, 4);
+    for (sequence, timestamp, is_plain) in [(6u16, 8_000u32, false), (7, 160_000, true)] {
+        let mut packet = vec![0x80, 0];
+        packet.extend(sequence.to_be_bytes());
+        packet.extend(timestamp.to_be_bytes());
+        packet.extend([0, 0, 0, 7]);
+        packet.extend([0xFF; 160]);
+        let now = at(u64::from(timestamp / 8));
+        deliver(&mut session, now, &packet, &mut delivery);
+        let link = session.link_from(RelaySide::Ingress).unwrap();
+        assert_eq!(link.is_plain(), is_plain);
+    }
 }
 
 const EVENT: u8 = 101;
