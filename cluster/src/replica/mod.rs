@@ -104,6 +104,16 @@ impl Stamp {
     fn continued_slowly(self, now: Instant) -> ClusterTime {
         self.time + now.since(self.at) * 97 / 100
     }
+
+    /// Of this stamp and one that was applied later, the one with less delay. A new leader's time replaces that of the
+    /// former, since the time without a leader does not count in it.
+    fn less_delayed(self, later: Stamp) -> Stamp {
+        if self.term == later.term && self.continued_slowly(later.at) > later.time {
+            self
+        } else {
+            later
+        }
+    }
 }
 
 struct Listeners {
@@ -300,15 +310,12 @@ impl Replica {
             .least_delayed
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if least_delayed
-            .is_none_or(|stamp| stamp.term != term || stamp.continued_slowly(now) <= time)
-        {
-            *least_delayed = Some(Stamp {
-                term,
-                time,
-                at: now,
-            });
-        }
+        let applied = Stamp {
+            term,
+            time,
+            at: now,
+        };
+        *least_delayed = Some(least_delayed.map_or(applied, |known| known.less_delayed(applied)));
     }
 
     /// From this process's own Boot on, it is part of the cluster.
@@ -460,4 +467,25 @@ fn may_skip_numbers(command: &Command) -> bool {
         command,
         Command::Stage(StageOrder::Activate(..)) | Command::CdrsDurable(_) | Command::AdoptCdrs(..)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_late_batch_sets_the_time_back_only_in_a_new_term() {
+        let stamp = |term, time_ms, at_ms| Stamp {
+            term,
+            time: ClusterTime(time_ms),
+            at: Instant::ZERO + Duration::from_millis(at_ms),
+        };
+        let kept = |later| stamp(1, 10_000, 0).less_delayed(later).time;
+        assert_eq!(kept(stamp(1, 10_400, 2_000)), ClusterTime(10_000));
+        assert_eq!(kept(stamp(2, 10_400, 2_000)), ClusterTime(10_400));
+        // The leader's clock is 1 % slower.
+        assert_eq!(kept(stamp(1, 11_980, 2_000)), ClusterTime(11_980));
+    }
 }
