@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use env::{Disk, DiskDone, DiskOp, FileEntry, Lane};
 use rustix::fs::{FlockOperation, OFlags, flock};
-use rustix::io::{ReadWriteFlags, pwritev2};
+use rustix::io::{Errno, ReadWriteFlags, pwritev2};
 
 /// The files of one directory. Dropped, it first finishes what was submitted.
 pub struct FileDisk {
@@ -198,7 +198,29 @@ impl OpenFile {
         }
         write_durably(&self.file, bytes, at)
     }
+
+    /// A write that is in progress when an error makes the file system read-only fails with EIO, and only later ones with
+    /// EROFS. A single node survives the latter, so it must learn that cause.
+    fn cause_of(&self, error: io::Error) -> io::Error {
+        if Errno::from_io_error(&error) != Some(Errno::IO) {
+            return error;
+        }
+        // ext4 aborts its journal first, and becomes read-only a moment later.
+        for _ in 0..READ_ONLY_CHECKS {
+            if let Err(later) = self.file.sync_data()
+                && later.kind() == io::ErrorKind::ReadOnlyFilesystem
+            {
+                return later;
+            }
+            thread::sleep(READ_ONLY_PAUSE);
+        }
+        error
+    }
 }
+
+/// After a failed write, a file system gets 100 ms to become read-only.
+const READ_ONLY_CHECKS: u32 = 10;
+const READ_ONLY_PAUSE: Duration = Duration::from_millis(10);
 
 impl DiskWorker {
     fn run(&mut self, ops: &Receiver<(DiskOp, DiskDone)>) {
@@ -225,6 +247,7 @@ impl DiskWorker {
             return Err(io::ErrorKind::NotFound.into());
         };
         open.write(at, bytes, &mut self.aligned)
+            .map_err(|error| open.cause_of(error))
     }
 
     /// Opens or creates a file for writing. Returns its index among the open files.
