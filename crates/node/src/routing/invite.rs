@@ -82,6 +82,9 @@ impl Invites {
             Emergency::No => {}
         }
         if self.lease.is_cut_off() {
+            if self.authenticator.replacing().has(&key) {
+                return self.site.metrics.dropped(Drop::Ignored);
+            }
             return self.overload.refuse_unleased(incoming);
         }
         let shed_reason = self.shed_reason(incoming, &key);
@@ -128,7 +131,7 @@ impl Invites {
         let shed_reason = self.shed_reason(incoming, &key);
         if call::replaced_call(&incoming.message).is_some() {
             // It adds no call, so it is never shed.
-            self.replace(incoming);
+            self.replace(incoming, &key);
         } else if let Some(why) = shed_reason
             && !is_exempt()
         {
@@ -139,7 +142,7 @@ impl Invites {
     }
 
     /// Hands an INVITE with Replaces to the call that it names (RFC 3891 §3).
-    fn replace(&self, incoming: &Incoming<'_>) {
+    fn replace(&self, incoming: &Incoming<'_>, key: &InviteKey) {
         if !call::has_valid_replaces(&incoming.message) {
             return self.responder.refuse_with_status(incoming, 400);
         }
@@ -148,6 +151,10 @@ impl Invites {
             // A live call that can't be reached is about to be restored, and gets the retransmission.
             Some(call)
                 if self.forwarding.forward(call, incoming) || self.site.cluster.is_live(call) => {}
+            // A call that has ended since it accepted an earlier copy still repeats its 200.
+            Some(call)
+                if self.authenticator.replacing().has(key)
+                    && self.forwarding.forward_unrecorded(call, incoming) => {}
             _ => self.responder.refuse_with_status(incoming, 481),
         }
     }
@@ -277,6 +284,10 @@ impl Invites {
             // The call exists and is about to be rebuilt here; it will answer the next retransmission.
             return self.site.metrics.dropped(Drop::Ignored);
         }
+        if self.authenticator.replacing().has(key) {
+            // The call that it names may have accepted an earlier copy.
+            return self.site.metrics.dropped(Drop::Ignored);
+        }
         if !incoming.flow.is_reliable() && !self.lease.may_send_from(incoming.flow.local) {
             // The 503 would not leave, but be remembered. The retransmission may find a node that has recovered.
             return self.site.metrics.dropped(Drop::Ignored);
@@ -330,10 +341,13 @@ impl Invites {
             else {
                 return;
             };
-            return self.replace(&Incoming {
+            let asserted = Incoming {
                 message: asserted.view(),
                 ..*incoming
-            });
+            };
+            self.replace(&asserted, &key);
+            let replacing = self.authenticator.replacing();
+            return replacing.insert(&self.site, incoming, key);
         }
         let home = if without_quorum {
             incoming.home.clone()

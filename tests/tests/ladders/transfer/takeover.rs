@@ -159,6 +159,31 @@ fn after_an_invite_with_replaces() {
     }
 }
 
+#[test]
+fn a_node_that_is_cut_off_does_not_refuse_an_invite_with_replaces_that_it_has_passed_on() {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set_round_trip(Duration::from_millis(20));
+    let (customer, agent) = Peers::of(&ladder).incoming();
+    ladder.wait(Duration::from_secs(1));
+    let entry = ladder.idle_node();
+    let colleague = ladder
+        .udp("192.0.2.2")
+        .to((node_sip(entry), 5060))
+        .named(OWN)
+        .invite(CUSTOMER)
+        .with(&format!("Replaces: {}", agent.replaces()))
+        .send();
+    ladder.wait(Duration::from_millis(15));
+    ladder.isolate(entry);
+    ladder.lose_datagrams_of("192.0.2.2", Duration::from_millis(100));
+    let status = colleague.first_status(Duration::from_secs(4));
+    assert_ne!(status, Some(503));
+    ladder.heal();
+    colleague.within(8).receives(200).sends("ACK");
+    settle(&ladder, [customer, agent, colleague], 8);
+    colleague.talks_with(customer);
+}
+
 /// The first 200 is lost with its node. The retransmitted INVITE has a nonce that it has used up itself.
 #[test]
 fn an_invite_with_replaces_is_not_challenged_again() {
