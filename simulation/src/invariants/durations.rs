@@ -62,12 +62,17 @@ pub fn judge(
                 .as_u64()
                 .expect("an answered call has one"),
         );
-        // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection.
+        // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection, or the
+        // release of the address to which it sends.
         let is_silent = record["packets_a"].is_null() && record["packets_b"].is_null();
         let loss = effects
             .first_lost_bye(number)
             .and_then(|at| effects.lost_transaction(number, "BYE", at));
-        let unnoticed = if is_silent && loss == Some(Exception::ConnectionLost) {
+        let was_cut_off = matches!(
+            loss,
+            Some(Exception::ConnectionLost | Exception::FixedHomeLost)
+        );
+        let unnoticed = if is_silent && was_cut_off {
             PROBED_WITHIN
         } else {
             Duration::ZERO
@@ -96,10 +101,12 @@ fn bounds(
         .ends()
         .filter_map(|end| Some(end.ended.as_ref()?.0))
         .max()?;
-    // A party's end is noted only at the response to its BYE.
-    let hung_up = effects
-        .first_lost_bye(number)
-        .map_or(left, |at| at.min(left));
+    // A party's end is noted only at the response to its BYE, which may be lost or wait for a connection.
+    let hung_up = [history.caller.as_ref()?.hung_up, callee.hung_up]
+        .into_iter()
+        .chain([effects.first_lost_bye(number)])
+        .flatten()
+        .fold(left, Instant::min);
     let earliest = effects.unavailability_at(hung_up).start
         - effects.unmeasured_outage(picked_up..left, has_wrong_clock);
     let mut latest = effects.unavailability_at(over).end;
