@@ -84,12 +84,6 @@ impl Dialogs {
                 self.follow_request(cx, media, side, flow);
                 self.accept_again(cx, index, media.ours(side))
             }
-            // The same, after a later request. A 500 would tell its sender that the former session is in force.
-            Err(Reject::OutOfOrder { .. })
-                if media.is_resumed() && self.is_in_force(media, side, &view) =>
-            {
-                self.accept_again(cx, index, media.ours(side))
-            }
             Err(reject) => self.reject(cx, index, &reject),
             Ok(Received::Bye) => {
                 return Some(Delegated::Bye(index, cx.bridged_lines(&view, side.other())));
@@ -155,7 +149,13 @@ impl Dialogs {
         }
         // Our present SDP is the answer, so a move that also changes the codec is relayed.
         let is_move = || only_moves(known, body) && keeps_codec(&media.ours(side), known, body);
-        repeats(known, body) || (is_internal && media.is_anchored() && is_move())
+        if known == body || (is_internal && media.is_anchored() && is_move()) {
+            return true;
+        }
+        let Ok(old) = Session::parse(known) else {
+            return false;
+        };
+        Session::parse(body).is_ok_and(|new| new.repeats(&old))
     }
 
     /// Whether a request without a transaction is the last of its dialog, and its offer is in force.
@@ -169,18 +169,8 @@ impl Dialogs {
         request
             .cseq()
             .is_ok_and(|(cseq, _)| Some(cseq) == last_cseq)
-            && self.is_in_force(media, side, request)
-    }
-
-    /// Whether a request has the offer that is in force, and changes nothing else.
-    fn is_in_force(&self, media: &Media, side: Side, request: &Message<'_>) -> bool {
-        let (Some(Method::Invite | Method::Update), Some(offer)) =
-            (request.method(), description(request))
-        else {
-            return false;
-        };
-        // The record keeps the former version of a description that a refresh has only repeated.
-        repeats(&media.theirs(side), offer) && self.is_refresh(media, side, request)
+            && description(request).is_some_and(|offer| media.theirs(side) == offer)
+            && self.is_refresh(media, side, request)
     }
 
     /// Repeats a previous owner's 2xx to the request of an exchange.
@@ -380,17 +370,6 @@ impl Dialogs {
         };
         let index = self.open_cancel(cx, cancel);
         self.respond_with(cx, index, 200);
-    }
-}
-
-/// Whether a description differs from the known one at most in its version.
-fn repeats(known: &[u8], body: &[u8]) -> bool {
-    if known == body {
-        return true;
-    }
-    match (Session::parse(known), Session::parse(body)) {
-        (Ok(old), Ok(new)) => new.repeats(&old),
-        _ => false,
     }
 }
 

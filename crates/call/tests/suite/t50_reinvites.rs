@@ -67,26 +67,6 @@ fn a_hold_that_only_the_callee_knows_is_undone_unless_the_caller_repeats_it() {
 }
 
 #[test]
-fn a_refresh_whose_200_is_lost_is_accepted_again_after_a_later_request() {
-    // RFC 3261 §17.2.1: a retransmission gets the same response. §12.2.2: a new request that is out of order gets 500.
-    let refresh = OFFER.replace("o=a 1 1", "o=a 1 2");
-    let hold = format!("{refresh}a=sendonly\r\n");
-    for (offer, expected) in [(&refresh, "SIP/2.0 200"), (&hold, "SIP/2.0 500")] {
-        let mut w = World::new();
-        let (_, ok) = connected(&mut w);
-        w.receive(CALLER, &from_caller(&ok, "INVITE", 2, &refresh));
-        w.commit_all();
-        w.expect(CALLER, "SIP/2.0 200");
-        w.take_over();
-        w.commit_all();
-        w.receive(CALLER, &from_caller(&ok, "OPTIONS", 3, ""));
-        w.take("SIP/2.0 200");
-        w.receive(CALLER, &from_caller(&ok, "INVITE", 2, offer));
-        assert_eq!(w.take(expected).len(), 1);
-    }
-}
-
-#[test]
 fn a_refresh_whose_200_is_lost_does_not_cross_the_offer_of_a_new_home() {
     // RFC 3261 §17.2.1: a retransmission gets the same response. §14.2: only a new request gets 491.
     for (cseq, expected) in [(2, "SIP/2.0 200"), (3, "SIP/2.0 491")] {
