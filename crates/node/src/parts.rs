@@ -280,6 +280,7 @@ impl Base {
                 inquiries: Arc::new(Inquiries::new(self.site.clone(), numbers.clone())),
                 calls: self.calls.clone(),
                 homes: self.homes.clone(),
+                passed_on: Mutex::default(),
             },
             registrations: Arc::new(AccountRegistrations::new(
                 self.site.clone(),

@@ -82,11 +82,6 @@ impl Authenticator {
         }
     }
 
-    /// The INVITEs with Replaces whose retransmissions may have a used nonce.
-    pub(crate) const fn replacing(&self) -> &ReplacingInvites {
-        &self.replacing
-    }
-
     /// Whether a source is banned now.
     pub(crate) fn is_banned(&self, source: IpAddr) -> bool {
         lock(&self.bans).is_banned(self.site.now(), source)
@@ -173,6 +168,7 @@ impl Authenticator {
                 }
                 Checked::Right(used) => {
                     self.proved(&origin);
+                    self.replacing.insert(&self.site, incoming);
                     Identification::Admitted(Admission {
                         party,
                         strip,

@@ -8,7 +8,7 @@ pub(crate) mod inquiries;
 pub(crate) mod overload;
 pub(crate) mod recent_invites;
 pub(crate) mod refusals;
-pub(crate) mod replacing_invites;
+mod replacing_invites;
 pub(crate) mod responder;
 mod revocation_lists;
 mod verifier;

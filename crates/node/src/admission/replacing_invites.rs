@@ -1,10 +1,10 @@
-//! Recognises a retransmitted INVITE with Replaces. It has no call of its own, and has used up its own nonce.
+//! Recognises a retransmitted INVITE with Replaces, which has used up its own nonce.
 //!
 //! Such a copy goes only to the call that it names. That call repeats its 200, or has the quorum check the nonce again.
 
 use std::sync::Mutex;
 
-use call::{InviteKey, Phase, Side, route};
+use call::{Phase, Side, route};
 use sip::{Message, Method, Name};
 use trunk::Party;
 
@@ -13,20 +13,18 @@ use crate::lock;
 use crate::sip::incoming::Incoming;
 use crate::site::Site;
 
-/// Those that this node has passed on. Their nonce is used one commit before a record has their leg.
+/// Those that this node has authenticated. Their nonce is used one commit before a record has their leg.
 #[derive(Default)]
 pub(crate) struct ReplacingInvites(Mutex<RecentInvites>);
 
 impl ReplacingInvites {
-    /// Remembers an INVITE that goes to the call that it names.
-    pub(crate) fn insert(&self, site: &Site, incoming: &Incoming<'_>, key: InviteKey) {
-        lock(&self.0).insert(site.now(), incoming.context.times.give_up(), key);
-    }
-
-    /// Whether this node has passed an INVITE on. Its call may have accepted it and dropped the old leg, so a refusal
-    /// would end that call.
-    pub(crate) fn has(&self, key: &InviteKey) -> bool {
-        lock(&self.0).has(key)
+    /// Remembers an authenticated request if it has a Replaces.
+    pub(crate) fn insert(&self, site: &Site, incoming: &Incoming<'_>) {
+        if call::replaced_call(&incoming.message).is_some()
+            && let Some(key) = route::invite_key(&site.secret, &incoming.message)
+        {
+            lock(&self.0).insert(site.now(), incoming.context.times.give_up(), key);
+        }
     }
 
     pub(crate) fn is_retransmission(
@@ -45,7 +43,7 @@ impl ReplacingInvites {
             return false;
         }
         let is_known_here =
-            route::invite_key(&site.secret, message).is_some_and(|key| self.has(&key));
+            route::invite_key(&site.secret, message).is_some_and(|key| lock(&self.0).has(&key));
         is_known_here || has_made_leg(site, message, party)
     }
 }

@@ -1,6 +1,6 @@
 //! A new INVITE: the checks that it passes, in order, until it becomes a call with an actor.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use call::{Arrival, Findings, Input, InviteKey, PartyAssertion, Proof, route};
 use machine::museum::planted;
@@ -10,11 +10,13 @@ use trunk::{Name, Party, Transport, Trunk};
 use crate::admission::authenticator::{Admission, Authenticator, Identification, may_be_emergency};
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
+use crate::admission::recent_invites::RecentInvites;
 use crate::admission::responder::{Responder, rules_of};
 use crate::calls::NewCall;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
 use crate::calls::emergency::EmergencyCalls;
+use crate::lock;
 use crate::observe::metrics::{Drop, add};
 use crate::observe::shed_reason::ShedReason;
 use crate::sip::forwarding::Forwarding;
@@ -38,6 +40,9 @@ pub(crate) struct Invites {
     pub(crate) inquiries: Arc<Inquiries>,
     pub(crate) calls: Arc<Dispatcher>,
     pub(crate) homes: Arc<Homes>,
+    /// The INVITEs with Replaces that have gone to their calls. Such a call may have accepted one and dropped its old leg,
+    /// so it would end if a retransmission were refused.
+    pub(crate) passed_on: Mutex<RecentInvites>,
 }
 
 /// The classification of an INVITE that arrives without a majority.
@@ -81,14 +86,16 @@ impl Invites {
             Emergency::Early => return self.site.metrics.dropped(Drop::Ignored),
             Emergency::No => {}
         }
+        let was_passed_on = lock(&self.passed_on).has(&key);
         if self.lease.is_cut_off() {
-            if self.authenticator.replacing().has(&key) {
+            if was_passed_on {
                 return self.site.metrics.dropped(Drop::Ignored);
             }
             return self.overload.refuse_unleased(incoming);
         }
         let shed_reason = self.shed_reason(incoming, &key);
         if let Some(why) = shed_reason
+            && !was_passed_on
             && !self.has_room_for_emergency(incoming, &key)
         {
             return self.refuse(incoming, &key, why);
@@ -96,6 +103,7 @@ impl Invites {
         let caller = self.authenticator.identify(incoming);
         if let Identification::Admitted(admission) = &caller
             && let Some(why) = shed_reason.or_else(|| self.flood_reason(incoming, admission))
+            && !was_passed_on
             && !is_emergency(incoming, admission)
         {
             return self.refuse(incoming, &key, why);
@@ -131,7 +139,7 @@ impl Invites {
         let shed_reason = self.shed_reason(incoming, &key);
         if call::replaced_call(&incoming.message).is_some() {
             // It adds no call, so it is never shed.
-            self.replace(incoming, &key);
+            self.replace(incoming, key);
         } else if let Some(why) = shed_reason
             && !is_exempt()
         {
@@ -142,21 +150,25 @@ impl Invites {
     }
 
     /// Hands an INVITE with Replaces to the call that it names (RFC 3891 §3).
-    fn replace(&self, incoming: &Incoming<'_>, key: &InviteKey) {
+    fn replace(&self, incoming: &Incoming<'_>, key: InviteKey) {
         if !call::has_valid_replaces(&incoming.message) {
             return self.responder.refuse_with_status(incoming, 400);
         }
+        let cluster = &self.site.cluster;
         match call::replaced_call(&incoming.message) {
             Some(call) if self.calls.has(call) => incoming.deliver(&self.calls, call),
+            Some(call) if self.forwarding.forward(call, incoming) => {}
             // A live call that can't be reached is about to be restored, and gets the retransmission.
-            Some(call)
-                if self.forwarding.forward(call, incoming) || self.site.cluster.is_live(call) => {}
+            Some(call) if cluster.is_live(call) => return,
             // A call that has ended since it accepted an earlier copy still repeats its 200.
             Some(call)
-                if self.authenticator.replacing().has(key)
+                if lock(&self.passed_on).has(&key)
+                    && cluster.holder_of_closing(call).is_some()
                     && self.forwarding.forward_unrecorded(call, incoming) => {}
-            _ => self.responder.refuse_with_status(incoming, 481),
+            _ => return self.responder.refuse_with_status(incoming, 481),
         }
+        let keep = incoming.context.times.give_up();
+        lock(&self.passed_on).insert(self.site.now(), keep, key);
     }
 
     /// Whether this is a retransmission. If so, it has been handed to its call or answered from the cache, here or on
@@ -284,10 +296,6 @@ impl Invites {
             // The call exists and is about to be rebuilt here; it will answer the next retransmission.
             return self.site.metrics.dropped(Drop::Ignored);
         }
-        if self.authenticator.replacing().has(key) {
-            // The call that it names may have accepted an earlier copy.
-            return self.site.metrics.dropped(Drop::Ignored);
-        }
         if !incoming.flow.is_reliable() && !self.lease.may_send_from(incoming.flow.local) {
             // The 503 would not leave, but be remembered. The retransmission may find a node that has recovered.
             return self.site.metrics.dropped(Drop::Ignored);
@@ -345,9 +353,7 @@ impl Invites {
                 message: asserted.view(),
                 ..*incoming
             };
-            self.replace(&asserted, &key);
-            let replacing = self.authenticator.replacing();
-            return replacing.insert(&self.site, incoming, key);
+            return self.replace(&asserted, key);
         }
         let home = if without_quorum {
             incoming.home.clone()
