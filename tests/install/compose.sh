@@ -28,7 +28,10 @@ banyan 1 apply -f /data/resources.toml
 
 podman run --rm --network banyan-try_sip --ip 198.51.100.31 "$(podman inspect --format '{{.Image}}' banyan-try_node-1_1)" \
     load --target 198.51.100.21:5060 --listen 198.51.100.31:5080 --calls 5 --rate 5 --hold 10 --from +31201234567 --to +31201234567 > load &
-until [ "$(banyan 1 calls -o json | grep --count '"answered"')" = 5 ]; do sleep 0.2; done
+tries=100
+until [ "$(banyan 1 calls -o json | grep --count '"state": *"answered"')" = 5 ]; do
+    tries=$((tries - 1)); [ $tries -gt 0 ]; sleep 0.2
+done
 holder=$(banyan 1 get homes floating-1 -o json | sed -n 's/.*"holder": *\([0-9]\).*/\1/p')
 podman kill --signal KILL "banyan-try_node-${holder}_1" > /dev/null
 wait $!
