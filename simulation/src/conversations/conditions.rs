@@ -104,14 +104,15 @@ impl Conditions {
         self.calendar_since.is_none_or(|since| began < since) && self.has_wrong_clock()
     }
 
-    /// The disturbance that may have delayed a message of this time, or else an empty range there.
+    /// The disturbances that may have delayed a message of this time, or else an empty range there.
     pub fn disturbance_at(&self, at: Instant) -> Range<Instant> {
         // A pause or a partition shows only when it is detected, and a retransmission may follow the recovery.
-        let mut all = self.disturbances.iter();
-        match all.find(|span| (span.start - DETECT..span.end + RECOVERY).contains(&at)) {
-            Some(span) => span.start.min(at)..span.end + RECOVERY,
-            None => at..at,
-        }
+        self.disturbances
+            .iter()
+            .filter(|span| (span.start - DETECT..span.end + RECOVERY).contains(&at))
+            .fold(at..at, |all, span| {
+                all.start.min(span.start)..span.end + RECOVERY
+            })
     }
 
     /// Whether a wall clock is set at some time.

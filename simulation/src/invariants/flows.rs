@@ -22,6 +22,8 @@ pub struct NewFlow {
     newest: BTreeMap<(String, IpAddr), (u64, Instant)>,
     /// The Call-IDs of our INVITEs that no callee has answered yet.
     unanswered: BTreeSet<String>,
+    /// When each connection carried its first message.
+    first_used: BTreeMap<u64, Instant>,
 }
 
 impl NewFlow {
@@ -31,6 +33,7 @@ impl NewFlow {
             effects,
             newest: BTreeMap::new(),
             unanswered: BTreeSet::new(),
+            first_used: BTreeMap::new(),
         }
     }
 
@@ -72,9 +75,18 @@ impl NewFlow {
         message: &SipText<'_>,
     ) -> Option<u64> {
         let (newest, since) = *self.newest.get(&(message.call_id.to_owned(), ours))?;
-        let stale =
-            newest > connection && at.since(since) > READ_WITHIN && !self.effects.is_broken(newest);
+        let is_older = connection < newest && !self.were_opened_together(connection, newest);
+        let stale = is_older && at.since(since) > READ_WITHIN && !self.effects.is_broken(newest);
         stale.then_some(newest)
+    }
+
+    /// Whether a connection was ready only just after one that began later. A node may count either as the newer.
+    fn were_opened_together(&self, earlier: u64, later: u64) -> bool {
+        let used = self
+            .first_used
+            .get(&earlier)
+            .zip(self.first_used.get(&later));
+        used.is_some_and(|(earlier, later)| (*later..*later + READ_WITHIN).contains(earlier))
     }
 }
 
@@ -108,6 +120,7 @@ impl Invariant for NewFlow {
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let connection = sent.connection?;
         let message = sent.message?;
+        self.first_used.entry(connection).or_insert(sent.at);
         self.follow_answer(sent, &message);
         let Start::Request(method) = message.start else {
             return None;

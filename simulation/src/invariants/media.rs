@@ -40,8 +40,11 @@ pub fn check_all_receive(
     for ((number, end), reception) in &rtp_network.received().ends {
         let exception = || exception_for_silence(at, *number, *end, peer_state, effects, plan);
         let silent = reception.silent(at);
+        // An end expects RTP from its own answer on, and gets it once that answer is committed.
+        let awaits_first = reception.last < reception.since;
+        let commit = if awaits_first { MOVE } else { Duration::ZERO };
         if both.contains(number)
-            && silent > reception.every * 2
+            && silent > reception.every * 2 + commit
             && !effects.excuses(*number, exception())
         {
             oracle.found(

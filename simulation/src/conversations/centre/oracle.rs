@@ -393,10 +393,13 @@ impl CentreOracle {
 }
 
 /// The number of other calls that have a channel at these members, or a claim on one. A caller keeps its place in the
-/// pause after a failed attempt, so one that may be ahead has a claim if it was attempted since a time.
+/// pause after a failed attempt, so one that may be ahead has a claim if it was attempted since a time, and still waits or has
+/// gone to another member since then.
 fn claims(call: &Call, calls: &Calls, members: Range<usize>, since: Instant) -> usize {
     let has_claim = |other: &&Call| {
-        let is_ahead = other.is_waiting() && other.caller.began < call.caller.began + IN_TRANSIT;
+        let was_waiting =
+            other.is_waiting() || other.legs.iter().any(|leg| leg.phone.began > since);
+        let is_ahead = was_waiting && other.caller.began < call.caller.began + IN_TRANSIT;
         let legs = other.legs.iter();
         legs.filter(|leg| members.contains(&leg.member))
             .any(|leg| ended_at(&leg.phone).is_none_or(|end| is_ahead && end > since))

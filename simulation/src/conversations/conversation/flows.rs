@@ -6,10 +6,10 @@ use call::Phase;
 use machine::Instant;
 use node::NodeHandle;
 
-use super::{Context, Conversation};
+use super::{Context, Conversation, Leg};
 use crate::agent::Message;
 use crate::conversations::oracle::FLOW;
-use crate::conversations::parties::Device;
+use crate::conversations::parties::{Device, Ending};
 use crate::conversations::script::Feature;
 use crate::invariants::Exception;
 use crate::plan::node_at;
@@ -29,6 +29,8 @@ pub(in crate::conversations) fn judge_source(
     let may_be_retry = !message.is_response() && !message.has_to_tag();
     let exception = if has_lost_flow(conversation, cx, began) {
         Some(Exception::FlowLost)
+    } else if is_repeated_bye(conversation, cx, message) {
+        Some(Exception::FixedHomeLost)
     } else if may_be_retry {
         conversation.exception(cx, began)
     } else {
@@ -41,6 +43,16 @@ pub(in crate::conversations) fn judge_source(
         conversation.circumstances(cx)
     );
     conversation.verdict.fail_unless(exception, FLOW, found);
+}
+
+/// Whether a BYE is for a leg that a BYE has released just as a node was lost. A successor can't know of that one.
+fn is_repeated_bye(conversation: &Conversation, cx: &Context<'_>, message: &Message) -> bool {
+    let was_released = |leg: &Leg| {
+        let dialog = &cx.devices[leg.phone.device].dialogs[leg.phone.dialog];
+        dialog.call_id() == message.header("Call-ID")
+            && matches!(leg.phone.ended, Some((at, Ending::Released)) if cx.effects.was_node_lost_near(at))
+    };
+    message.name() == "BYE" && conversation.legs.iter().any(was_released)
 }
 
 /// Notes when a node stops serving whose own address is the only one that the peer of a leg admits, or when a PBX
