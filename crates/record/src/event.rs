@@ -59,7 +59,7 @@ events! {
     LookupTargetRefused "lookup-target-refused" "A look-up service named a target that the trunk may not call."
     PortabilityFailed "portability-failed" "A [portability look-up](../connect/portability.md) after the call's admission gave no usable result."
     FlowWithoutTarget "flow-without-target" "A step of a flow had no target that could be called."
-    FlowLimited "flow-limited:LIMIT" "A limit kept a step of a flow from calling its targets: `concurrent`, `tenant_concurrent`, `member_busy`, `no_member`, `paid_legs`, `per_second`, `per_minute`, `per_hour`, `per_day`, `per_week`, `credit`, `unpriced`, `cap_per_hour` or `cap_per_day`."
+    FlowLimited "flow-limited:LIMIT" "A limit kept a step of a flow from calling its targets: `concurrent`, `tenant_concurrent`, `member_busy`, `no_member`, `paid_legs`, `per_second`, `per_minute`, `per_hour`, `per_day`, `per_week`, `credit`, `unpriced`, `cap_per_hour` or `cap_per_day`. With `unknown`, its node died before the result of the limits was recorded."
     PromptMissing "prompt-missing" "A prompt could not be played."
     QueueOverflow "queue-overflow" "The caller waited for `max_wait`, or the queue was full."
     QueueFull "queue-full" "The queue had `max_length` callers."

@@ -251,6 +251,21 @@ fn a_flow_whose_target_is_full_does_not_begin_again_after_a_takeover() {
         ladder.set("trunk desk", "limits.concurrent = 0");
         ladder.wait(kill_at - ladder.elapsed());
         ladder.kill(ladder.holder());
-        caller.within(5).receives("BYE");
+        caller.within(5).receives("BYE").responds(200);
+        let events = ladder.record()["events"].to_string();
+        assert_eq!(events.matches("flow-limited:").count(), 1, "{events}");
+    }
+}
+
+#[test]
+fn the_step_after_a_refusal_is_not_skipped_by_a_takeover() {
+    for delay_ms in 0..30 {
+        let ladder = cluster("connect = 'sip:one@192.0.2.1' }, { connect = 'sip:two@192.0.2.2'");
+        let [first, second] = agents(&ladder);
+        call(ladder.udp("198.51.100.1").answers_by_itself(&["OPTIONS"]));
+        first.is_called().responds(486);
+        ladder.wait(Duration::from_millis(delay_ms));
+        ladder.kill(ladder.holder());
+        second.within(5).is_called();
     }
 }

@@ -327,8 +327,8 @@ impl Call {
         } else if !runner.app.is_connecting() {
             self.run(|runner| runner.receive(IvrEvent::Begun));
         } else if has_no_attempt_since_step(record) {
-            // A limit has refused the step's attempt. To resume the last one would begin the flow again.
-            self.run(|runner| runner.receive(IvrEvent::Unconnected));
+            // To resume the last attempt would begin the flow again.
+            self.run(|runner| runner.resume_untried_step(record));
         } else if runner.cx.is_answered() {
             runner.play_while_ringing();
             self.open_dialer();

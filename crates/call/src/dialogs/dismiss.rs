@@ -94,6 +94,7 @@ impl Dialogs {
         } else {
             description(response)
         };
+        // An offer that can't be parsed gets an ACK without an answer, since a BYE follows anyway.
         let answer = offer
             .and_then(|offer| media.refuse_all(cx, offer))
             .unwrap_or_default();

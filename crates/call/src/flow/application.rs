@@ -699,7 +699,8 @@ impl Runner<'_> {
         );
         self.app.ivr.state.offer = None;
         let action = self.app.ivr.handle(IvrEvent::Unconnected);
-        self.prepare(&action);
+        // The next step dials only after this commit. A successor would take the failed attempt for that step's.
+        self.app.ivr.state.connecting = false;
         self.app.next = Some(action);
         self.record(Waiting::Ivr);
         self.cx.await_commit();
@@ -722,6 +723,29 @@ impl Runner<'_> {
             self.cx
                 .relay(RelayChange::PlayAudio(stream, Some(Box::new(playback))));
         }
+    }
+
+    /// Continues a restored step that dials and has no attempt. A limit has refused that, or its node has died first.
+    pub fn resume_untried_step(&mut self, record: &CallRecord) -> Option<Next> {
+        if planted("refused-step-unreported") {
+            return self.receive(IvrEvent::Unconnected);
+        }
+        if self.app.ivr.state.queue.is_some() {
+            return self.receive(IvrEvent::Unconnected);
+        }
+        if self.app.ivr.dials_at_once() {
+            return self.receive(IvrEvent::Begun);
+        }
+        // The record lacks the targets of a menu's choice, a queue's overflow or an order.
+        let limited = CdrEvent::FlowLimited.with("");
+        if !record
+            .events
+            .iter()
+            .any(|event| event.starts_with(&limited))
+        {
+            self.cx.note_with(CdrEvent::FlowLimited, "unknown");
+        }
+        self.receive(IvrEvent::Unconnected)
     }
 
     /// Restarts the step after a move to another home. The dialled target would respond to the lost address, so its
