@@ -410,3 +410,21 @@ fn the_number_of_a_queue_a_later_step_or_an_order_is_looked_up() {
         assert_rated_as_ported(&ladder);
     }
 }
+
+/// The responses would go to the next holder, which could not acknowledge them.
+#[test]
+fn a_query_ends_when_its_node_loses_the_home() {
+    let ladder = cluster(SERVER);
+    let [pbx, .., server] = peers(&ladder);
+    let former = ladder.holder();
+    pbx.calls(DIALLED);
+    server.is_called();
+    ladder.isolate(former);
+    ladder.wait(Duration::from_secs(3));
+    ladder.heal();
+    ladder.wait(Duration::from_secs(2));
+    assert_ne!(ladder.holder(), former);
+    let forwarded = ladder.forwarded();
+    ladder.wait(Duration::from_secs(30));
+    assert_eq!(ladder.forwarded(), forwarded);
+}

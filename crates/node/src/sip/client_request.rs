@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use call::{CallId, Flow};
 use machine::Machine;
+use machine::museum::planted;
 use sip::{Message, Method, OwnedMessage};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output};
@@ -15,6 +16,7 @@ use crate::lock;
 use crate::sip::incoming::Incoming;
 use crate::sip::transport_layer::TransportLayer;
 use crate::site::Site;
+use crate::site::home::Home;
 
 /// The pending requests.
 pub(crate) struct ClientRequests {
@@ -89,9 +91,10 @@ impl ClientRequests {
     }
 
     /// Sends an INVITE that is meant to be refused or redirected, and cancels it at `until`. `on_final` gets each final response
-    /// and returns its ACK. The transaction lasts as long as copies of that response may come.
+    /// and returns its ACK. The transaction lasts as long as copies of that response may come, or until this node leaves `home`.
     pub(crate) async fn invite(
         &self,
+        home: &Home,
         (id, flow): (CallId, Flow),
         [invite, cancel]: [Bytes; 2],
         until: machine::Instant,
@@ -118,6 +121,14 @@ impl ClientRequests {
                 return;
             };
             let event = self.next_event(&mut receiver, due).await;
+            // The next holder would send its copies, and could not acknowledge the responses.
+            let mut is_over = home.is_left();
+            if planted("query-outlives-its-home") {
+                is_over = false;
+            }
+            if is_over {
+                return;
+            }
             let now = self.site.now();
             match event {
                 // The response to the CANCEL has the same branch.

@@ -239,7 +239,7 @@ impl NumberLookups {
             requests(id, 1).after(Method::Ack, response)
         };
         self.requests
-            .invite((series, flow), initial, end, on_final)
+            .invite(&home, (series, flow), initial, end, on_final)
             .await;
     }
 }
