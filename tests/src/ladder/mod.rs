@@ -19,6 +19,7 @@ mod tones;
 
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -262,10 +263,25 @@ impl Ladder {
 
     /// Starts a killed node again, from its disk.
     pub fn restart(&self, node: u64) {
+        self.restart_while(node, async {});
+    }
+
+    /// The same, but it is cut off from the other nodes between these times after its start.
+    pub fn restart_with_isolation(&self, node: u64, isolated: Range<Duration>) {
+        self.restart_while(node, async {
+            tokio::time::sleep(isolated.start).await;
+            self.isolate(node);
+            tokio::time::sleep(isolated.end - isolated.start).await;
+            self.heal();
+        });
+    }
+
+    fn restart_while(&self, node: u64, meanwhile: impl Future<Output = ()>) {
         let starting = self
             .with(|stage| stage.members.start(&mut stage.world, node))
             .expect("the node is down");
-        let handle = self.runtime.block_on(starting).expect("its disk is whole");
+        let both = futures::future::join(starting, meanwhile);
+        let handle = self.runtime.block_on(both).0.expect("the node starts");
         self.with(|stage| {
             let life = stage.members.process(node).map_or(0, |life| life.number());
             stage.members.started(node, life, handle);

@@ -1,10 +1,10 @@
-//! The nodes are so far apart that a follower can commit, but gets no lease.
+//! The nodes are far apart: a follower can commit without getting a lease, or be cut off before it learns of a commit.
 
 use std::time::Duration;
 
 use tests::ladder::{Ladder, Leg, Peer, node_sip};
 
-use super::{NUMBER, cluster};
+use super::{NUMBER, cluster, peers};
 
 /// Over UDP and TCP, a call fails over without a lease. `run` gets its caller and the second carrier.
 fn after_failover(run: impl Fn(&Ladder, Leg<'_>, Peer<'_>)) {
@@ -51,4 +51,22 @@ fn an_invite_that_is_cancelled_before_the_next_lease_never_leaves() {
         assert_eq!(record["sip_status"], 487);
         assert_eq!(record["attempts"][1]["gateway"], "second");
     });
+}
+
+/// At some of these moments its boot is committed, and it learns of that together with its eviction.
+#[test]
+fn a_node_that_is_cut_off_while_it_starts_serves_afterwards() {
+    for after_ms in (0..1_200).step_by(30) {
+        let ladder = cluster(1);
+        let node = ladder.idle_node();
+        ladder.kill(node);
+        ladder.wait(Duration::from_secs(3));
+        ladder.set_round_trip(Duration::from_millis(40));
+        let cut = Duration::from_millis(after_ms);
+        ladder.restart_with_isolation(node, cut..cut + Duration::from_secs(4));
+        ladder.set_round_trip(Duration::from_millis(1));
+        ladder.wait(Duration::from_secs(3));
+        let [pbx, carrier] = peers(&ladder);
+        carrier.answers(pbx.to((node_sip(node), 5060)).calls(NUMBER));
+    }
 }

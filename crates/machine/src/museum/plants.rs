@@ -569,6 +569,8 @@ pub static PLANTS: &[Plant] = &[
         .by_test("a_flow_whose_target_is_full_does_not_begin_again_after_a_takeover"),
     plant("query-outlives-its-home", "a look-up is retransmitted through the home's next holder", "I-83")
         .by_test("a_query_ends_when_its_node_loses_the_home"),
+    plant("evicted-start-fails", "a node that is evicted while it starts exits", "healing")
+        .by_test("a_node_that_is_cut_off_while_it_starts_serves_afterwards"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
         .by_test("t60_a_long_load_leaks_no_resources"),
     // Mistakes of the simulation itself, which would show as false alarms.

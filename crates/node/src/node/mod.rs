@@ -12,6 +12,7 @@ use call::reject::LocalResponse;
 use call::{CallId, Context, NodeId};
 use env::BoxFuture;
 use machine::Rng;
+use machine::museum::planted;
 use trunk::{Party, Plan, Resource, SipTarget, Transport};
 
 use crate::apply_listener::ApplyListener;
@@ -127,9 +128,19 @@ impl Node {
             let fixed = held
                 .iter()
                 .find(|(held, floating)| held.name == own.name && floating.is_none());
-            let (held, _) = fixed.ok_or(StartError::NoHome)?;
             let controller = parts.home_controller.clone();
-            controller.enter(&own, held, sockets).await?;
+            if let Some((held, _)) = fixed {
+                controller.enter(&own, held, sockets).await?;
+            } else {
+                if planted("evicted-start-fails") {
+                    return Err(StartError::NoHome);
+                }
+                if !site.cluster.has_fixed_home(&own.name) {
+                    return Err(StartError::NoHome);
+                }
+                // The node was evicted after its boot. The controller binds the sockets again once it is back.
+                drop(sockets);
+            }
             controller.wake();
             site.spawn("homes", async move { controller.run(own).await });
         }

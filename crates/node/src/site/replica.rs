@@ -248,6 +248,16 @@ impl Replica {
         })
     }
 
+    /// Whether this node has a fixed home of this name, whether or not it holds it at present.
+    pub(crate) fn has_fixed_home(&self, name: &Name) -> bool {
+        let node = self.cluster.node();
+        self.cluster.read(|state| {
+            state
+                .homes()
+                .any(|(_, home)| home.is_fixed_of(node) && home.name == *name)
+        })
+    }
+
     /// The call that this INVITE, or the one that this CANCEL is for, began.
     pub(crate) fn call_of(&self, key: &InviteKey) -> Option<CallId> {
         self.cluster.read(|state| state.call_of(key))
