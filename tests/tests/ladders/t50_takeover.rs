@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tests::ladder::Ladder;
+
 use super::{NUMBER, cluster, peers};
 
 /// RFC 3665 §3.1 through the cluster. The successor takes the call over without a SIP message.
@@ -48,7 +50,7 @@ fn a_silent_call_stays_counted_while_its_former_holder_may_keep_the_address() {
     let resources = "[[trunk]]\nname = 'pbx'\ncaller_ids = ['+14155551234']\naccess.networks = ['192.0.2.0/24']\n\
                      [[gateway]]\nname = 'carrier'\ntargets = ['sip:198.51.100.1:5060']";
     for (returns, limit) in [(true, 3_600), (false, 55)] {
-        let ladder = tests::ladder::Ladder::configured(1, resources, |mut config| {
+        let ladder = Ladder::configured(1, resources, |mut config| {
             if let Some(cluster) = &mut config.cluster {
                 cluster.keeps_floating = Some(Duration::from_secs(limit));
             }
@@ -74,5 +76,28 @@ fn a_silent_call_stays_counted_while_its_former_holder_may_keep_the_address() {
             (0, 1),
             "returns: {returns}"
         );
+    }
+}
+
+/// The survivors have no lease for a moment of the election, which may be when a part of the file is complete.
+#[test]
+fn a_recording_on_a_survivor_has_no_gap_when_the_leader_dies() {
+    let leader_of = |ladder: &Ladder| ladder.node(1).cluster().status().leader.unwrap().0;
+    let is_survivor = |seed: &u64| {
+        let ladder = cluster(*seed);
+        leader_of(&ladder) != ladder.holder()
+    };
+    let seed = (1..20).find(is_survivor).unwrap();
+    for packets in 20..40 {
+        let ladder = cluster(seed);
+        ladder.set("trunk pbx", "recording.file = 'wav'");
+        let [pbx, carrier] = peers(&ladder);
+        let a = pbx.calls(NUMBER);
+        let b = carrier.answers(a);
+        a.sends_audio(vec![vec![0x20; 160]; packets]);
+        ladder.kill(leader_of(&ladder));
+        a.sends_audio(vec![vec![0x20; 160]; 100]);
+        a.hangs_up_on(b);
+        assert_eq!(ladder.record()["events"], serde_json::json!(["recorded"]));
     }
 }

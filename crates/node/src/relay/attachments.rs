@@ -7,6 +7,7 @@ use env::{
     Attachment, AttachmentEvent, AttachmentOutput, AttachmentServices, BotCommand, Consumer,
     Feedback, RelayEvent, RelayId, RelayUsage,
 };
+use machine::museum::planted;
 use media::RelaySession;
 
 use super::{Relayed, Shared, SharedSession, lock};
@@ -21,9 +22,40 @@ pub(super) struct Consumers {
 enum Attached {
     /// A SIPREC recorder, whose packets the session sends itself.
     Recorder,
-    File(Box<dyn Consumer>),
+    File(FileConsumer),
     Bot(Box<dyn Consumer>),
     Listener(Box<dyn Consumer>),
+}
+
+/// A file, whose parts outlast a brief loss of the lease, as in an election.
+struct FileConsumer {
+    consumer: Box<dyn Consumer>,
+    lapse: Option<Lapse>,
+}
+
+/// The parts that were completed without a lease.
+enum Lapse {
+    /// One, which has audio from the time of the lease. It is kept if the next part has a lease again.
+    Brief(AttachmentOutput),
+    /// More. Another node may have the call, and their silence must not replace its audio.
+    Long,
+}
+
+impl FileConsumer {
+    fn take(&mut self, part: AttachmentOutput, lacks_lease: bool) {
+        let lapse = self.lapse.take();
+        if lacks_lease {
+            self.lapse = Some(lapse.map_or(Lapse::Brief(part), |_| Lapse::Long));
+            return;
+        }
+        if planted("part-lost-in-election") {
+            return self.consumer.take(part);
+        }
+        if let Some(Lapse::Brief(earlier)) = lapse {
+            self.consumer.take(earlier);
+        }
+        self.consumer.take(part);
+    }
 }
 
 impl Consumers {
@@ -38,12 +70,17 @@ impl Consumers {
         if lock(&consumers.open).contains_key(&(id, number)) {
             return;
         }
-        let attached = match attachment {
+        let attached: fn(Box<dyn Consumer>) -> Attached = match attachment {
             Attachment::Fork(_) => {
                 lock(&consumers.open).insert((id, number), Attached::Recorder);
                 return;
             }
-            Attachment::Recording(_) => Attached::File,
+            Attachment::Recording(_) => |consumer| {
+                Attached::File(FileConsumer {
+                    consumer,
+                    lapse: None,
+                })
+            },
             Attachment::Stream(stream) if stream.is_two_way => Attached::Bot,
             Attachment::Stream(_) => Attached::Listener,
         };
@@ -65,20 +102,21 @@ impl Consumers {
         }
     }
 
-    /// Hands over what a session has for its files and streams. `lacks_lease`: another node may have the call, so it is dropped.
+    /// Hands over what a session has for its files and streams. `lacks_lease`: another node may have the call, so streams get nothing.
     pub(super) fn deliver(&self, id: RelayId, session: &mut RelaySession, lacks_lease: bool) {
         let outputs: Vec<(u16, AttachmentOutput)> =
             std::iter::from_fn(|| session.poll_attached()).collect();
-        if outputs.is_empty() || lacks_lease {
+        if outputs.is_empty() {
             return;
         }
-        let open = lock(&self.open);
+        let mut open = lock(&self.open);
         for (number, output) in outputs {
-            if let Some(
-                Attached::File(consumer) | Attached::Bot(consumer) | Attached::Listener(consumer),
-            ) = open.get(&(id, number))
-            {
-                consumer.take(output);
+            match open.get_mut(&(id, number)) {
+                Some(Attached::File(file)) => file.take(output, lacks_lease),
+                Some(Attached::Bot(consumer) | Attached::Listener(consumer)) if !lacks_lease => {
+                    consumer.take(output);
+                }
+                _ => {}
             }
         }
     }
