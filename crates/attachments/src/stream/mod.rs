@@ -29,6 +29,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::handshake::client::Request;
 use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::{Message, protocol::WebSocketConfig};
+use tracing::Instrument as _;
 use trunk::ServiceUrl;
 
 use message::{Media, MediaMessage, parse_command};
@@ -83,7 +84,7 @@ impl Streams {
         let tls = self.tls.clone();
         let allowed = self.allowed.clone();
         let hosts = self.hosts.clone();
-        self.runtime.spawn(async move {
+        let task = async move {
             let mut watch = StallWatch::new(Instant::now(), &stream, feedback.clone());
             let mut client = Client {
                 stream,
@@ -110,7 +111,8 @@ impl Streams {
                 );
                 client.feedback.report(AttachmentEvent::Failed(why));
             }
-        });
+        };
+        self.runtime.spawn(task.in_current_span());
         Box::new(Queue(sender))
     }
 }

@@ -65,7 +65,9 @@ impl Prompts {
         then: impl FnOnce(Option<Prompt>) + Send + 'static,
     ) {
         let prompts = Arc::clone(self);
+        let span = tracing::Span::current();
         let load = move || {
+            let _entered = span.enter();
             let found = match uploaded {
                 Some(audio) => Ok(prompts.decode(&audio)),
                 None => prompts.find(&name),
