@@ -16,7 +16,10 @@ use tests::{length, wait};
 struct Taken {
     resident_kib: u64,
     /// Excludes files in data_dir: the number of open log segments depends on the last snapshot.
+    /// Excludes the idle sockets too.
     descriptors: usize,
+    /// The media sockets that are kept for later calls. Their number follows the recent calls.
+    idle_sockets: usize,
     threads: usize,
     timers: u64,
     pairs: u64,
@@ -35,9 +38,18 @@ impl Taken {
             entries.filter(|entry| !is_data(&entry.path())).count()
         };
         let metric = |name: &str| node.metric(name).unwrap_or_default() as u64;
+        let idle = || metric("banyan_media_idle_sockets") as usize;
+        let mut idle_sockets = 0;
+        let mut descriptors = 0;
+        wait::until("the idle sockets stay as they are", || {
+            idle_sockets = idle();
+            descriptors = count("fd");
+            idle_sockets == idle()
+        });
         Taken {
             resident_kib: node.resident_kib(),
-            descriptors: count("fd"),
+            descriptors: descriptors - idle_sockets,
+            idle_sockets,
             threads: count("task"),
             timers: metric("banyan_timers"),
             pairs: metric("banyan_media_port_pairs") - metric("banyan_media_port_pairs_free"),
@@ -76,6 +88,8 @@ fn t60_a_long_load_leaks_no_resources() {
     wait::until("the nodes rest again", rests);
     let after: Vec<Taken> = nodes().collect();
     println!("before {before:#?}\nafter {after:#?}");
+    let idle = |all: &[Taken]| all.iter().map(|taken| taken.idle_sockets).sum::<usize>();
+    assert!(idle(&after) <= idle(&before) + UNREPLACED_MAX);
     for (before, after) in before.iter().zip(&after) {
         // A further connection may be open now.
         assert!(
@@ -97,3 +111,5 @@ fn t60_a_long_load_leaks_no_resources() {
 
 /// In seconds: longer than the 32 s for which a call that has ended is remembered.
 const WARM: u32 = 60;
+/// The watch of a home replaces its sockets only after calls have taken 32 pairs.
+const UNREPLACED_MAX: usize = 64;
