@@ -4,7 +4,14 @@ use std::time::Duration;
 
 use tests::ladder::{Ladder, Leg};
 
-use super::{NUMBER, cluster, peers};
+use super::{NUMBER, RESOURCES, cluster, peers};
+
+/// A cluster of release 0.5's format version, and one of the present.
+fn of_both_versions(seed: u64) -> impl Iterator<Item = Ladder> {
+    [16, cluster::APPLY_VERSION]
+        .into_iter()
+        .map(move |version| Ladder::with_versions(seed, RESOURCES, [version; 3]))
+}
 
 /// The caller cancels before the callee has responded, so the callee's CANCEL has to wait (RFC 3261 §9.1). Returns the callee.
 fn cancelled_before_any_response(ladder: &Ladder) -> Leg<'_> {
@@ -22,20 +29,22 @@ fn the_holder_stops_and_cancels(ladder: &Ladder, callee: Leg<'_>) {
     ladder.all_is_over_and_recorded(1);
 }
 
-/// No record has that callee, so the next holder of the home could not cancel it.
+/// Up to format version 16 no record has that callee, so the next holder of the home could not cancel it.
 #[test]
 fn a_node_that_stops_waits_to_cancel_a_silent_callee() {
-    let ladder = cluster(1);
-    the_holder_stops_and_cancels(&ladder, cancelled_before_any_response(&ladder));
+    for ladder in of_both_versions(1) {
+        the_holder_stops_and_cancels(&ladder, cancelled_before_any_response(&ladder));
+    }
 }
 
 #[test]
 fn a_node_that_stops_waits_also_when_another_home_moves_meanwhile() {
-    let ladder = cluster(2);
-    let callee = cancelled_before_any_response(&ladder);
-    ladder.kill(ladder.idle_node());
-    ladder.wait(Duration::from_millis(300));
-    the_holder_stops_and_cancels(&ladder, callee);
+    for ladder in of_both_versions(2) {
+        let callee = cancelled_before_any_response(&ladder);
+        ladder.kill(ladder.idle_node());
+        ladder.wait(Duration::from_millis(300));
+        the_holder_stops_and_cancels(&ladder, callee);
+    }
 }
 
 #[test]
