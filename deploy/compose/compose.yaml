@@ -7,7 +7,7 @@
 # The addresses are those of a network that only this machine sees. For others to call them, make that network one of
 # driver `macvlan` with your own addresses, here and in the node files.
 x-node: &node
-  image: banyan:0.6.0
+  image: banyan:0.7.0
   restart: unless-stopped
   # Calls go to the other nodes, or end, before a node does.
   stop_grace_period: 1h

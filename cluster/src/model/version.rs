@@ -5,7 +5,7 @@ use trunk::{ApplyError, Features, Kind, Matching, Resource};
 
 /// The newest version that this program knows. A change of what a command does, or of what is stored, is gated by it; it is
 /// raised first if a release has it already.
-pub const APPLY_VERSION: u32 = SIXTH;
+pub const APPLY_VERSION: u32 = SEVENTH;
 
 /// Of the release 3a6f740.
 pub(crate) const FIRST: u32 = 3;
@@ -22,8 +22,11 @@ const FOURTH: u32 = 15;
 /// Of the release cc67e994.
 const FIFTH: u32 = 16;
 
-/// Of the next release.
+/// Of the release 2f519bbf.
 const SIXTH: u32 = 17;
+
+/// Of the next release.
+const SEVENTH: u32 = 18;
 
 /// The `apply_version` of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

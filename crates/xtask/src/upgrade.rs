@@ -5,8 +5,10 @@ use std::path::PathBuf;
 
 use crate::shell::{self, Failure, PROFILE, Run};
 
-/// The commits of the releases 0.1, 0.2, 0.3, 0.4 and 0.5.
-pub const RELEASES: [&str; 5] = ["3a6f740", "80f8b23", "36e41f07", "e94bd58b", "cc67e994"];
+/// The commits of the releases 0.1, 0.2, 0.3, 0.4, 0.5 and 0.6.
+pub const RELEASES: [&str; 6] = [
+    "3a6f740", "80f8b23", "36e41f07", "e94bd58b", "cc67e994", "2f519bbf",
+];
 
 /// The commit of the newest release.
 pub const LAST_RELEASE: &str = RELEASES[RELEASES.len() - 1];

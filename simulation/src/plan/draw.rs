@@ -375,7 +375,7 @@ fn mix(rng: &mut Rng, glare: f64) -> Mix {
 }
 
 /// The `apply_version` of the last release.
-const LAST_RELEASE: u32 = 16;
+const LAST_RELEASE: u32 = 17;
 /// Separates the random stream that picks each call's destination.
 const CALLED: u64 = 0x0DD5_0C4A_11ED_0A7E;
 /// Separates the random stream of the cluster's size and options.
