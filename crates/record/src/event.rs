@@ -46,7 +46,7 @@ events! {
     MovedToNodeAddress "moved-to-node-address" "A party was given a node's own address while the virtual IP was moving."
     FormerSource "former-source" "A target refused or ignored the address of its registration, or the virtual IP of a placed call, and was [tried from another](../operate/source-addresses.md#the-second-try)."
     OutsideRegion "outside-region" "The node had no address in a trunk's `region`."
-    TargetRefused "target-refused:WHY" "A host was skipped because [its tenant may not name it](../operate/tenant-targets.md): `foreign-address` or `private-address`."
+    TargetRefused "target-refused:WHY" "A host was skipped because [its tenant may not name it](../operate/tenants.md#targets-that-a-tenant-sets): `foreign-address` or `private-address`."
     ForwardRefused "forward-refused" "A number among the targets was skipped, as when its trunk is suspended or the number is blocked."
     RedirectAfterRinging "redirect-after-ringing" "A redirect was not followed, because the callee had rung."
     RedirectHops "redirect-hops" "A redirect was not followed, because too many came in a row."

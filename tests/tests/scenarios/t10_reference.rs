@@ -31,7 +31,7 @@ fn t10_the_manual_lists_the_routes_and_metrics_of_a_node() {
         "# HTTP and metrics\n\n`/openapi.json` describes the same for programs, with bodies and answers: clients can be generated from it. \
          With a `token_file` everything but `/livez`, `/readyz` and the console's files needs `Authorization: Bearer` or a [session](../operate/console.md#sign-in). \
          [Roles](../operate/access.md) include those before them: read, operate, admin. A tenant's token may ask where \
-         *tenants* says so, and gets what is the tenant's. With [self-service](../operate/self-service.md), it also deletes its flows and schedules.\n\n\
+         *tenants* says so, and gets what is the tenant's. With [self-service](../operate/access.md#self-service), it also deletes its flows and schedules.\n\n\
          Lists take `limit`, and `after`, which is `next` of the page before; usage and queues have only one page. An unknown \
          parameter is an [error](#errors), except in a GET that has no parameters, in the lists of tokens, nodes, homes, \
          certificates, queues and refused sources, in `/v1/way`, the audio of a recording and Twilio's route. \

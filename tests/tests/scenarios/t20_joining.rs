@@ -1,4 +1,4 @@
-//! The mistakes and interruptions that `banyan cluster init` and `join` must withstand (docs/operate/joining.md).
+//! The mistakes and interruptions that `banyan cluster init` and `join` must withstand (docs/internals/joining.md).
 
 use std::net::UdpSocket;
 

@@ -383,7 +383,7 @@ section! {
         /// secrets masked, both legs under the caller's Call-ID.
         hep: Option<String> = None, Text(TextKind::HostAndPort);
         /// A collector of OpenTelemetry that gets a trace of each call when it ends, by OTLP over HTTP:
-        /// `http://127.0.0.1:4318`, [with its spans](../operate/opentelemetry.md). `OTEL_EXPORTER_OTLP_HEADERS` in the
+        /// `http://127.0.0.1:4318`, [with its spans](../operate/monitoring.md#opentelemetry). `OTEL_EXPORTER_OTLP_HEADERS` in the
         /// environment holds keys that it wants.
         otlp: Option<String> = None, Text(TextKind::Collector);
         /// How much of the disk the SIP messages of trunks and gateways with `trace = "disk"` may take, in

@@ -9,7 +9,7 @@ use crate::value::name::Name;
 use crate::value::words::words;
 
 settings! {
-    /// What the tenant's administrators may add and remove: see [Self-service](../operate/self-service.md).
+    /// What the tenant's administrators may add and remove: see [Self-service](../operate/access.md#self-service).
     SelfService {
         /// They may add users until the tenant has so many. 0: only the provider manages its users.
         1 users: u32 = 0, Within(0, 10_000), since 17;
