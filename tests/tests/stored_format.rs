@@ -8,7 +8,7 @@ use std::fs;
 use tests::source::{self, Source};
 
 /// The `apply_version` of the last release.
-const RELEASED: u32 = 16;
+const RELEASED: u32 = 17;
 
 /// The sources that declare the types of log entries, snapshots, backups and Raft frames.
 const FOLDERS: &[&str] = &[
@@ -81,7 +81,7 @@ fn additions_need_a_new_version_and_changes_are_refused() {
             [false, true],
         ),
         ("Any;", "Any;\n 2 t: u8 = 0, Any, since 999;", [false, true]),
-        ("Any;", "Any;\n 2 t: u8 = 0, Any, since 16;", [false, false]),
+        ("Any;", "Any;\n 2 t: u8 = 0, Any, since 17;", [false, false]),
         (
             "n: u8,",
             "n: u8,\n #[serde(index = 2)]\n m: u8,",
