@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_known_failure() {
-        let page = include_str!("../../docs/reference/known-problems.md");
+        let page = include_str!("../../docs/internals/known-defects.md");
         for known in ALL {
             assert!(
                 page.contains(&format!("`{}`", known.name)),

@@ -105,7 +105,7 @@ impl Invariant for DrainedIsEmpty {
 /// Homes move one by one, each after its pending messages are sent; slow disks and links add to that.
 const HANDOVER_MAX: Duration = Duration::from_millis(3_500);
 
-/// The wait for ringing calls that docs/operate/failures.md states.
+/// The wait for ringing calls that docs/operate/cluster.md states.
 const RINGING_MAX: Duration = Duration::from_secs(15);
 
 const LAG_MAX: Duration = Duration::from_millis(100);

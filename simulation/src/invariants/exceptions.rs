@@ -1,6 +1,6 @@
 //! The reasons for which a call's service may fail. None of them excuses a violation of safety.
 
-/// A storm, or an excuse. Each excuse is a row in `docs/operate/failures.md`, and is counted by `Effects::except`.
+/// A storm, or an excuse. Each excuse is a row in `docs/internals/judging.md`, and is counted by `Effects::except`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exception {
     /// The call deviated during a storm, where only its safety and its recovery are judged.
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_excuse() {
-        let manual = include_str!("../../../docs/operate/failures.md");
+        let manual = include_str!("../../../docs/internals/judging.md");
         let excuses = Exception::ALL
             .into_iter()
             .filter(|exception| *exception != Exception::Storm);

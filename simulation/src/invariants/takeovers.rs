@@ -211,5 +211,5 @@ fn holdings(state: &State) -> BTreeMap<HomeId, Holding> {
 }
 
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
-/// The error of an estimate that docs/operate/takeovers.md states.
+/// The error of an estimate that docs/internals/takeover.md states.
 const IDLE_TICK: Duration = Duration::from_secs(11);
