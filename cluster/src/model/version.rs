@@ -218,6 +218,10 @@ gates! {
         /// Whether a restore skips values of `seq`, and backups have the audit log.
         skips_seq
     }
+    SEVENTH {
+        /// Whether a call to a member is billed on, and recorded by, the trunk that delivers it there.
+        bills_delivering_trunks
+    }
 }
 
 impl Version {
@@ -252,6 +256,7 @@ impl Version {
             carries_tenant_ids: self.carries_tenant_ids(),
             records_flow_notes: self.records_flow_notes(),
             follows_recorders: self.follows_recorders(),
+            bills_delivering_trunks: self.bills_delivering_trunks(),
             matching: self.matching(),
         }
     }

@@ -111,6 +111,9 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     if let Some(band) = cost.and_then(|cost| cost.band.as_deref()) {
         field(out, ",\"cost_band\":", &band);
     }
+    if let Some(trunk) = cdr.member_trunk.as_deref() {
+        field(out, ",\"member_trunk\":", &trunk);
+    }
     out.push(b'}');
 }
 

@@ -160,7 +160,8 @@ impl Owners {
         let mut owners = self.of_caller(cdr, self.of_call(call));
         for (attempt, owner) in record.attempts.iter().zip(self.of_attempts(call)) {
             if !cdr.is_forward() {
-                if let Some(trunk) = attempt.party.trunk() {
+                if let Some(called) = attempt.party.trunk() {
+                    let trunk = attempt.delivered_by.as_ref().unwrap_or(called);
                     add_called(&mut owners, owner.clone(), trunk);
                 }
             } else if attempt.forwarded.is_none() {
@@ -491,10 +492,7 @@ fn trunks(call: LiveCall<'_>) -> Vec<&Name> {
                 .flat_map(|services| &services.parties)
                 .map(|(name, _)| name),
         );
-        for target in &record.admit.plan.targets {
-            trunks.extend(target.party.trunk());
-            trunks.extend(target.forwarded.as_ref().map(|forwarded| &forwarded.trunk));
-        }
+        trunks.extend(AdmittedOwners::trunks_of(&record.admit.plan));
     }
     trunks
 }

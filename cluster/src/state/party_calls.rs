@@ -42,6 +42,9 @@ impl PartyCalls {
                     if let Some(forwarded) = &attempt.forwarded {
                         add(Scope::Trunk(forwarded.trunk.clone()));
                     }
+                    if let Some(trunk) = &attempt.delivered_by {
+                        add(Scope::Trunk(trunk.clone()));
+                    }
                 }
             }
         }

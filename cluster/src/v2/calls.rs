@@ -49,7 +49,7 @@ frozen! { Plan = trunk::Plan {
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
-} + forwards, service, headers, restricted, from_former_source }
+} + forwards, service, headers, restricted, from_former_source, delivered_by }
 
 frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } + local }
 
@@ -119,7 +119,7 @@ frozen! { CallRecord = record::CallRecord {
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
-} + keys, member }
+} + keys, member, delivered_by }
 
 frozen_enum! { Phase = record::Phase {
     Ringing { early: Vec<Progress>, cancelled: bool }, Answered { confirm: Box<Confirm>, acked: bool }
@@ -132,7 +132,7 @@ frozen! { Cdr = record::Cdr {
     reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
     codec_a: Option<String>, codec_b: Option<String>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
-} + callee, cost, later_tenant, owners, queues }
+} + callee, cost, later_tenant, owners, queues, member_trunk }
 
 frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
 + gateway, ringing_at, forwarded_by, keys, member }

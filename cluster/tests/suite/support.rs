@@ -276,6 +276,7 @@ pub fn target(gateway: &str) -> Target {
         headers: None,
         restricted: None,
         from_former_source: None,
+        delivered_by: None,
     }
 }
 

@@ -54,16 +54,14 @@ pub struct Admit {
 }
 
 impl Admit {
-    /// The trunk that the call is billed on, and its account: the caller's, or the first that is called or forwards it.
+    /// The trunk that the call is billed on, and its account: the caller's, or else the first trunk of its first target.
     pub fn billed_on(&self) -> Option<(&Name, Option<u8>)> {
-        let first = self.plan.targets.first();
-        let trunk = std::iter::once(&self.party)
-            .chain(first.map(|target| &target.party))
-            .find_map(|party| match party {
-                Party::Trunk { name, account } => Some((name, *account)),
-                Party::Gateway { .. } => None,
-            });
-        trunk.or_else(|| Some((&first?.forwarded.as_ref()?.trunk, None)))
+        if let Party::Trunk { name, account } = &self.party {
+            return Some((name, *account));
+        }
+        let first = self.plan.targets.first()?;
+        let trunk = first.trunks().next()?;
+        Some((trunk, first.party.account_at(trunk)))
     }
 }
 

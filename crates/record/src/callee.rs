@@ -1,7 +1,7 @@
 //! The called side of a call from one trunk to another, which has one CDR: the caller's.
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Name, Party};
+use trunk::Name;
 
 use crate::Admit;
 
@@ -20,16 +20,13 @@ pub struct CdrCallee {
 }
 
 impl CdrCallee {
-    /// The first of the called parties that is another trunk than the caller; `None` for a call from a gateway.
+    /// The first of the called trunks that is not the caller; `None` for a call from a gateway.
     pub(crate) fn among<'a>(
         admit: &Admit,
-        called: impl Iterator<Item = &'a Party>,
+        mut called: impl Iterator<Item = &'a Name>,
     ) -> Option<Box<CdrCallee>> {
         let caller = admit.party.trunk()?;
-        let trunk = called
-            .filter_map(Party::trunk)
-            .find(|trunk| *trunk != caller)?
-            .clone();
+        let trunk = called.find(|trunk| *trunk != caller)?.clone();
         Some(Box::new(CdrCallee {
             trunk,
             tenant: None,
@@ -39,15 +36,9 @@ impl CdrCallee {
 
     /// The callee of a call that was refused because the called trunk is full.
     pub(crate) fn full(admit: &Admit) -> Option<Box<CdrCallee>> {
-        let mut callee = CdrCallee::among(
-            admit,
-            admit
-                .plan
-                .targets
-                .iter()
-                .take(1)
-                .map(|target| &target.party),
-        )?;
+        let first = admit.plan.targets.first()?;
+        let called = first.delivered_by.iter().chain(first.party.trunk());
+        let mut callee = CdrCallee::among(admit, called)?;
         // A caller ID that is not the caller's own would have been replaced.
         callee.is_withheld |= admit.caller.restricted_to.is_some();
         Some(callee)

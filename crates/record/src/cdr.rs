@@ -162,6 +162,9 @@ pub struct Cdr {
     /// The caller's visits to queues.
     #[serde(index = 73, skip_serializing_if = "QueueVisits::is_empty")]
     pub queues: QueueVisits,
+    /// The trunk of the member that the last attempt has called. Since version 18.
+    #[serde(index = 74, skip_serializing_if = "Option::is_none")]
+    pub member_trunk: Option<Name>,
 }
 
 impl Cdr {
@@ -364,29 +367,26 @@ impl Cdr {
             }))
         });
         // A forwarded leg has its own CDR, so its attempts are skipped here.
-        let mut parties = record
-            .attempts
-            .iter()
-            .rev()
-            .filter(|attempt| !is_forwarded(attempt))
-            .map(|attempt| &attempt.party);
+        let mut own_attempts = record.attempts.iter().filter(|tried| !is_forwarded(tried));
         if cdr.trunk.is_none() {
-            let trunk = parties.find_map(|party| match party {
-                Party::Trunk { name, account } => Some((name.clone(), *account)),
-                Party::Gateway { .. } => None,
-            });
-            cdr.account = trunk.as_ref().and_then(|(_, account)| *account);
-            cdr.trunk = trunk.map(|(name, _)| name);
-        } else if let (None, Some(Party::Gateway { name })) = (&cdr.gateway, parties.next()) {
+            if let Some((trunk, account)) = record.attempts.iter().rev().find_map(incoming_payer) {
+                cdr.trunk = Some(trunk.clone());
+                cdr.account = account;
+            }
+        } else if cdr.gateway.is_none()
+            && let Some(last) = own_attempts.next_back()
+            && let Party::Gateway { name } = &last.party
+        {
             cdr.gateway = Some(name.clone());
         }
         if let Some(confirm) = answered {
             cdr.codec_a = sdp::first_codec(&confirm.ingress.local_sdp);
             cdr.codec_b = sdp::first_codec(&confirm.egress.remote_sdp);
         }
+        let attempts = record.attempts.iter();
         cdr.callee = CdrCallee::among(
             &record.admit,
-            record.attempts.iter().map(|attempt| &attempt.party),
+            attempts.flat_map(|tried| tried.delivered_by.iter().chain(tried.party.trunk())),
         );
         cdr.ingress_quality = end.ingress_quality;
         cdr.egress_quality = end.egress_quality;
@@ -530,6 +530,7 @@ impl Cdr {
             attempts,
             callee: None,
             queues: QueueVisits::default(),
+            member_trunk: None,
             ..cdr.clone()
         })
     }
@@ -630,10 +631,21 @@ impl Cdr {
             later_tenant: None,
             owners: None,
             queues: QueueVisits::default(),
+            member_trunk: None,
             price: None,
             cost: None,
         }
     }
+}
+
+/// The trunk that pays the incoming rate if this attempt takes the call, and its account.
+fn incoming_payer(tried: &Tried) -> Option<(&Name, Option<u8>)> {
+    let trunk = match &tried.delivered_by {
+        Some(trunk) => trunk,
+        None if is_forwarded(tried) => return None,
+        None => tried.party.trunk()?,
+    };
+    Some((trunk, tried.party.account_at(trunk)))
 }
 
 fn is_forwarded(tried: &Tried) -> bool {

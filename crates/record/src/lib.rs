@@ -33,6 +33,7 @@ pub mod reason;
 mod relay;
 mod services;
 mod session;
+pub mod suspension;
 mod transfers;
 
 pub use passport::{Attestation, Verstat};

@@ -71,6 +71,9 @@ pub struct Tried {
     /// The member that was chosen or called. Since version 17.
     #[serde(index = 20, skip_serializing_if = "Option::is_none")]
     pub member: Option<Name>,
+    /// As in [`Target::delivered_by`]. Since version 18.
+    #[serde(index = 31, skip_serializing_if = "Option::is_none")]
+    pub delivered_by: Option<Name>,
 }
 
 impl Tried {
@@ -78,6 +81,14 @@ impl Tried {
     pub fn has_host_failed(&self) -> bool {
         self.ended
             .is_some_and(|end| matches!(end.status, 408 | 503))
+    }
+
+    /// The trunk that forwards the call, or else the called one.
+    fn trunk(&self) -> Option<&Name> {
+        match &self.forwarded {
+            Some(forwarded) => Some(&forwarded.trunk),
+            None => self.party.trunk(),
+        }
     }
 
     fn has_failed(&self) -> bool {
@@ -330,14 +341,25 @@ impl CallRecord {
         matches!(&self.phase, Phase::Answered { confirm, .. } if confirm.egress.flow.is_of_application())
     }
 
-    /// The trunks that the call has been offered to, or that have forwarded it, in the order of its attempts.
+    /// The trunks that the call has been offered to, or that have forwarded it or delivered it to a member, in the
+    /// order of its attempts.
     pub fn called_trunks(&self) -> impl Iterator<Item = &Name> {
         self.attempts
             .iter()
-            .filter_map(|tried| match &tried.forwarded {
-                Some(forwarded) => Some(&forwarded.trunk),
-                None => tried.party.trunk(),
+            .flat_map(|tried| tried.delivered_by.iter().chain(tried.trunk()))
+    }
+
+    /// The trunk of the member that the last attempt has called.
+    pub fn member_trunk(&self) -> Option<&Name> {
+        let member = self.attempts.last()?.member.as_ref()?;
+        // A group's own attempt names the member too, and an agent's redirect may lead to other trunks.
+        let attempts = self.attempts.iter().rev();
+        attempts
+            .take_while(|tried| {
+                tried.member.as_ref() == Some(member) && !tried.uri.starts_with("group:")
             })
+            .last()?
+            .trunk()
     }
 
     /// The caller's place, if it is in a queue.
@@ -571,6 +593,7 @@ impl CallRecord {
                 redirected: chosen.redirected.clone(),
                 forwarded: chosen.forwarded.clone(),
                 member: chosen.member().cloned(),
+                delivered_by: chosen.delivered_by.clone(),
                 started_at: at,
                 ended: None,
                 keys: None,
@@ -694,6 +717,7 @@ impl CallRecord {
             },
             uri: format!("call:{other}"),
             member: None,
+            delivered_by: None,
             started_at: at,
             ended: Some(AttemptEnd { status: 200, at }),
             redirected: None,

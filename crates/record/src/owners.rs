@@ -78,7 +78,7 @@ impl AdmittedOwners {
 
     /// The trunks that a plan calls, or that forward its call.
     pub fn trunks_of(plan: &Plan) -> impl Iterator<Item = &Name> {
-        plan.targets.iter().flat_map(trunks_of)
+        plan.targets.iter().flat_map(Target::trunks)
     }
 
     /// Whether all trunks of the call belong to its tenant.
@@ -122,16 +122,11 @@ pub struct TrunkOwner {
 impl TrunkOwner {
     /// Looks up the owners of the trunks that these targets call, or that forward to them.
     pub fn of_targets(targets: &[Target], resources: &Resources) -> Vec<TrunkOwner> {
-        let trunks: BTreeSet<&Name> = targets.iter().flat_map(trunks_of).collect();
+        let trunks: BTreeSet<&Name> = targets.iter().flat_map(Target::trunks).collect();
         let owners = trunks.into_iter().map(|trunk| TrunkOwner {
             trunk: trunk.clone(),
             tenant: resources.tenant_id_of_trunk(trunk),
         });
         owners.collect()
     }
-}
-
-fn trunks_of(target: &Target) -> impl Iterator<Item = &Name> {
-    let forwarder = target.forwarded.as_ref().map(|forwarded| &forwarded.trunk);
-    target.party.trunk().into_iter().chain(forwarder)
 }

@@ -245,7 +245,7 @@ impl Conversations {
                 );
             }
         }
-        if self.tenants.is_empty() {
+        if self.tenants.is_empty() && self.centre.is_none() {
             self.report(world, oracle);
             return Vec::new();
         }
@@ -258,6 +258,9 @@ impl Conversations {
             .map(|record| (record["seq"].as_u64(), record))
             .collect();
         let records: Vec<_> = records.into_values().collect();
+        if let Some(centre) = &mut self.centre {
+            centre.judge_records(&records);
+        }
         let files = world.services.recordings();
         let tick = Tick::new(world, members, &self.conditions, self.deployment);
         for tenant in &mut self.tenants {

@@ -379,6 +379,9 @@ impl CallStep<'_> {
             // The call was only forwarded, and its plan's targets were dropped at the answer.
             cdr.trunk = record.called_trunks().next().cloned();
         }
+        if self.state.version().bills_delivering_trunks() {
+            cdr.member_trunk = record.member_trunk().cloned();
+        }
         let Admit { plan, caller, .. } = &*record.admit;
         let replaced_caller = record.attempts.last().and_then(|attempt| {
             self.state.resources.replaced_caller(

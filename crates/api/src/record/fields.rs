@@ -145,6 +145,8 @@ fields! {
     band: Option<String> => Payer,
     /// The same of the carrier's rate
     cost_band: Option<String> => Provider,
+    /// The trunk of the member that the last attempt has called; left out if that was no member
+    member_trunk: Option<String> => Targets,
     /// The routing number (LRN) by which it was routed and rated in place of `to`
     routing_number: Option<String> => Payer,
     /// Of a call from one trunk to another: the called trunk's tenant

@@ -28,7 +28,7 @@ fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> 
 /// The same, and then the fields that an item has only if they are set, which the first may lack.
 pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
     let sparse: &[&str] = match output {
-        "cdrs" => &["band", "cost_band"],
+        "cdrs" => &["band", "cost_band", "member_trunk"],
         "tariffs" => &[
             "country_increments",
             "minimum",

@@ -188,6 +188,13 @@ fn is_anchored(party: &Party, plan: &Plan, resources: &Resources) -> bool {
     {
         return true;
     }
+    let mut delivering = plan
+        .targets
+        .iter()
+        .filter_map(|target| resources.trunks.get(target.delivered_by.as_ref()?));
+    if delivering.any(|trunk| trunk.recording.is_on()) {
+        return true;
+    }
     // A required recording covers the calls that a number forwards.
     let called = resources
         .number(&plan.called)

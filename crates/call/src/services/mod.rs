@@ -303,9 +303,23 @@ impl Serving<'_> {
                 usize::MAX
             };
             for uris in list.chunks(group_size) {
-                self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+                if is_required || !self.is_called_for_member(party, uris) {
+                    self.add_recorder(party.name(), uris, (is_required, *siprec_srtp));
+                }
             }
         }
+    }
+
+    /// Whether `party` delivers the call to a member, and the first of its recorders has the call already. The trunks
+    /// of a contact centre often name the same recorder, which must not store each call twice.
+    fn is_called_for_member(&self, party: &Party, uris: &[RecorderUri]) -> bool {
+        let delivering = self.cx.delivering_trunk().map(|trunk| &trunk.name);
+        if delivering.is_none() || delivering != party.trunk() {
+            return false;
+        }
+        let callee = self.cx.party_of(Side::Egress).map(Party::name);
+        let mut legs = self.state.recorders.iter().filter_map(Recorder::leg);
+        legs.any(|leg| Some(&leg.party) == callee && Some(&leg.uri) == uris.first())
     }
 
     /// Keeps the ids in the caller's INVITE by which a recorder finds the call in other systems.

@@ -43,6 +43,8 @@ pub struct Features {
     pub records_flow_notes: bool,
     /// A call records the redirects and challenges of its recorders.
     pub follows_recorders: bool,
+    /// The targets of a member name the trunk that delivers the call to it.
+    pub bills_delivering_trunks: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -69,6 +71,7 @@ impl Features {
         carries_tenant_ids: true,
         records_flow_notes: true,
         follows_recorders: true,
+        bills_delivering_trunks: true,
         matching: Matching::ByForm,
     };
 }

@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use machine::museum::planted;
+
 use crate::model::flow::Connect;
 use crate::model::reject::Reject;
 use crate::model::resource::{FalloutVia, Flow, Number, Trunk};
@@ -339,6 +341,12 @@ impl<'a> Expansion<'a> {
         let mut added = std::mem::replace(&mut self.targets, earlier);
         for target in added.iter_mut() {
             target.slots.push(member.slot());
+            if self.routing.features.bills_delivering_trunks {
+                target.delivered_by = Some(list.owner.name.clone());
+            }
+            if planted("member-trunk-pays") {
+                target.delivered_by = None;
+            }
         }
         self.targets.append(added, list.is_failover);
     }
@@ -383,6 +391,7 @@ impl<'a> Expansion<'a> {
             headers: None,
             restricted: None,
             from_former_source: None,
+            delivered_by: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
             self.push(owner, target.clone(), is_down);
@@ -450,6 +459,7 @@ impl<'a> Expansion<'a> {
             headers: None,
             restricted: None,
             from_former_source: None,
+            delivered_by: None,
         };
         self.push(owner, target, false);
     }

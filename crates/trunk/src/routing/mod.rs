@@ -533,5 +533,6 @@ pub(crate) fn at(
         headers: None,
         restricted: None,
         from_former_source: None,
+        delivered_by: None,
     }
 }

@@ -95,12 +95,26 @@ pub struct Target {
     /// Present if it repeats the target before it, from the address that release 0.5 would use. Since version 17.
     #[serde(index = 71, skip_serializing_if = "Option::is_none")]
     pub from_former_source: Option<()>,
+    /// If it is a member's: the trunk whose number, flow or targets name that member or its group. That trunk pays for
+    /// an incoming call, and records it. Since version 18.
+    #[serde(index = 72, skip_serializing_if = "Option::is_none")]
+    pub delivered_by: Option<Name>,
 }
 
 impl Target {
     /// Whether it is the binding of a trunk's account.
     pub const fn is_account(&self) -> bool {
         self.registered.is_some() && matches!(self.party, Party::Trunk { .. })
+    }
+
+    /// The trunks that take part in a call to it: the one that delivers it to a member, the called one, and the one that
+    /// forwards it.
+    pub fn trunks(&self) -> impl Iterator<Item = &Name> {
+        let forwarder = self.forwarded.as_ref().map(|forwarded| &forwarded.trunk);
+        self.delivered_by
+            .iter()
+            .chain(self.party.trunk())
+            .chain(forwarder)
     }
 
     /// The called user, escaped.

@@ -251,6 +251,7 @@ impl Redirect {
             headers: None,
             restricted: None,
             from_former_source: None,
+            delivered_by: from.delivered_by.clone(),
             uri: contact.uri,
         }
     }
@@ -368,6 +369,7 @@ mod tests {
             headers: None,
             restricted: None,
             from_former_source: None,
+            delivered_by: None,
         }
     }
 

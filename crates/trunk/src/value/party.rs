@@ -89,6 +89,14 @@ impl Party {
             Party::Gateway { .. } => None,
         }
     }
+
+    /// Its account, if it is this trunk.
+    pub fn account_at(&self, trunk: &Name) -> Option<u8> {
+        match self {
+            Party::Trunk { name, account } if name == trunk => *account,
+            Party::Trunk { .. } | Party::Gateway { .. } => None,
+        }
+    }
 }
 
 /// The concurrency limit that a slot counts against.

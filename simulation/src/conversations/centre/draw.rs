@@ -102,6 +102,13 @@ fn centre(rng: &mut Rng, plan: &Plan) -> CentreScript {
         }
     }
     script.orders.sort_by_key(|order| order.at);
+
+    // A stream of its own, so that the other choices of a seed don't depend on these.
+    let mut trunks = Rng::from_u64(plan.seed ^ SALT.rotate_left(8));
+    for member in 0..members {
+        script.members[member].second_trunk =
+            script.may_use_second_trunk(member) && trunks.below(4) > 0;
+    }
     script
 }
 

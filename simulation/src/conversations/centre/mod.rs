@@ -1,5 +1,6 @@
 //! A contact centre: many short calls compete for the members of a few groups, which pause, wrap up and miss calls.
 
+mod bills;
 mod calls;
 mod draw;
 mod oracle;
@@ -78,6 +79,11 @@ impl Centre {
                 .verdict
                 .fail(REQUESTS, "the centre does not come to an end".to_owned());
         }
+    }
+
+    /// Checks its CDRs among those of the whole world.
+    pub fn judge_records(&mut self, records: &[serde_json::Value]) {
+        bills::judge(&self.script, records, &mut self.oracle.verdict);
     }
 
     pub const fn verdict(&self) -> &Verdict {

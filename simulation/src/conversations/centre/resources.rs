@@ -3,16 +3,14 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::script::{CentreScript, Route};
+use super::script::{CentreScript, MemberScript, Route};
 use crate::conversations::numbers::{Number, Party};
 use crate::conversations::resources::RING;
 use crate::deployment::{Network, host_of};
 
 pub(super) fn file(script: &CentreScript) -> String {
     let carrier = carrier_address();
-    let networks: Vec<String> = (0..script.members.len())
-        .map(|index| member_address(index).ip().to_string())
-        .collect();
+    let networks = networks_of(script, NAME);
     let mut text = format!("[[tenant]]\nname = '{NAME}'\n");
     if let Some(channels) = script.tenant_channels {
         text += &format!("concurrent = {channels}\n");
@@ -29,6 +27,15 @@ pub(super) fn file(script: &CentreScript) -> String {
     if let Some(channels) = script.channels {
         text += &format!("limits.concurrent = {channels}\n");
     }
+    if script.has_second_trunk() {
+        text += &format!("tariff = '{NAME}'\n{}", tariff(NAME, PRICE));
+        text += &format!(
+            "[[trunk]]\nname = '{SECOND_TRUNK}'\ntenant = '{NAME}'\naccess.networks = {:?}\n\
+             timers.session_expires = 90\ntariff = '{SECOND_TRUNK}'\n{}",
+            networks_of(script, SECOND_TRUNK),
+            tariff(SECOND_TRUNK, "0.9")
+        );
+    }
     for (index, strategy) in script.groups.iter().enumerate() {
         let name = group_name(index);
         text +=
@@ -38,9 +45,10 @@ pub(super) fn file(script: &CentreScript) -> String {
     for (index, member) in script.members.iter().enumerate() {
         let groups: Vec<String> = member.groups.iter().copied().map(group_name).collect();
         text += &format!(
-            "[[member]]\nname = '{}'\ntrunk = '{NAME}'\ntarget = '{}'\n\
+            "[[member]]\nname = '{}'\ntrunk = '{}'\ntarget = '{}'\n\
              groups = {groups:?}\nweight = {}\npriority = {}\n",
             member_name(index),
+            trunk_of(member),
             uri(script, member_address(index)),
             member.weight,
             member.priority
@@ -70,6 +78,31 @@ pub(super) fn file(script: &CentreScript) -> String {
         );
     }
     text
+}
+
+/// The addresses of a trunk's members.
+fn networks_of(script: &CentreScript, trunk: &str) -> Vec<String> {
+    let members = script.members.iter().enumerate();
+    members
+        .filter(|(_, member)| trunk_of(member) == trunk)
+        .map(|(index, _)| member_address(index).ip().to_string())
+        .collect()
+}
+
+pub(super) const fn trunk_of(member: &MemberScript) -> &'static str {
+    if member.second_trunk {
+        SECOND_TRUNK
+    } else {
+        NAME
+    }
+}
+
+/// A tariff with one price for each answered incoming call.
+fn tariff(name: &str, price: &str) -> String {
+    format!(
+        "[[tariff]]\nname = '{name}'\ncurrency = 'EUR'\n\
+         rates = [{{ prefix = '+31', incoming = true, setup = '{price}', per_minute = '0' }}]\n"
+    )
 }
 
 /// The flow of each route to a group.
@@ -140,7 +173,11 @@ fn group_name(index: usize) -> String {
 
 /// The pause of an agent, and of a queue, after an attempt without an answer.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
-const NAME: &str = "tenant-centre";
+/// The name of the tenant, and of the trunk that has its numbers.
+pub(super) const NAME: &str = "tenant-centre";
+const SECOND_TRUNK: &str = "tenant-centre-desks";
+/// The price of an answered call to those numbers, if there is a second trunk.
+pub(super) const PRICE: &str = "0.06";
 const FIRST_CONVERSATION: u8 = 100;
 /// Above those of conversations and neighbours.
 const CARRIER_HOST: u16 = 300;

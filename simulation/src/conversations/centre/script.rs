@@ -49,6 +49,8 @@ pub(super) struct MemberScript {
     pub status: u16,
     /// The member that it names in a 302, instead of ringing.
     pub forwards_to: Option<usize>,
+    /// Whether it is on a second trunk, which has no numbers and a dearer tariff.
+    pub second_trunk: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +108,10 @@ pub enum CentreError {
     WrongKey(usize),
     #[error("member {0}: `status` must be 200, or from 400 to 599")]
     Status(usize),
+    #[error(
+        "member {0} can't have `second_trunk`: it is the first, is named in or has `forwards_to`, or `channels` is set"
+    )]
+    SecondTrunk(usize),
 }
 
 impl CentreScript {
@@ -131,6 +137,9 @@ impl CentreScript {
             if !matches!(member.status, 200 | 400..600) {
                 return Err(CentreError::Status(index));
             }
+            if member.second_trunk && !self.may_use_second_trunk(index) {
+                return Err(CentreError::SecondTrunk(index));
+            }
         }
         let forwards = self.members.iter().filter_map(|member| member.forwards_to);
         for member in forwards.chain(self.orders.iter().map(|order| order.member)) {
@@ -148,6 +157,19 @@ impl CentreScript {
             Some(call) => Err(CentreError::UnknownServer(call.server)),
             None => Ok(()),
         }
+    }
+
+    /// The checks count `channels` over all members, and a redirect finds only the members of its own trunk.
+    pub(super) fn may_use_second_trunk(&self, member: usize) -> bool {
+        let mut forwards = self.members.iter().filter_map(|other| other.forwards_to);
+        member > 0
+            && self.channels.is_none()
+            && self.members[member].forwards_to.is_none()
+            && !forwards.any(|target| target == member)
+    }
+
+    pub(super) fn has_second_trunk(&self) -> bool {
+        self.members.iter().any(|member| member.second_trunk)
     }
 
     pub(super) const fn limits_channels(&self) -> bool {
@@ -215,6 +237,7 @@ impl Default for MemberScript {
             rings: Duration::from_millis(300),
             status: 200,
             forwards_to: None,
+            second_trunk: false,
         }
     }
 }

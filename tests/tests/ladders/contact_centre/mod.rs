@@ -8,6 +8,7 @@ mod hand_over;
 mod hold;
 mod idempotency;
 mod lookups;
+mod member_trunks;
 mod orders;
 mod presence;
 mod queue_statistics;

@@ -79,6 +79,7 @@ async function exportAll(wanted, progress) {
   }
   // Only some records have these, so they must not move the other columns.
   const bands = rows.some((row) => "band" in row || "cost_band" in row) ? ["band", "cost_band"] : [];
-  if (rows.length) save("calls.csv", csv(rows, [...DERIVED, ...bands]));
+  const members = rows.some((row) => "member_trunk" in row) ? ["member_trunk"] : [];
+  if (rows.length) save("calls.csv", csv(rows, [...DERIVED, ...bands, ...members]));
   else toast("No call matches.");
 }

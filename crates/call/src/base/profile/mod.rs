@@ -48,6 +48,8 @@ pub(crate) struct CallProfile {
     is_forwarded_outside: bool,
     /// The trunks that forward the call to its callee, and that require a recording.
     recording_forwarders: Box<[trunk::Name]>,
+    /// The trunk that delivers the call to its callee, if that is a member.
+    delivered_by: Option<Name>,
     /// Whether the API has chosen the target, so that the called number is only the trunk's default caller ID.
     is_chosen: bool,
     is_emergency: bool,
@@ -86,6 +88,7 @@ impl CallProfile {
             transfers_before: 0,
             is_forwarded_outside: false,
             recording_forwarders: Box::default(),
+            delivered_by: None,
             is_chosen: false,
             is_emergency: false,
             is_placed: false,
@@ -110,6 +113,8 @@ impl CallProfile {
         if !record.is_in_flow() {
             let callee = record.attempts.last().map(|attempt| attempt.party.clone());
             profile.legs.egress.set_callee(callee);
+            let last = record.attempts.last();
+            profile.delivered_by = last.and_then(|attempt| attempt.delivered_by.clone());
         }
         profile.is_forwarded_outside = record
             .attempts
@@ -313,6 +318,7 @@ impl CallProfile {
         self.legs.egress.set_callee(Some(target.party.clone()));
         self.is_forwarded_outside = target.forwarded.is_some() && target.party.trunk().is_none();
         self.note_forwarders(target);
+        self.delivered_by.clone_from(&target.delivered_by);
         self.uses_former_source = target.from_former_source.is_some();
     }
 
@@ -323,8 +329,18 @@ impl CallProfile {
             .collect();
     }
 
-    /// The trunks that must record the call even if neither leg is theirs: that of the called number, those that forward it, and
-    /// the one for which the API has placed it.
+    /// The trunk that delivers the call to a member. It records the call as if the member were its own PBX.
+    pub fn delivering_trunk(&self) -> Option<&Trunk> {
+        // A member that the API has chosen is called for a transferred or placed call, which has its own recording.
+        if self.is_chosen {
+            return None;
+        }
+        self.trunk(self.delivered_by.as_ref()?)
+    }
+
+    /// The trunks that record the call even if neither leg is theirs. One is the [delivering](Self::delivering_trunk)
+    /// trunk. With `recording.required`, others are that of the called number, those that forward the call, and the one
+    /// for which the API has placed it.
     pub fn obliged_to_record(&self) -> impl Iterator<Item = &trunk::Trunk> {
         let resources = self.resources();
         let called = if self.is_chosen {
@@ -345,6 +361,7 @@ impl CallProfile {
         names
             .filter_map(|name| self.trunk(name))
             .filter(|trunk| trunk.recording.is_required())
+            .chain(self.delivering_trunk())
     }
 
     pub fn is_forwarded_outside(&self) -> bool {
@@ -359,6 +376,7 @@ impl CallProfile {
     /// The application has the call, and no callee is being tried.
     pub fn forget_callee(&mut self) {
         self.legs.egress.set_callee(None);
+        self.delivered_by = None;
     }
 
     /// The trunk whose flow has joined the caller to another call counts as the callee, as it does in the record.

@@ -92,6 +92,7 @@ mod tests {
             member: None,
             started_at: WallTime(0),
             keys: None,
+            delivered_by: None,
             ended: status.map(|status| AttemptEnd {
                 status,
                 at: WallTime(0),
