@@ -85,6 +85,32 @@ fn a_call_that_is_taken_over_lasts_as_long_whatever_the_clocks_show() {
     }
 }
 
+/// A cluster below format version 16 has no calendar, and neither has one that has just been upgraded.
+#[test]
+fn a_call_from_before_the_calendar_lasts_as_long_whatever_the_clocks_show() {
+    for shift_ms in [0, 2_900_000, -2_900_000] {
+        let ladder = Ladder::with_versions(1, super::RESOURCES, [15; 3]);
+        let [pbx, carrier] = peers(&ladder);
+        let caller = pbx.calls(NUMBER);
+        let callee = carrier.answers(caller);
+        let answered = ladder.elapsed();
+        let holder = ladder.holder();
+        for node in (1..=3).filter(|node| *node != holder) {
+            ladder.shift_clock(node, shift_ms);
+        }
+        ladder.wait(seconds(3));
+        ladder.take_over();
+        let lasted_ms = (ladder.elapsed() - answered).as_millis();
+        caller.hangs_up_on(callee);
+        // Elapsed time is slewed by up to 5 %, and lacks an election.
+        let recorded_ms = ladder.record()["duration_ms"].as_u64().unwrap();
+        assert!(
+            lasted_ms.abs_diff(recorded_ms.into()) < 1_000,
+            "{recorded_ms} ms, not {lasted_ms}, with clocks off by {shift_ms} ms"
+        );
+    }
+}
+
 #[test]
 fn a_node_with_a_wrong_clock_dates_calls_by_the_majority() {
     let ladder = cluster(1);

@@ -571,6 +571,8 @@ pub static PLANTS: &[Plant] = &[
         .by_test("a_query_ends_when_its_node_loses_the_home"),
     plant("evicted-start-fails", "a node that is evicted while it starts exits", "healing")
         .by_test("a_node_that_is_cut_off_while_it_starts_serves_afterwards"),
+    plant("date-times-call-before-calendar", "a wrong clock changes the duration of a call from before the calendar", "I-71")
+        .by_test("a_call_from_before_the_calendar_lasts_as_long_whatever_the_clocks_show"),
     plant("member-trunk-pays", "an incoming call is billed on the trunk of the member that answers", "I-94"),
     plant("part-lost-in-election", "a recording loses 400 ms to a shorter loss of the lease", "I-68")
         .by_test("a_recording_on_a_survivor_has_no_gap_when_the_leader_dies"),

@@ -77,6 +77,8 @@ pub(crate) struct Timekeeper {
     differs_since: Option<Instant>,
     /// Elapsed time with outages when the calendar was last settled, or as another node has reported it.
     counted: Option<(ClusterTime, Instant)>,
+    /// Elapsed time when this process first had a lease, and when that was.
+    first_leased: Option<(ClusterTime, Instant)>,
 }
 
 impl Timekeeper {
@@ -125,6 +127,9 @@ impl Timekeeper {
             ..
         } = readings;
         self.follow(now, survey.majority);
+        if readings.has_lease {
+            self.first_leased.get_or_insert((elapsed, now));
+        }
         if readings.is_of_newest_term() && self.majority.is_none() && !self.is_alone {
             // The node has just started, and the reports of the others have not arrived yet.
             self.majority = Some((calendar.date(elapsed), now));
@@ -282,30 +287,51 @@ impl Timekeeper {
         };
         let continued = |(wall, committed_at): (WallTime, ClusterTime)| {
             let calendar = readings.calendar;
-            let time = later(
-                wall,
-                calendar.billed_between(committed_at, readings.elapsed, unreported)?,
-            );
+            let Some(billed) = calendar.billed_between(committed_at, readings.elapsed, unreported)
+            else {
+                return self.continued_without_calendar(readings, wall, committed_at);
+            };
+            let time = later(wall, billed);
             // Only the date shows how much of two outages came after a commit between them.
             let latest = later(time, calendar.unplaced_after(committed_at, unreported));
-            Some(date_within(time, latest, date))
+            date_within(time, latest, date)
         };
-        // Only the date continues an answer from before the calendar. A later attempt of a flow is no substitute: it is
-        // dated to the end of the previous one, which can be long before its commit.
-        let is_timed_by_date = answer.is_some_and(|answer| continued(answer).is_none());
         // Each result is too early by the time that its commit took.
-        match attempt
-            .into_iter()
-            .chain(answer)
-            .filter_map(continued)
-            .max()
-        {
+        match attempt.into_iter().chain(answer).map(continued).max() {
             // An emergency call may have been committed long after it began.
-            Some(time) if record.admit.emergency || is_timed_by_date => time.max(date),
+            Some(time) if record.admit.emergency => time.max(date),
             // A CDR moves an answer that precedes the ringing, and the call would be billed for that much less.
             Some(time) => time.max(record.ringing_at.unwrap_or(time)),
             None => date,
         }
+    }
+
+    /// Continues a time that was committed before the first report of the calendar. Elapsed time was slewed then, and
+    /// lacks the outages, so the date is more exact. But it counts only if elapsed time shows that it can be right.
+    fn continued_without_calendar(
+        &self,
+        readings: Readings<'_>,
+        wall: WallTime,
+        committed_at: ClusterTime,
+    ) -> WallTime {
+        let date = self.date(readings.now, readings.own);
+        if planted("date-times-call-before-calendar") {
+            return date;
+        }
+        let passed = readings.elapsed.since(committed_at);
+        // A process that has run since before the commit knows how much time the outages can have taken.
+        let outages = match self.first_leased {
+            Some((elapsed, at)) if elapsed <= committed_at => {
+                let lived = readings.now.since(at);
+                lived.saturating_sub(readings.elapsed.since(elapsed))
+            }
+            _ => Duration::MAX,
+        };
+        let error = passed * SLEW_PERCENT_MAX / 100 + Duration::from_millis(AGREEMENT_MS);
+        let time = later(wall, passed);
+        let is_early = later(date, error) < time;
+        let is_late = date > later(time, outages.saturating_add(error));
+        if is_early || is_late { time } else { date }
     }
 }
 
@@ -329,6 +355,8 @@ pub(crate) fn later(wall: WallTime, by: Duration) -> WallTime {
 
 /// Two clocks agree if they differ by at most this.
 pub(crate) const AGREEMENT_MS: u64 = 2_000;
+/// The most by which a leader without a calendar steers elapsed time towards its wall clock.
+const SLEW_PERCENT_MAX: u32 = 5;
 /// The time within which a running node has reported.
 const REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
 /// The time for which the majority must show another time before calendar time steps.
