@@ -68,6 +68,21 @@ fn a_call_is_ended_by_the_node_that_takes_it_over() {
     ladder.all_is_over_and_recorded(1);
 }
 
+/// The carrier has not responded, so the successor can't know whether the INVITE has left.
+#[test]
+fn a_successor_does_not_dial_for_a_call_that_a_suspension_ends() {
+    let ladder = with_number(2);
+    let [pbx, carrier] = peers(&ladder);
+    let caller = pbx.calls(NUMBER);
+    ladder.lose_datagrams_of("198.51.100.1", Duration::from_millis(60));
+    // The node dies before its next maintenance tick, which would end the call.
+    ladder.set("trunk pbx", "suspended = true\nhang_up = true");
+    ladder.kill(ladder.holder());
+    caller.within(5).receives(503).with("suspended");
+    carrier.is_not_called();
+    ladder.all_is_over_and_recorded(1);
+}
+
 fn block(ladder: &Ladder, tenant: Option<&str>, kind: ListKind, entry: &str) {
     let list = ListId {
         tenant: tenant.and_then(|name| Name::new(name).ok()),

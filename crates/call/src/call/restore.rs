@@ -8,7 +8,9 @@ use dialog::DialogState;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant, WallTime};
 use record::reason::{NO_ACK, NO_PORTS, NODE_LOST};
-use record::{Attempt, AttemptEnd, CallRecord, CdrEvent, Confirm, HangupBy, Phase, Progress, Side};
+use record::{
+    Attempt, AttemptEnd, CallRecord, CdrEvent, Confirm, HangupBy, Phase, Progress, Side, suspension,
+};
 use sip::{Framing, OwnedMessage};
 
 use crate::base::call_context::{CallContext, CallState, CallTimer, UnacknowledgedOk, Waiting};
@@ -86,8 +88,13 @@ impl Call {
                 }
                 call.invitation = invitation;
                 call.dialogs.restore_dismissals(&mut call.cx, record);
-                // The INVITE is resent unchanged, so it needs the same address and ports.
-                if call.cx.is_from_another_home(record) || ports != RestoredPorts::Recorded {
+                let has_rung = early.iter().any(|known| known.attempt == record.attempt);
+                if !has_rung && !cancelled && call.is_suspended(record) {
+                    // The INVITE may never have left, and must not leave now.
+                    call.dialogs.cancel_previous_invite(&mut call.cx, record);
+                    call.end_as_unavailable(suspension::REASON);
+                } else if call.cx.is_from_another_home(record) || ports != RestoredPorts::Recorded {
+                    // The INVITE is resent unchanged, so it needs the same address and ports.
                     call.media.advance_versions(record, time);
                     call.restore_with_next_target(record, *cancelled, ports);
                 } else {
@@ -140,6 +147,14 @@ impl Call {
         }
         call.drive();
         call
+    }
+
+    /// Whether a suspension ends the call, so that its attempt must not be resumed.
+    fn is_suspended(&self, record: &CallRecord) -> bool {
+        if planted("suspended-attempt-resumed") {
+            return false;
+        }
+        suspension::ends(record, self.cx.resources())
     }
 
     fn restore_ringing(
@@ -319,6 +334,7 @@ impl Call {
         if !acked {
             return;
         }
+        let is_suspended = self.is_suspended(record);
         let Some(mut runner) = self.runner() else {
             return;
         };
@@ -329,6 +345,9 @@ impl Call {
         } else if has_no_attempt_since_step(record) {
             // To resume the last attempt would begin the flow again.
             self.run(|runner| runner.resume_untried_step(record));
+        } else if is_suspended {
+            self.dialogs.cancel_previous_invite(&mut self.cx, record);
+            self.hang_up(Hangup::ours(suspension::REASON));
         } else if runner.cx.is_answered() {
             runner.play_while_ringing();
             self.open_dialer();

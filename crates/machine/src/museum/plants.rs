@@ -574,6 +574,8 @@ pub static PLANTS: &[Plant] = &[
     plant("date-times-call-before-calendar", "a wrong clock changes the duration of a call from before the calendar", "I-71")
         .by_test("a_call_from_before_the_calendar_lasts_as_long_whatever_the_clocks_show"),
     plant("member-trunk-pays", "an incoming call is billed on the trunk of the member that answers", "I-94"),
+    plant("suspended-attempt-resumed", "a successor dials for a call that a suspension ends", "I-58")
+        .by_test("a_successor_does_not_dial_for_a_call_that_a_suspension_ends"),
     plant("part-lost-in-election", "a recording loses 400 ms to a shorter loss of the lease", "I-68")
         .by_test("a_recording_on_a_survivor_has_no_gap_when_the_leader_dies"),
     plant("call-leaks-memory", "each call leaks 2 KiB", "memory is bounded")
