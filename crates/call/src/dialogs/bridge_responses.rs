@@ -118,7 +118,7 @@ impl Dialogs {
                     None => self.send_session(cx, side, kind.method(), &body),
                 }
             }
-            Some(Answered::Gone) if self.dialog_check_failed(cx, side, number, status) => {}
+            Some(Answered::Gone) if self.dialog_check_failed(cx, media, side, number, status) => {}
             // A 481 to our PRACK only means that no 18x awaits one (RFC 3262 §3).
             Some(Answered::Gone) if kind != Kind::Bye && (is_session || kind != Kind::Prack) => {
                 self.relay_response(cx, index, &view);

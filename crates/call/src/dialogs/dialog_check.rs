@@ -1,11 +1,12 @@
 //! Finds a peer without a session timer that has forgotten its call, as after a restart (`timers.dialog_check`).
 //!
 //! The peer gets an in-dialog OPTIONS when it has sent no SIP for half of the session interval. Unlike in `liveness`, no
-//! fault has put it in doubt, so only a 481 ends the call (D-023). Nothing of a check is committed: a successor starts
-//! the interval again.
+//! fault has put it in doubt, so only a 481 ends the call (D-023). Some peers send 481 to each OPTIONS, so a re-INVITE
+//! that they accept keeps the call. A successor starts the interval again.
 
 use std::time::Duration;
 
+use dialog::RefreshBy;
 use machine::Instant;
 use record::Side;
 use record::reason::DIALOG_GONE;
@@ -16,6 +17,7 @@ use crate::base::call_context::{CallContext, CallTimer};
 use crate::base::hangup::Hangup;
 use crate::base::io::RelayChange;
 use crate::dialogs::Dialogs;
+use crate::dialogs::exchange::Kind;
 use crate::media::Media;
 
 /// The check of one leg.
@@ -32,7 +34,7 @@ enum CheckState {
     Idle,
     /// The last OPTIONS was that of the exchange with this number.
     Sent(u32),
-    /// It got 481. The call ends after `GRACE`.
+    /// It got 481. The call ends after `GRACE`, unless the peer shows that it has the dialog.
     Denied,
 }
 
@@ -143,24 +145,36 @@ impl Dialogs {
         self.replenish_cseqs(cx, side);
     }
 
-    /// Takes the 408 or 481 of the exchange with this number. Gives whether that is a check, so that the call goes on.
+    /// Takes the 408 or 481 of an exchange. Gives whether that is a part of a check, so that the call goes on for now.
     pub(super) fn dialog_check_failed(
         &mut self,
         cx: &mut CallContext,
+        media: &Media,
         side: Side,
         number: u32,
         status: u16,
     ) -> bool {
-        match self.legs.get_mut(side) {
-            Some(leg) if leg.check.state == CheckState::Sent(number) => {
-                if status == 481 && !cx.has_ended() {
-                    leg.check.state = CheckState::Denied;
-                    cx.set_timer(CallTimer::DialogCheck(side), GRACE);
-                }
-                true
-            }
-            _ => false,
+        let exchange = self
+            .exchanges
+            .find(number)
+            .and_then(|index| self.exchanges.get(index));
+        let is_own_invite = exchange
+            .is_some_and(|exchange| exchange.kind == Kind::Invite && exchange.received.is_none());
+        let Some(leg) = self.legs.get_mut(side) else {
+            return false;
+        };
+        if leg.check.state != CheckState::Sent(number) {
+            // The re-INVITE has confirmed the 481, and a BYE that has crossed both still gets its time.
+            return leg.check.state == CheckState::Denied && is_own_invite;
         }
+        if status == 481 && !cx.has_ended() {
+            leg.check.state = CheckState::Denied;
+            cx.set_timer(CallTimer::DialogCheck(side), GRACE);
+            if cx.may_reinvite(side) && !leg.has_refused_offer {
+                self.refresh(cx, media, side, RefreshBy::Invite);
+            }
+        }
+        true
     }
 
     fn schedule_check(&self, cx: &mut CallContext, side: Side) {
@@ -192,5 +206,5 @@ const LOST_CONTACT_INTERVAL: Duration = Duration::from_secs(10);
 /// The time without RTP or RTCP after which a peer counts as silent. With half of the shortest session interval and
 /// `GRACE`, it stays below that interval.
 const SILENCE_MIN: Duration = Duration::from_secs(30);
-/// The wait after a 481, for a BYE that has crossed the OPTIONS or for audio that returns after an outage.
+/// The wait after a 481, for the 2xx to the re-INVITE, a BYE that has crossed the OPTIONS, or audio that returns.
 const GRACE: Duration = Duration::from_secs(2);

@@ -43,13 +43,22 @@ fn respond(w: &mut World, peer: &str, status: &str) -> u32 {
     options.get("CSeq").replace(" OPTIONS", "").parse().unwrap()
 }
 
+/// The peer responds with 481 to the OPTIONS, and to the re-INVITE that follows.
+#[track_caller]
+fn deny(w: &mut World, peer: &str) {
+    respond(w, peer, GONE);
+    let invite = w.expect(peer, "INVITE");
+    w.receive(peer, &response(&invite, GONE, "", "", ""));
+    w.expect(peer, "ACK");
+}
+
 #[test]
 fn a_481_of_a_silent_peer_ends_the_call() {
     for (gone, other) in [(CALLER, CALLEE), (CALLEE, CALLER)] {
         let mut w = usual();
         connected(&mut w);
         pass(&mut w, 45, &[other]);
-        respond(&mut w, gone, GONE);
+        deny(&mut w, gone);
         pass(&mut w, 2, &[other]);
         w.commit_all();
         w.expect(CALLER, "BYE");
@@ -78,10 +87,10 @@ fn audio_or_a_request_just_after_the_481_keeps_the_call() {
     let mut w = usual();
     let (_, ok) = connected(&mut w);
     pass(&mut w, 45, &[CALLEE]);
-    respond(&mut w, CALLER, GONE);
+    deny(&mut w, CALLER);
     pass(&mut w, 2, &[CALLER, CALLEE]);
     pass(&mut w, 45, &[CALLEE]);
-    respond(&mut w, CALLER, GONE);
+    deny(&mut w, CALLER);
     w.receive(CALLER, &from_caller(&ok, "OPTIONS", 2, ""));
     w.expect(CALLER, "SIP/2.0 200");
     pass(&mut w, 45, &[CALLEE]);
