@@ -28,6 +28,7 @@ use crate::sip::forwarding::Forwarding;
 use crate::sip::locator::Locator;
 use crate::sip::number_lookups::NumberLookups;
 use crate::sip::registered_addresses::RegisteredAddresses;
+use crate::sip::responding_gateways::RespondingGateways;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::shared_names::SharedNames;
 use crate::sip::silent_contacts::SilentContacts;
@@ -110,6 +111,7 @@ impl Parts {
             requests,
             seal.clone(),
             failed_hosts,
+            calls.common.responding_gateways.clone(),
         );
         let trunks = Arc::new(Trunks::new(services));
         let home_controller = Arc::new(HomeController {
@@ -224,6 +226,7 @@ impl Base {
             )),
             failed_hosts: Arc::new(FailedHosts::new(site.clone())),
             silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
+            responding_gateways: RespondingGateways::new(site.world.clock.clone()),
             reconnections: Arc::default(),
             overloaded: ExpiringAddresses::new(site.world.clock.clone()),
         };

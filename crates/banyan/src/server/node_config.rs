@@ -31,6 +31,7 @@ pub(super) fn from_file(file: &NodeFile, certificates: Option<&Certificates>) ->
     config.advertise = file.sip.advertise.as_ref().map(ToString::to_string);
     config.domain = file.sip.domain.clone();
     config.reject_unknown_sources = file.sip.unknown_sources == UnknownSources::Reject;
+    config.places_calls_here = file.sip.place_calls_here;
     config.media = file.media.address;
     config.media_advertise = file.media.advertise;
     config.media_ports = file.media.ports.first..=file.media.ports.last;

@@ -217,6 +217,9 @@ impl Call {
         {
             self.cx.report(Event::ContactResponded(host));
         }
+        if let Some(sent) = self.dialer.as_deref().and_then(Dialer::flow_to_gateway) {
+            self.cx.report(Event::GatewayResponded(sent));
+        }
         match status {
             100 => {}
             101..200 => {

@@ -291,6 +291,7 @@ impl CallProfile {
     }
 
     fn push_contact_value(&self, out: &mut Vec<u8>, side: Side, flow: &Flow, secure: bool) {
+        let flow = &self.contact_flow(side, *flow);
         let secure = secure && flow.transport == Transport::Tls;
         out.extend_from_slice(if secure { b"<sips:" } else { b"<sip:" });
         self.push_our_host(out, side, flow);

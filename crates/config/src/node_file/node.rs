@@ -120,6 +120,9 @@ section! {
         domain: String = "localhost".to_owned(), Text(TextKind::Domain);
         /// What a source gets that no trunk and no gateway admits: `drop` nothing, `reject` 403.
         unknown_sources: UnknownSources = UnknownSources::Drop, Any;
+        /// Whether the calls that this node's API places stay on this node when it holds no virtual IP, and so come from
+        /// its own address. They then lose the failover of a virtual IP. Use it for peers that refuse the virtual IPs.
+        place_calls_here: bool = false, Any;
         /// Name servers. None: those of `/etc/resolv.conf`.
         dns: Vec<SocketAddr> = Vec::new(), Any;
         /// The [DSCP](../operate/networks.md#priority) of the SIP that the node sends, over UDP, TCP and TLS. `0`: no

@@ -44,6 +44,7 @@ use crate::sip::locator::Locator;
 use crate::sip::number_lookups::NumberLookups;
 use crate::sip::outlet::Outlet;
 use crate::sip::reconnections::Reconnections;
+use crate::sip::responding_gateways::RespondingGateways;
 use crate::sip::response_cache::ResponseCache;
 use crate::sip::silent_contacts::SilentContacts;
 use crate::site::Site;
@@ -68,6 +69,7 @@ pub(crate) struct Common {
     pub(crate) overloaded: Arc<ExpiringAddresses>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
+    pub(crate) responding_gateways: RespondingGateways,
     pub(crate) reconnections: Arc<Reconnections>,
 }
 
@@ -413,6 +415,7 @@ impl Calls {
                 self.common.silent_contacts.insert(host, is_probed)
             }
             Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
+            Event::GatewayResponded(flow) => self.common.responding_gateways.note(flow),
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::RetryAfterReceived(host, seconds) => {
                 let pause = Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX);

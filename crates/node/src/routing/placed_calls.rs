@@ -13,6 +13,9 @@ use crate::site::networks::SipSocket;
 impl Switch {
     /// Begins a call that the API places, and gives the key of its INVITE.
     pub(crate) fn place(&self, placing: &Placing) -> Option<InviteKey> {
+        if self.site.config.places_calls_here {
+            return self.place_here(placing);
+        }
         self.place_with(placing, |context| self.virtual_ip_for(placing, context))
     }
 

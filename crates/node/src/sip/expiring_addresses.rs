@@ -10,14 +10,14 @@ use machine::Instant;
 
 use crate::lock;
 
-/// A set of addresses whose entries expire.
-pub(crate) struct ExpiringAddresses {
+/// A set of addresses, or of pairs of them, whose entries expire.
+pub(crate) struct ExpiringAddresses<A = SocketAddr> {
     clock: Arc<dyn Clock>,
-    until: Mutex<BTreeMap<SocketAddr, Instant>>,
+    until: Mutex<BTreeMap<A, Instant>>,
 }
 
-impl ExpiringAddresses {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Arc<ExpiringAddresses> {
+impl<A: Ord> ExpiringAddresses<A> {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Arc<ExpiringAddresses<A>> {
         Arc::new(ExpiringAddresses {
             clock,
             until: Mutex::default(),
@@ -25,7 +25,7 @@ impl ExpiringAddresses {
     }
 
     /// Whether the address is in the set now.
-    pub(crate) fn has(&self, address: SocketAddr) -> bool {
+    pub(crate) fn has(&self, address: A) -> bool {
         let now = self.clock.now();
         lock(&self.until)
             .get(&address)
@@ -33,7 +33,7 @@ impl ExpiringAddresses {
     }
 
     /// Adds an address for the time `lasts`.
-    pub(crate) fn note(&self, address: SocketAddr, lasts: Duration) {
+    pub(crate) fn note(&self, address: A, lasts: Duration) {
         let now = self.clock.now();
         let mut until = lock(&self.until);
         if until.len() >= ENTRIES_MAX {

@@ -18,6 +18,7 @@ pub(crate) mod outlet;
 pub(crate) mod reconnections;
 pub(crate) mod registered_addresses;
 pub(crate) mod remote_calls;
+pub(crate) mod responding_gateways;
 pub(crate) mod response_cache;
 pub(crate) mod shared_names;
 pub(crate) mod silent_contacts;

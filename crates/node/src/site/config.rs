@@ -49,6 +49,8 @@ pub struct NodeConfig {
     pub first_id: u64,
     /// Whether unknown sources get 403; otherwise they get no response.
     pub reject_unknown_sources: bool,
+    /// Whether a placed call stays on this node even if that holds no virtual IP.
+    pub places_calls_here: bool,
     /// The address that RTP is bound to.
     pub media: IpAddr,
     /// The address in SDP, if it differs from the bound one.
@@ -142,6 +144,7 @@ impl NodeConfig {
             domain: "localhost".to_owned(),
             first_id: 0,
             reject_unknown_sources: false,
+            places_calls_here: false,
             media: IpAddr::V4(Ipv4Addr::LOCALHOST),
             media_advertise: None,
             media_ports: 10_000..=20_000,

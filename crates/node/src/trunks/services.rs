@@ -21,6 +21,7 @@ use crate::observe::metrics::add;
 use crate::sip::client_request::ClientRequests;
 use crate::sip::failed_hosts::FailedHosts;
 use crate::sip::locator::{self, Locator};
+use crate::sip::responding_gateways::RespondingGateways;
 use crate::site::Site;
 use crate::site::home::{Home, Homes};
 
@@ -33,6 +34,7 @@ pub(crate) struct Services {
     /// Decrypts carriers' passwords.
     seal: Arc<auth::Seal>,
     failed_hosts: Arc<FailedHosts>,
+    responding_gateways: RespondingGateways,
     pacer: Mutex<Pacer>,
 }
 
@@ -85,6 +87,7 @@ impl Services {
         requests: Arc<ClientRequests>,
         seal: Arc<auth::Seal>,
         failed_hosts: Arc<FailedHosts>,
+        responding_gateways: RespondingGateways,
     ) -> Services {
         Services {
             site,
@@ -93,6 +96,7 @@ impl Services {
             requests,
             seal,
             failed_hosts,
+            responding_gateways,
             pacer: Mutex::default(),
         }
     }
@@ -433,6 +437,9 @@ impl Services {
         .options(party, &route);
         add(&self.site.metrics.probes);
         let response = self.requests.send(id, flow, request).await;
+        if response.is_some() && matches!(party, Some(Party::Gateway { .. })) {
+            self.responding_gateways.note(flow);
+        }
         Ok(response.and_then(|response| response.view().status()))
     }
 }

@@ -239,6 +239,7 @@ impl Registrations for AllRegistered<'_> {
             transport: Transport::Udp,
             route: Vec::new(),
             is_source: false,
+            is_lost_before_call: false,
             local: None,
         };
         vec![(0, binding)]

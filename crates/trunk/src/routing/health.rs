@@ -1,7 +1,7 @@
 //! The current health of targets, as routing reads it.
 
 use std::fmt::Debug;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use crate::Hop;
 use crate::health::quality::Demotion;
@@ -21,6 +21,9 @@ pub trait TargetHealth: Debug + Send + Sync {
 
     /// Whether the host of a recorder or of a redirect's Contact has not responded to an INVITE, nor to a probe since.
     fn is_silent(&self, host: Hop) -> bool;
+
+    /// Whether a gateway's host has lately responded to a probe or an INVITE from this address of ours.
+    fn has_responded(&self, local: IpAddr, host: Hop) -> bool;
 
     /// Whether a TCP connection to an address may succeed: false if one has just failed.
     fn may_connect_by_tcp(&self, address: SocketAddr) -> bool;

@@ -42,6 +42,10 @@ impl TargetHealth for Offline {
         false
     }
 
+    fn has_responded(&self, _: IpAddr, _: Hop) -> bool {
+        false
+    }
+
     fn may_connect_by_tcp(&self, _: SocketAddr) -> bool {
         true
     }

@@ -40,6 +40,8 @@ pub struct Registered {
     pub is_source: bool,
     /// Our address at which it has registered, if calls can be sent from there.
     pub local: Option<SocketAddr>,
+    /// Whether that address is lost with its node, while a call of this home survives at a virtual IP.
+    pub is_lost_before_call: bool,
 }
 
 #[cfg(test)]

@@ -666,6 +666,10 @@ impl TargetHealth for Down {
         false
     }
 
+    fn has_responded(&self, _: std::net::IpAddr, _: crate::Hop) -> bool {
+        false
+    }
+
     fn may_connect_by_tcp(&self, _: std::net::SocketAddr) -> bool {
         true
     }
@@ -785,6 +789,7 @@ fn fr31_an_ipv6_target_is_skipped_where_ipv6_is_off() {
 fn at_desk(last: u8, route: &[&str]) -> Registered {
     Registered {
         is_source: false,
+        is_lost_before_call: false,
         local: None,
         uri: format!("sip:desk@192.168.1.{last}"),
         host: Host::Ip([203, 0, 113, last].into()),

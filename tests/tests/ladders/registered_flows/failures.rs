@@ -78,6 +78,51 @@ fn a_peer_that_keeps_a_lost_contact_is_checked_until_it_has_left() {
 }
 
 #[test]
+fn a_pbx_that_takes_no_reinvite_can_hang_up_after_the_node_of_its_registration_has_died() {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set("trunk pbx", "media.reinvite = 'never'");
+    let lost = ladder.idle_node();
+    let pbx = pbx(&ladder).to((node_sip(lost), 5060)).registered();
+    ladder.wait(seconds(1));
+    let caller = desk(&ladder).calls(PBX_NUMBER);
+    let callee = pbx.answers(caller);
+    assert_eq!(callee.first().source().ip(), node_sip(lost));
+    ladder.kill(lost);
+    callee.receives_nothing(15).hangs_up_on(caller);
+    assert!(!ladder.record()["events"].to_string().contains("rehomed"));
+}
+
+#[test]
+fn a_pbx_behind_nat_or_one_that_takes_a_reinvite_gets_the_contact_of_its_registration() {
+    for is_behind_nat in [false, true] {
+        let ladder = Ladder::new(1, RESOURCES);
+        let registered = node_sip(ladder.idle_node());
+        let mut pbx = pbx(&ladder);
+        if is_behind_nat {
+            ladder.set("trunk pbx", "media.reinvite = 'never'");
+            pbx = pbx.behind_nat();
+        }
+        let pbx = pbx.to((registered, 5060)).registered();
+        ladder.wait(seconds(1));
+        desk(&ladder).calls(PBX_NUMBER);
+        pbx.is_called().with(&format!("Contact: <sip:{registered}"));
+    }
+}
+
+#[test]
+fn a_restarted_node_keeps_a_leg_at_the_registration_of_another_node() {
+    let ladder = Homes::Fixed.cluster();
+    let site = Site::new(&ladder, Homes::Fixed, Strict::Carrier);
+    let [caller, callee] = site.answered(site.elsewhere());
+    let node = ladder.node_at(site.elsewhere().ip());
+    ladder.kill(node);
+    ladder.restart(node);
+    accept_requests(&site, [caller, callee], 4);
+    caller.hangs_up_on(callee);
+    site.assert_flow(callee);
+}
+
+#[test]
 fn a_peer_that_accepts_a_reinvite_with_a_lost_contact_gets_another() {
     let ladder = Homes::Fixed.cluster();
     let lost = 2;

@@ -61,6 +61,96 @@ fn a_leg_that_gets_403_or_no_response_is_tried_again_from_the_home_of_its_call()
     }
 }
 
+/// Adds a dearer carrier, which is tried after the first.
+fn dearer_carrier(ladder: &Ladder) -> Peer<'_> {
+    ladder.add(
+        "[[gateway]]\nname = 'dearer'\npriority = 200\ntargets = ['sip:198.51.100.2:5060']\nprobe.interval = '0s'",
+    );
+    ladder.udp("198.51.100.2")
+}
+
+/// The API of a node without a virtual IP calls the desk, and then a far number. Returns that node.
+fn place_call(ladder: &Ladder) -> u64 {
+    let asked = ladder.idle_node();
+    let order = json!({ "trunk": "desk", "from": "sip:a@192.0.2.2", "to": FAR });
+    ladder
+        .api()
+        .at(asked)
+        .with_key("one")
+        .post("/v1/calls", &order);
+    asked
+}
+
+#[test]
+fn a_dead_carrier_is_tried_once_if_it_has_accepted_our_registration_at_that_address() {
+    for homes in Homes::BOTH {
+        let ladder = homes.cluster();
+        let dearer = dearer_carrier(&ladder);
+        let site = Site::new(&ladder, homes, Strict::Carrier);
+        let caller = site.desk.to(site.elsewhere()).calls(FAR);
+        site.peer.is_called();
+        dearer.within(5).is_called().answers(caller);
+        assert!(site.peer.not_admitted().is_empty());
+    }
+}
+
+#[test]
+fn the_second_try_precedes_a_dearer_carrier_unless_the_first_has_responded_at_the_virtual_ip() {
+    for evidence in ["none", "call", "probe"] {
+        let ladder = Ladder::new(1, RESOURCES);
+        let [desk, carrier] = [desk(&ladder), carrier(&ladder)];
+        let dearer = dearer_carrier(&ladder);
+        if evidence == "call" {
+            let caller = desk.calls(FAR);
+            caller.hangs_up_on(carrier.answers(caller));
+        } else if evidence == "probe" {
+            ladder.set("gateway carrier", "probe.interval = '5s'");
+            ladder.wait(seconds(6));
+        }
+        let asked = place_call(&ladder);
+        desk.is_called().responds(200).receives("ACK");
+        assert_eq!(carrier.is_called().first().source().ip(), HOME);
+        if evidence == "none" {
+            let second = carrier.within(5).is_called();
+            assert_eq!(second.first().source().ip(), node_sip(asked));
+            dearer.is_not_called();
+        } else {
+            dearer.within(5).is_called();
+            carrier.is_not_called();
+        }
+    }
+}
+
+#[test]
+fn a_challenge_gets_the_second_try_only_if_there_is_no_password_for_it() {
+    const CHALLENGE: &str = "WWW-Authenticate: Digest realm=\"far\", nonce=\"n\"";
+    let ladder = Ladder::new(1, RESOURCES);
+    let [desk, carrier] = [desk(&ladder), carrier(&ladder)];
+    let asked = place_call(&ladder);
+    desk.is_called().response(401).with(CHALLENGE).send();
+    let second = desk.is_called().responds(200).receives("ACK");
+    assert_eq!(second.first().source().ip(), node_sip(asked));
+
+    // The carrier refuses our password.
+    let leg = carrier.is_called().response(401).with(CHALLENGE).send();
+    leg.receives("INVITE").response(401).with(CHALLENGE).send();
+    carrier.is_not_called();
+}
+
+#[test]
+fn a_node_can_keep_the_calls_that_it_places_at_its_own_address() {
+    let ladder = Ladder::configured(1, RESOURCES, |mut config| {
+        config.places_calls_here = true;
+        config
+    });
+    let peers = [desk(&ladder), carrier(&ladder)];
+    let asked = place_call(&ladder);
+    for peer in peers {
+        let leg = peer.is_called().responds(200).receives("ACK");
+        assert_eq!(leg.first().source().ip(), node_sip(asked));
+    }
+}
+
 #[test]
 fn no_other_failure_is_tried_again() {
     with_each_open_peer(|site| {
@@ -84,13 +174,7 @@ fn each_leg_of_a_placed_call_is_tried_again_from_the_node_that_was_asked() {
     for status in [Some(403), None] {
         let ladder = Ladder::new(1, RESOURCES);
         let peers = [desk(&ladder), carrier(&ladder)];
-        let asked = ladder.idle_node();
-        let order = json!({ "trunk": "desk", "from": "sip:a@192.0.2.2", "to": FAR });
-        ladder
-            .api()
-            .at(asked)
-            .with_key("one")
-            .post("/v1/calls", &order);
+        let asked = place_call(&ladder);
         let [first, second] = peers.map(|peer| {
             is_called_again(peer, HOME, status)
                 .responds(200)

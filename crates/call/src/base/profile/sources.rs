@@ -192,6 +192,33 @@ impl CallProfile {
         !(is_former || is_fallback || is_connected)
     }
 
+    /// The flow whose local address is our Contact for a leg along `flow`.
+    ///
+    /// A PBX that takes no re-INVITE can't be given another Contact when the node of its registration is lost, and its BYE
+    /// would never arrive. So it gets the call's virtual IP from the start, unless its NAT admits only the registered flow.
+    pub fn contact_flow(&self, side: Side, flow: Flow) -> Flow {
+        let Some(Party::Trunk {
+            name,
+            account: Some(account),
+        }) = self.party_of(side)
+        else {
+            return flow;
+        };
+        if self.may_reinvite(side) || self.context.has_socket(flow.transport, flow.local) {
+            return flow;
+        }
+        let bindings = self.context.registrations.bindings(name, *account);
+        let needs_virtual_ip = bindings.iter().any(|(_, binding)| {
+            binding.host.ip() == Some(flow.remote.ip())
+                && binding.is_lost_before_call
+                && !binding.is_source
+        });
+        if !needs_virtual_ip || self.uses_former_source {
+            return flow;
+        }
+        self.flow_here(flow).unwrap_or(flow)
+    }
+
     /// The party of a side, if it registers with us or we with it.
     pub fn registering_party(&self, side: Side) -> Option<&Party> {
         self.party_of(side).filter(|party| match party {

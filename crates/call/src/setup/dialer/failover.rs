@@ -87,7 +87,7 @@ impl Dialer {
             && !self.tries_next_host(failure.status, failure.response.is_some(), has_rung)
             && !self.tries_former_source(cx, media, &failure, has_rung, &mut next)
         {
-            failure = self.deciding_failure(failure, has_rung);
+            failure = self.deciding_failure(cx, failure, has_rung);
             let status = failure.status;
             let view = failure.view();
             if status / 100 == 3

@@ -1,13 +1,14 @@
 //! The health of targets: the cluster's probes, and what this node's calls have seen.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use cluster::Cluster;
 use trunk::{Name, SipTarget, TargetHealth};
 
 use crate::sip::expiring_addresses::ExpiringAddresses;
+use crate::sip::responding_gateways::RespondingGateways;
 use crate::sip::silent_contacts::SilentContacts;
 
 /// The health of targets, as this node knows it.
@@ -18,6 +19,7 @@ pub(crate) struct NodeHealth {
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) overloaded: Arc<ExpiringAddresses>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
+    pub(crate) responding_gateways: RespondingGateways,
 }
 
 impl TargetHealth for NodeHealth {
@@ -36,6 +38,10 @@ impl TargetHealth for NodeHealth {
 
     fn is_silent(&self, host: trunk::Hop) -> bool {
         self.silent_contacts.contains(host)
+    }
+
+    fn has_responded(&self, local: IpAddr, host: trunk::Hop) -> bool {
+        self.responding_gateways.contains(local, host.address)
     }
 
     fn may_connect_by_tcp(&self, address: SocketAddr) -> bool {

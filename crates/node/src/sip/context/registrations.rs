@@ -41,6 +41,7 @@ impl HomeRegistrations {
             transport: place.transport,
             route: place.path.clone(),
             local: self.local_of(binding),
+            is_lost_before_call: self.is_floating(self.home) && !self.is_floating(place.home),
             is_source: place.behind_nat
                 || (is_direct && (flow.transport == Transport::Tls || names_connection)),
         };
@@ -64,6 +65,14 @@ impl HomeRegistrations {
             found.port = Some(new.remote.port());
         }
         found
+    }
+
+    fn is_floating(&self, home: HomeId) -> bool {
+        self.cluster.read(|state| {
+            state
+                .home(home)
+                .is_some_and(|home| home.floating().is_some())
+        })
     }
 
     fn is_connected(&self, binding: &Binding) -> bool {

@@ -318,6 +318,7 @@ impl HomeController {
                 tcp_failures: self.tcp_failures.clone(),
                 overloaded: self.calls.common.overloaded.clone(),
                 silent_contacts: self.calls.common.silent_contacts.clone(),
+                responding_gateways: self.calls.common.responding_gateways.clone(),
             }),
             known_addresses: Arc::new(NodeAddresses {
                 cluster: cluster.clone(),
