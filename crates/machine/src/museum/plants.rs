@@ -571,6 +571,8 @@ pub static PLANTS: &[Plant] = &[
         .by_test("a_query_ends_when_its_node_loses_the_home"),
     plant("evicted-start-fails", "a node that is evicted while it starts exits", "healing")
         .by_test("a_node_that_is_cut_off_while_it_starts_serves_afterwards"),
+    plant("restored-before-addresses", "a restarted node moves a leg away from another node's living address", "I-82")
+        .by_test("a_restarted_node_keeps_a_leg_at_the_registration_of_another_node"),
     plant("date-times-call-before-calendar", "a wrong clock changes the duration of a call from before the calendar", "I-71")
         .by_test("a_call_from_before_the_calendar_lasts_as_long_whatever_the_clocks_show"),
     plant("member-trunk-pays", "an incoming call is billed on the trunk of the member that answers", "I-94"),

@@ -124,6 +124,10 @@ impl Node {
         site.follow_clocks(parts.reporter.clocks().survey());
         periodic::spawn_all(&parts);
         if let Some(sockets) = sockets {
+            let has_calls = |held: &cluster::Held| !site.cluster.records(held.home).is_empty();
+            if site.cluster.held().iter().any(|(held, _)| has_calls(held)) {
+                parts.reporter.await_addresses().await;
+            }
             let held = site.cluster.held();
             let fixed = held
                 .iter()

@@ -8,6 +8,7 @@ use call::{CallId, Control, Input, NodeId};
 use cluster::Mark;
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
 use machine::Instant;
+use machine::museum::planted;
 
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
@@ -44,6 +45,9 @@ struct NodeReports {
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a node repeats its addresses. The calls of other nodes need them, and a frame can be lost.
 const ADDRESSES_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest that a starting node's calls wait for those addresses. Their audio has stopped meanwhile.
+const ADDRESSES_WAIT_MAX: Duration = Duration::from_millis(250);
+const ADDRESSES_POLL: Duration = Duration::from_millis(2);
 /// The window for commit times; a report covers one to two of these.
 const COMMIT_WINDOW: Duration = Duration::from_secs(10);
 
@@ -90,7 +94,7 @@ impl Reporter {
         let published = home.expect("the start has checked its name").published();
         lock(&self.reports)
             .addresses
-            .insert(self.site.cluster.node(), published.clone());
+            .insert(self.site.cluster.node(), published);
         loop {
             let now = self.site.now();
             let report = self.own_report(now.since(began));
@@ -110,25 +114,48 @@ impl Reporter {
                 for frame in frames.iter().flatten() {
                     self.site.cluster.send_query(node, frame.clone());
                 }
-                // A node that has just started, or has missed the frame, gets it soon.
-                let is_new = lock(&self.reports)
-                    .received
-                    .get(&node)
-                    .is_some_and(|(report, _)| report.up_s < 3);
                 let is_due = informed
                     .get(&node)
                     .is_none_or(|at| now.since(*at) >= ADDRESSES_INTERVAL);
-                if is_new || is_due {
-                    let sockets = self.sockets().of_node(own).to_vec();
-                    let frame = NodeMessage::Addresses(published.clone(), sockets).encode();
-                    if self.site.cluster.send_query(node, frame) {
-                        informed.insert(node, now);
-                    }
+                if is_due && self.send_addresses(node) {
+                    informed.insert(node, now);
                 }
             }
             let due = now.next_tick(REPORT_INTERVAL);
             self.site.world.spawn.sleep_until(due).await;
         }
+    }
+
+    /// Sends a node this one's own addresses. Returns whether the frame has left.
+    fn send_addresses(&self, to: NodeId) -> bool {
+        let own = self.site.cluster.node();
+        let Some(published) = lock(&self.reports).addresses.get(&own).cloned() else {
+            return false;
+        };
+        let sockets = self.sockets().of_node(own).to_vec();
+        let frame = NodeMessage::Addresses(published, sockets).encode();
+        self.site.cluster.send_query(to, frame)
+    }
+
+    /// Waits briefly until the living nodes have answered this one's first report with their addresses. A restored leg
+    /// whose peer is registered at one of those would otherwise take that address for lost, and leave it.
+    pub(crate) async fn await_addresses(&self) {
+        if planted("restored-before-addresses") {
+            return;
+        }
+        let deadline = self.site.now() + ADDRESSES_WAIT_MAX;
+        while self.lacks_addresses() && self.site.now() < deadline {
+            self.site.sleep(ADDRESSES_POLL).await;
+        }
+    }
+
+    fn lacks_addresses(&self) -> bool {
+        let living: Vec<NodeId> = self.site.cluster.read(|state| {
+            let workers = state.workers().filter(|(_, node)| node.alive);
+            workers.map(|(id, _)| id).collect()
+        });
+        let reports = lock(&self.reports);
+        living.iter().any(|id| !reports.addresses.contains_key(id))
     }
 
     /// The URL of a node's console and API.
@@ -275,6 +302,10 @@ impl Reporter {
     pub(crate) fn receive_report(self: &Arc<Reporter>, from: NodeId, report: Report) {
         self.home_controller.note_report(from);
         self.compare(from, &report.marks);
+        // A node that has just started waits for them. Its next reports make up for a lost frame.
+        if report.up_s < 3 {
+            self.send_addresses(from);
+        }
         let now = self.site.now();
         lock(&self.reports).received.insert(from, (report, now));
     }
