@@ -1,4 +1,4 @@
-//! Runs the commands of docs/start/production.md and by-hand.md, each on the machine that its first line names.
+//! Runs the commands of the pages in docs/start that set up a cluster, each on the machine that its first line names.
 
 use std::fs;
 
@@ -125,7 +125,9 @@ impl Site {
 #[test]
 fn t20_the_production_page_leads_to_a_call_that_survives_its_node() {
     let mut site = Site::new(false);
-    let printed = site.run("production", &["Install", "Ports", "On bare metal"]);
+    site.run("production", &["Install"]);
+    site.run("firewall", &["Rules for nftables"]);
+    let printed = site.run("production", &["On bare metal"]);
     assert!(
         printed.contains("Node 2 has joined as a learner"),
         "{printed}"
@@ -166,7 +168,9 @@ fn t20_the_production_page_leads_to_a_call_that_survives_its_node() {
 #[test]
 fn t20_the_production_page_leads_to_a_first_call_behind_a_clouds_nat() {
     let mut site = Site::new(true);
-    site.run("production", &["Install", "Ports", "In a cloud"]);
+    site.run("production", &["Install"]);
+    site.run("firewall", &["Rules for nftables"]);
+    site.run("cloud", &["Create the cluster"]);
     assert_eq!(site.keeps_floating(), [false; 3]);
     site.first_call();
 }
