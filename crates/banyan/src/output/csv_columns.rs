@@ -17,15 +17,19 @@ fn header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> 
             .map(|(name, _)| name.to_owned())
             .collect(),
     };
+    sort(output, &mut names);
+    names
+}
+
+fn sort(output: &str, names: &mut [String]) {
     names.sort_by_cached_key(|name| {
         listed(output)
             .position(|(known, _)| known == name)
             .unwrap_or(usize::MAX)
     });
-    names
 }
 
-/// The same, and then the fields that an item has only if they are set, which the first may lack.
+/// The same with the fields that an item has only if they are set, which the first may lack.
 pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
     let sparse: &[&str] = match output {
         "cdrs" => &["band", "cost_band", "member_trunk"],
@@ -43,6 +47,7 @@ pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec
     let mut names = header(output, first, shown);
     names.retain(|name| !sparse.contains(&name.as_str()));
     names.extend(sparse.iter().map(|name| (*name).to_owned()));
+    sort(output, &mut names);
     names
 }
 
@@ -64,9 +69,9 @@ fn listed(output: &str) -> impl Iterator<Item = (&'static str, bool)> {
 mod tests {
     use super::*;
 
-    /// Each output with its header in release 0.5.
+    /// Each output with its header in release 0.6.
     fn released() -> impl Iterator<Item = (&'static str, &'static str)> {
-        include_str!("../../../../tests/data/csv-headers-0.5.txt")
+        include_str!("../../../../tests/data/csv-headers-0.6.txt")
             .lines()
             .filter_map(|line| line.split_once(' '))
     }
@@ -78,7 +83,7 @@ mod tests {
             keys.insert(keys.len() / 2, "new");
             let item: Value = keys.into_iter().map(|key| (key, 1)).collect();
             assert_eq!(
-                header(output, Some(&item), &[]).join(","),
+                full_header(output, Some(&item), &[]).join(","),
                 format!("{expected},new")
             );
         }
@@ -97,7 +102,7 @@ mod tests {
             };
             // Only a sink with a secret has that column.
             let expected = expected.replace("secret_stored,", "") + ",";
-            let found = header(kind.name, None, &[]).join(",") + ",";
+            let found = full_header(kind.name, None, &[]).join(",") + ",";
             assert!(found.starts_with(&expected), "{}: {found}", kind.name);
         }
     }
