@@ -1,4 +1,4 @@
-//! Debian's PostgreSQL: a database of the test's own, that can be stopped and started.
+//! Debian's PostgreSQL: a database of the test's own, that can be stopped and started, and PgBouncer.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -114,6 +114,32 @@ impl Database {
         self.wait_ready();
     }
 
+    /// Copies the database as it is now, like a standby that then falls behind.
+    ///
+    /// # Panics
+    /// When the copy fails.
+    pub fn make_standby(&self) {
+        let copied = program("pg_basebackup")
+            .args(["--no-sync", "--checkpoint=fast", "--pgdata=standby"])
+            .args(["--dbname", &self.connection()])
+            .current_dir(self.dir.path())
+            .output()
+            .expect("pg_basebackup starts");
+        assert!(copied.status.success(), "{copied:?}");
+    }
+
+    /// Stops the server as in a crash, and starts its standby at the same address.
+    ///
+    /// # Panics
+    /// When there is no standby.
+    pub fn fail_over(&mut self) {
+        self.stop();
+        let data = self.dir.path().join("data");
+        fs::remove_dir_all(&data).expect("the data are removed");
+        fs::rename(self.dir.path().join("standby"), data).expect("a standby was made");
+        self.start_again();
+    }
+
     /// Sets parameters of the server and the lines of `pg_hba.conf`, and restarts it.
     ///
     /// # Panics
@@ -215,6 +241,59 @@ impl Drop for Database {
     }
 }
 
+/// Debian's PgBouncer in front of a database, which ends when this is dropped.
+#[derive(Debug)]
+pub struct Pooler {
+    at: SocketAddr,
+    _process: Process,
+}
+
+impl Pooler {
+    /// Its values of `pool_mode`.
+    pub const MODES: [&str; 3] = ["session", "transaction", "statement"];
+
+    /// Starts it on port 6432 of the database's address, with one pool for each mode.
+    ///
+    /// # Panics
+    /// When it does not start (`cargo xtask test` installs it).
+    pub fn start(database: &Database) -> Self {
+        let dir = database.dir.path();
+        let host = database.at.ip();
+        let port = database.at.port();
+        let pools = Self::MODES.map(|mode| {
+            format!("{mode} = host={host} port={port} dbname=postgres pool_mode={mode}\n")
+        });
+        // By default, it waits 15 s after it has failed to reach the server.
+        let settings = format!(
+            "[databases]\n{}[pgbouncer]\nlisten_addr = {host}\nunix_socket_dir =\n\
+             auth_type = scram-sha-256\nauth_file = users\nserver_login_retry = 1\n",
+            pools.concat()
+        );
+        fs::write(dir.join("pooler.ini"), settings).expect("the settings are written");
+        fs::write(dir.join("users"), format!("\"banyan\" \"{PASSWORD}\"\n"))
+            .expect("the users are written");
+        let mut command = as_postgres(Path::new("/usr/sbin/pgbouncer"));
+        command.arg("pooler.ini").current_dir(dir);
+        let process = Process::start(&mut command, &dir.join("pooler.log"))
+            .expect("install it with `apt-get install pgbouncer`");
+        let at = SocketAddr::new(host, 6432);
+        wait::until("PgBouncer listens", || wait::is_listening(at));
+        Self {
+            at,
+            _process: process,
+        }
+    }
+
+    /// The connection string of one mode's pool.
+    pub fn connection(&self, mode: &str) -> String {
+        format!(
+            "host={} port={} user=banyan dbname={mode} password={PASSWORD}",
+            self.at.ip(),
+            self.at.port()
+        )
+    }
+}
+
 fn lines(output: &[u8]) -> Vec<String> {
     String::from_utf8_lossy(output)
         .lines()
@@ -258,9 +337,13 @@ fn run(dir: &Path, at: SocketAddr, tls: &[String]) -> Process {
     Process::start(&mut command, &dir.join("log")).expect("postgres starts")
 }
 
-/// One of its programs, as the user that PostgreSQL requires.
+/// One of PostgreSQL's programs.
 fn program(name: &str) -> Command {
-    let path = directory().join(name);
+    as_postgres(&directory().join(name))
+}
+
+/// PostgreSQL and PgBouncer refuse to run as root.
+fn as_postgres(path: &Path) -> Command {
     if !rustix::process::geteuid().is_root() {
         return Command::new(path);
     }

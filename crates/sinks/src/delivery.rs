@@ -51,6 +51,8 @@ pub enum Limit {
     Pause(Duration),
     /// A batch of several records with this many bytes is too large.
     Size(usize),
+    /// It works, but its quota allows no more records before this time has passed.
+    Quota(Duration),
 }
 
 /// An action for the owner.
@@ -63,12 +65,22 @@ pub enum Output {
         /// The byte limit of the batch, which has at least one record.
         max_bytes: usize,
     },
-    /// Find out whether the sink can be reached.
-    Probe,
+    /// Find out whether the sink can be reached, and still has its records.
+    Probe {
+        /// The last one that it had.
+        delivered: u64,
+    },
     /// Report to the cluster that the sink has the records up to this number.
     ReportDelivered(u64),
     /// Report to the cluster why the sink rejects records.
     ReportFailed(String),
+    /// Report to the cluster that the sink has lost records, which are delivered again.
+    ReportLost {
+        /// The last one that it still has.
+        after: u64,
+        /// The last one that it had.
+        up_to: u64,
+    },
 }
 
 impl Delivery {
@@ -140,7 +152,9 @@ impl Machine for Delivery {
                         .is_none_or(|at| now.since(at) >= PROBE_INTERVAL) =>
             {
                 self.is_busy = true;
-                self.outputs.push_back(Output::Probe);
+                self.outputs.push_back(Output::Probe {
+                    delivered: self.delivered,
+                });
             }
             Input::NoRecords => self.due = now + POLL_INTERVAL,
             Input::Reachable => {
@@ -151,7 +165,10 @@ impl Machine for Delivery {
             Input::Delivered(up_to) => {
                 self.delivered = self.delivered.max(up_to);
                 self.reached_at = Some(now);
-                self.recover(now);
+                // After a loss, the sink is shown as failing until it has again what was reported.
+                if self.delivered >= self.reported {
+                    self.recover(now);
+                }
                 let ceiling = self
                     .ceiling
                     .filter(|(_, until)| now < *until)
@@ -160,6 +177,12 @@ impl Machine for Delivery {
                 self.due = now;
             }
             Input::Lost(after) => {
+                self.report(now);
+                self.outputs.push_back(Output::ReportLost {
+                    after,
+                    up_to: self.delivered,
+                });
+                self.failures = self.failures.max(1);
                 self.delivered = after;
                 self.due = now;
             }
@@ -169,6 +192,7 @@ impl Machine for Delivery {
             }
             // Smaller batches would only need more requests.
             Input::Limited(why, Limit::Pause(pause)) => self.fail(now, why, pause),
+            Input::Limited(_, Limit::Quota(pause)) => self.due = now + pause,
             // The sink works, so the next try needs no pause. The size shrinks until a batch has one record.
             Input::Limited(_, Limit::Size(bytes)) => {
                 self.size = (self.size.min(bytes) / 2).max(1);
@@ -340,7 +364,7 @@ mod tests {
         assert_eq!(due(&mut delivery, at(1_000)), [deliver(4, 32)]);
         assert_eq!(
             after(&mut delivery, at(1_001), Input::NoRecords),
-            [Output::Probe]
+            [Output::Probe { delivered: 4 }]
         );
         assert_eq!(
             after(&mut delivery, at(1_001), Input::Reachable),
@@ -356,7 +380,7 @@ mod tests {
         assert_eq!(due(&mut delivery, at(0)), [deliver(4, 64)]);
         assert_eq!(
             after(&mut delivery, at(0), Input::NoRecords),
-            [Output::Probe]
+            [Output::Probe { delivered: 4 }]
         );
         assert_eq!(due(&mut delivery, at(5_000)), [], "it has not answered yet");
         assert_eq!(after(&mut delivery, at(6_000), Input::Reachable), []);
@@ -365,7 +389,7 @@ mod tests {
         due(&mut delivery, at(36_249));
         assert_eq!(
             after(&mut delivery, at(36_249), Input::NoRecords),
-            [Output::Probe]
+            [Output::Probe { delivered: 4 }]
         );
         let why = "gone".to_owned();
         assert_eq!(
@@ -379,7 +403,7 @@ mod tests {
         due(&mut delivery, at(67_499));
         assert_eq!(
             after(&mut delivery, at(67_499), Input::NoRecords),
-            [Output::Probe]
+            [Output::Probe { delivered: 5 }]
         );
     }
 
@@ -420,6 +444,38 @@ mod tests {
         assert_eq!(due(&mut delivery, at(120_000)), [deliver(0, 64)]);
         after(&mut delivery, at(120_000), busy(0));
         assert_eq!(delivery.poll_timeout(), Some(at(122_000)));
+    }
+
+    #[test]
+    fn a_quota_delays_the_next_batch_and_is_no_failure() {
+        let mut delivery = Delivery::start(at(0), 0);
+        due(&mut delivery, at(0));
+        let quota = Input::Limited(String::new(), Limit::Quota(Duration::from_secs(90)));
+        assert_eq!(after(&mut delivery, at(0), quota), []);
+        assert_eq!(due(&mut delivery, at(89_999)), []);
+        assert_eq!(due(&mut delivery, at(90_000)), [deliver(0, 64)]);
+    }
+
+    #[test]
+    fn a_loss_is_reported_and_ends_when_the_sink_has_its_records_again() {
+        let mut delivery = Delivery::start(at(0), 90);
+        due(&mut delivery, at(0));
+        let lost = Output::ReportLost {
+            after: 10,
+            up_to: 90,
+        };
+        assert_eq!(
+            after(&mut delivery, at(1), Input::Lost(10)),
+            [lost, deliver(10, 64)]
+        );
+        assert_eq!(
+            after(&mut delivery, at(2_000), Input::Delivered(50)),
+            [deliver(50, 128)]
+        );
+        assert_eq!(
+            after(&mut delivery, at(2_001), Input::Delivered(90)),
+            [Output::ReportDelivered(90), deliver(90, 256)]
+        );
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub trait Client: Send {
         Ok(())
     }
 
-    /// The number of the sink's newest record, once after each new connection, if the sink can report it.
+    /// The number of the sink's newest record, once after each event in which it may have lost some, if it can report that.
     fn take_newest(&mut self) -> Option<u64> {
         None
     }

@@ -46,7 +46,7 @@ trait BlockingSink: Send {
         Ok(())
     }
 
-    /// The number of the sink's newest record, once after each new connection, if the sink can report it.
+    /// The number of the sink's newest record, once after each event in which it may have lost some, if it can report that.
     fn take_newest(&mut self) -> Option<u64> {
         None
     }
@@ -99,9 +99,11 @@ fn open(sink: &Sink, node: u64, authorities: &[u8]) -> Result<Box<dyn BlockingSi
             sasl,
             password,
         } => {
-            let login = user
-                .as_ref()
-                .map(|user| (*sasl, user.clone(), reveal(password).unwrap_or_default()));
+            let login = user.as_ref().map(|user| kafka::Login {
+                mechanism: *sasl,
+                user: user.clone(),
+                password: reveal(password).unwrap_or_default(),
+            });
             Box::new(kafka::Topic::new(
                 brokers,
                 topic,

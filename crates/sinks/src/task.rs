@@ -70,7 +70,10 @@ impl DeliveryTask {
                             delivery.handle(self.now(), self.detect_loss(after).unwrap_or(input));
                         }
                     }
-                    Output::Probe => delivery.handle(self.now(), self.probe().await),
+                    Output::Probe { delivered } => {
+                        let input = self.probe().await;
+                        delivery.handle(self.now(), self.detect_loss(delivered).unwrap_or(input));
+                    }
                     other => self.report(other),
                 }
             }
@@ -112,14 +115,13 @@ impl DeliveryTask {
         }
     }
 
-    /// Whether a new connection has shown that the sink lacks records which it had taken.
+    /// Whether the last request has shown that the sink lacks records which it had taken.
     fn detect_loss(&mut self, delivered: u64) -> Option<Input> {
         let newest = self
             .client
             .as_mut()?
             .take_newest()
             .filter(|newest| *newest < delivered)?;
-        tracing::warn!(sink = %self.assignment.sink.name, newest, delivered, "the sink has lost records: they are delivered again");
         Some(Input::Lost(newest))
     }
 
@@ -170,7 +172,7 @@ impl DeliveryTask {
     fn report(&mut self, output: Output) {
         let sink = self.assignment.sink.name.clone();
         let step = match output {
-            Output::Deliver { .. } | Output::Probe => return,
+            Output::Deliver { .. } | Output::Probe { .. } => return,
             Output::ReportDelivered(number) => {
                 if self.failure.take().is_some() {
                     tracing::info!(%sink, "the sink takes call detail records again");
@@ -184,6 +186,16 @@ impl DeliveryTask {
                 }
                 SinkStep::Failed {
                     why,
+                    at: self.host.clock().wall(),
+                }
+            }
+            Output::ReportLost { after, up_to } => {
+                tracing::warn!(%sink, newest = after, delivered = up_to, "the sink has lost records: they are delivered again");
+                SinkStep::Failed {
+                    why: format!(
+                        "the sink has lost the records {} to {up_to}: they are delivered again",
+                        after + 1
+                    ),
                     at: self.host.clock().wall(),
                 }
             }

@@ -30,6 +30,7 @@ pub fn tests() -> Result<(), Failure> {
             "libsofia-sip-ua-dev",
         ),
         ("pg_ctlcluster", "postgresql"),
+        ("/usr/sbin/pgbouncer", "pgbouncer"),
         ("kcat", "kcat"),
         ("espeak-ng", "espeak-ng"),
         ("pebble", "pebble"),

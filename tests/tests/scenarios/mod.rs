@@ -72,6 +72,7 @@ mod t50_older_calls;
 mod t50_older_data;
 mod t50_operator_errors;
 mod t50_overload;
+mod t50_sink_losses;
 mod t50_sink_tls;
 mod t50_sinks;
 mod t50_tables;

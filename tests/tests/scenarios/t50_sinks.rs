@@ -177,7 +177,7 @@ fn start_trusting(node: &mut Node, authorities: PathBuf) {
     node.wait_ready();
 }
 
-fn calls(node: &Node, calls: u64) {
+pub(super) fn calls(node: &Node, calls: u64) {
     let report = place(node, calls);
     assert_eq!(report.answered, calls, "{report:?}");
 }
@@ -216,7 +216,7 @@ fn await_delivered(node: &Node, number: u64) {
     });
 }
 
-fn described(node: &Node, sink: &str) -> Value {
+pub(super) fn described(node: &Node, sink: &str) -> Value {
     let answer = tests::http::get(node.http(), &format!("/v1/sinks/{sink}?describe=true"));
     answer
         .ok()

@@ -21,4 +21,4 @@ pub(super) fn start(file: &NodeFile) {
 }
 
 /// Log levels of libraries. `sinks` logs sink errors itself.
-const LIBRARIES: &str = "ractor=warn,openraft=error,rskafka=off,rsasl=off,object_store=warn";
+const LIBRARIES: &str = "ractor=warn,openraft=error,rsasl=off,object_store=warn";

@@ -3,9 +3,9 @@
 use std::time::Duration;
 use std::{fmt, io};
 
-use rskafka::BackoffError;
-use rskafka::client::error::{Error, ProtocolError};
+use kafka_protocol::ResponseError;
 
+use crate::SinkError;
 use crate::tls::TlsError;
 
 /// Why records are not in a topic.
@@ -19,8 +19,12 @@ pub(super) struct TopicError {
 /// The cause of a [`TopicError`].
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// An error from a broker or from the connection.
-    Client(Error),
+    /// A broker has refused the topic or its messages.
+    Broker(ResponseError),
+    /// A connection has failed.
+    Connection(ConnectionError),
+    /// The rest of the batch must wait for the end of a pause.
+    Quota,
     /// The broker did not respond in time.
     Timeout,
     /// The brokers list no partition of the topic.
@@ -33,9 +37,30 @@ pub(super) enum Fault {
     Tls(TlsError),
 }
 
-impl From<Error> for Fault {
-    fn from(error: Error) -> Fault {
-        Fault::Client(error)
+/// Why a connection to a broker can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectionError {
+    #[error("error connecting to {broker}: {error}")]
+    Connect { broker: String, error: io::Error },
+    #[error("the connection to a broker has failed: {0}")]
+    Io(#[from] io::Error),
+    #[error("the response is not one of Kafka's protocol")]
+    NotKafka,
+    #[error("the broker accepts no known version of request {key}: it needs Kafka 1.0 or later")]
+    NoVersion { key: i16 },
+    #[error("the broker answered {0} to the login")]
+    Login(ResponseError),
+    #[error("SASL has failed: {0}")]
+    Sasl(SinkError),
+    #[error("a request can't be encoded: {0}")]
+    Encode(SinkError),
+    #[error("a broker's response can't be decoded: {0}")]
+    Decode(SinkError),
+}
+
+impl From<ConnectionError> for Fault {
+    fn from(error: ConnectionError) -> Fault {
+        Fault::Connection(error)
     }
 }
 
@@ -60,63 +85,48 @@ impl fmt::Display for TopicError {
             ),
             Fault::System(error) => write!(f, "{error}"),
             Fault::Tls(error) => write!(f, "{error}"),
-            Fault::Client(error) => match cause(error) {
-                Error::ServerError { protocol_error, .. } => {
-                    let advice = advice_for(protocol_error);
-                    write!(
-                        f,
-                        "the broker answered {protocol_error} for {topic}: {advice}"
-                    )
-                }
-                error => f.write_str(&explain_connection(error)),
-            },
+            Fault::Quota => write!(f, "a quota of the brokers of {topic} asks for a pause"),
+            Fault::Broker(error) => {
+                let advice = advice_for(*error);
+                write!(f, "the broker answered {error} for {topic}: {advice}")
+            }
+            Fault::Connection(error) => f.write_str(&explain_connection(error)),
         }
     }
 }
 
 impl std::error::Error for TopicError {}
 
-fn advice_for(error: &ProtocolError) -> &'static str {
+fn advice_for(error: ResponseError) -> &'static str {
     match error {
-        ProtocolError::UnknownTopicOrPartition => "create the topic, or correct `topic`",
-        ProtocolError::TopicAuthorizationFailed | ProtocolError::ClusterAuthorizationFailed => {
+        ResponseError::UnknownTopicOrPartition => "create the topic, or correct `topic`",
+        ResponseError::TopicAuthorizationFailed | ResponseError::ClusterAuthorizationFailed => {
             "grant the user Describe and Write on the topic"
         }
-        ProtocolError::NotEnoughReplicas | ProtocolError::NotEnoughReplicasAfterAppend => {
+        ResponseError::NotEnoughReplicas | ResponseError::NotEnoughReplicasAfterAppend => {
             "fewer replicas are in sync than its `min.insync.replicas`; start the brokers that are down"
         }
-        ProtocolError::LeaderNotAvailable | ProtocolError::NotLeaderOrFollower => {
+        ResponseError::LeaderNotAvailable | ResponseError::NotLeaderOrFollower => {
             "a partition has no leader now; if that lasts, start the brokers that are down"
         }
         _ => "see the brokers' logs",
     }
 }
 
-/// Why no broker was reached. The client keeps the reason in its text alone.
-fn explain_connection(error: &Error) -> String {
-    let text = error.to_string();
-    let reason = text.rsplit("Source: ").next().unwrap_or_default();
+/// The error with advice. Those of TLS differ only in their text.
+fn explain_connection(error: &ConnectionError) -> String {
+    let reason = error.to_string();
     match ADVICE
         .iter()
         .find(|(fragment, _)| reason.contains(fragment))
     {
         Some((_, advice)) => format!("{reason}: {advice}"),
-        None => reason.to_owned(),
+        None => reason,
     }
 }
 
-/// The underlying error, without the client's retry wrapper.
-pub(super) fn cause(error: &Error) -> &Error {
-    match error {
-        Error::RetryFailed(BackoffError::DeadlineExceded { source, .. }) => {
-            source.downcast_ref::<Error>().map_or(error, cause)
-        }
-        _ => error,
-    }
-}
-
-/// Substrings of the client's connection errors, each with advice. The first match is used.
-const ADVICE: [(&str, &str); 9] = [
+/// Substrings of connection errors, each with advice. The first match is used.
+const ADVICE: [(&str, &str); 11] = [
     (
         "CertificateRequired",
         "the broker wants a client certificate: add `certificate` and `key`",
@@ -133,15 +143,11 @@ const ADVICE: [(&str, &str); 9] = [
         "UnsupportedSaslMechanism",
         "the broker does not know this `sasl`; write another",
     ),
-    (
-        "unsupported sasl mechanism",
-        "the broker does not know this `sasl`; write another",
-    ),
-    ("eof", "check whether its port requires `tls`, and a `user`"),
-    (
-        "reset by peer",
-        "check whether its port requires `tls`, and a `user`",
-    ),
+    ("IllegalSaslState", "check whether its port takes a `user`"),
+    ("Kafka's protocol", CHECK_PORT),
+    ("eof", CHECK_PORT),
+    ("end of file", CHECK_PORT),
+    ("reset by peer", CHECK_PORT),
     (
         "invalid peer certificate",
         "it must have the broker's name, and be signed by a CA in `ca` or, without that, of the node's system",
@@ -151,3 +157,4 @@ const ADVICE: [(&str, &str); 9] = [
         "check that it is up, and that this node can reach it",
     ),
 ];
+const CHECK_PORT: &str = "check whether its port requires `tls`, and a `user`";

@@ -1,5 +1,9 @@
 //! A table of a PostgreSQL database. The number of a record is its primary key, so that each is stored once,
 //! however often it is delivered.
+//!
+//! A promoted standby or a restored table may lack the last records. A connection pooler hides both, so each statement
+//! names the *instance* of the table that it has run on, and looks for the newest record if that is another than before.
+//! Rows that are missing from the same instance were deleted on purpose, and are not sent again.
 
 mod connector;
 mod error;
@@ -13,7 +17,7 @@ use machine::WallTime;
 use tokio::runtime::Runtime;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
-use tokio_postgres::{Client, Error};
+use tokio_postgres::{Client, Error, Row};
 
 use self::connector::Connector;
 use self::error::{Fault, OpenError, TableError};
@@ -25,12 +29,22 @@ pub(crate) struct Table {
     runtime: Runtime,
     connector: Connector,
     client: Option<Client>,
+    relation: Relation,
+}
+
+/// What is known about the table.
+struct Relation {
     /// Its name, quoted.
     name: String,
-    /// The highest `seq` that a new connection found. A promoted standby may lack the last commits.
-    newest: Option<u64>,
     /// The columns of its primary key: one of `PRIMARY_KEYS`.
     key: &'static str,
+    /// The expression for its instance: `INSTANCE`, or `NO_INSTANCE` if the server refuses that.
+    instance_sql: &'static str,
+    /// The instance that this connection has seen last.
+    instance: Option<String>,
+    /// The highest `seq` of a new instance. A table that is missing or empty has none, and gets only what is new: it may have
+    /// been emptied on purpose.
+    newest: Option<u64>,
 }
 
 /// The columns, with their types and source fields. A last column holds the whole record.
@@ -78,9 +92,13 @@ impl Table {
             runtime,
             connector,
             client: None,
-            name,
-            newest: None,
-            key: PRIMARY_KEYS[0],
+            relation: Relation {
+                name,
+                key: PRIMARY_KEYS[0],
+                instance_sql: INSTANCE,
+                instance: None,
+                newest: None,
+            },
         })
     }
 
@@ -88,33 +106,24 @@ impl Table {
     fn with_client(&mut self, batch: Option<(&str, &Batch)>) -> Result<(), Fault> {
         let existing = self.client.take();
         let was_connected = existing.is_some();
-        let Table {
-            connector,
-            name,
-            newest: found,
-            key,
-            ..
-        } = self;
         let work = async {
             let client = match existing {
                 Some(client) => client,
                 None => {
-                    let client = connector.connect().await.map_err(Fault::Connect)?;
-                    *found = newest(&client, name).await.map_err(Fault::Database)?;
-                    client
+                    self.relation.instance = None;
+                    self.relation.instance_sql = INSTANCE;
+                    self.connector.connect().await.map_err(Fault::Connect)?
                 }
             };
-            match (batch, *found) {
-                // Once the batch is in the table, nothing would show the gap.
-                (Some((_, batch)), Some(newest)) if newest + 1 < batch.first => {
-                    return Ok((client, Some(newest)));
-                }
-                (Some((records, batch)), _) => {
-                    insert_batch(&client, name, key, records, batch.len()).await?
-                }
-                (None, _) => client.batch_execute("").await.map_err(Fault::Database)?,
+            let result = match batch {
+                Some((records, batch)) => self.relation.insert(&client, records, batch).await,
+                None => self.relation.probe(&client).await.map_err(Fault::Database),
+            };
+            match result {
+                // The connection stays, since a new one would find the same gap again.
+                Ok(()) | Err(Fault::Gap(_)) => Ok((client, result)),
+                Err(fault) => Err(fault),
             }
-            Ok((client, None))
         };
         let limited = async { tokio::time::timeout(BATCH_TIMEOUT, work).await };
         match self
@@ -122,12 +131,9 @@ impl Table {
             .block_on(limited)
             .unwrap_or(Err(Fault::Timeout))
         {
-            Ok((client, gap)) => {
+            Ok((client, result)) => {
                 self.client = Some(client);
-                match gap {
-                    Some(newest) => Err(Fault::Gap(newest)),
-                    None => Ok(()),
-                }
+                result
             }
             Err(Fault::Database(error)) if was_connected && error.as_db_error().is_none() => {
                 self.with_client(batch)
@@ -138,7 +144,7 @@ impl Table {
 
     fn explain(&self, fault: Fault) -> SinkError {
         Box::new(TableError {
-            table: self.name.clone(),
+            table: self.relation.name.clone(),
             fault,
         })
     }
@@ -163,7 +169,7 @@ impl BlockingSink for Table {
     }
 
     fn take_newest(&mut self) -> Option<u64> {
-        self.newest.take()
+        self.relation.newest.take()
     }
 
     fn probe(&mut self) -> Result<(), SinkError> {
@@ -171,84 +177,164 @@ impl BlockingSink for Table {
     }
 }
 
-/// The highest number in a table. One that is missing or empty has none, and gets only what is new: it may have been emptied
-/// on purpose.
-async fn newest(client: &Client, table: &str) -> Result<Option<u64>, Error> {
-    match client
-        .query_typed(&format!("SELECT max(seq)::bigint FROM {table}"), &[])
-        .await
-    {
-        Ok(rows) => Ok(rows
-            .first()
-            .and_then(|row| row.try_get::<_, i64>(0).ok())
-            .and_then(|seq| seq.try_into().ok())),
-        // The insert will report any problem with the table.
-        Err(error)
-            if error
-                .as_db_error()
-                .is_some_and(|error| error.code().code().starts_with("42")) =>
-        {
-            Ok(None)
+impl Relation {
+    /// Looks for a new instance. A proxy may send this query to a standby, whose lag is no loss.
+    async fn probe(&mut self, client: &Client) -> Result<(), Error> {
+        let mut result = self.query_instance(client).await;
+        if self.drops_instance(&result) {
+            result = self.query_instance(client).await;
         }
-        Err(error) => Err(error),
+        match result {
+            Ok(rows) => rows.first().map_or(Ok(()), |row| self.note_instance(row)),
+            // The insert will report any problem with the table.
+            Err(error) if error.code().is_some_and(is_about_statement) => {
+                self.instance_sql = INSTANCE;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn query_instance(&self, client: &Client) -> Result<Vec<Row>, Error> {
+        let mut sql = self.found_sql();
+        if self.instance_sql == INSTANCE {
+            sql.push_str(" WHERE NOT pg_is_in_recovery()");
+        }
+        client
+            .query_typed(
+                &sql,
+                &[(&self.name, Type::TEXT), (&self.instance, Type::TEXT)],
+            )
+            .await
+    }
+
+    /// Puts records into the table, which is made if it is missing.
+    async fn insert(&mut self, client: &Client, records: &str, batch: &Batch) -> Result<(), Fault> {
+        let failed_with = |result: &Result<Row, Error>, code: SqlState| {
+            result
+                .as_ref()
+                .is_err_and(|error| error.code() == Some(&code))
+        };
+        let mut records = records.to_owned();
+        let mut result = self.try_insert(client, &records, batch).await;
+        // The server finds these faults in this order.
+        if failed_with(&result, SqlState::UNDEFINED_TABLE) {
+            client
+                .batch_execute(&create_table_sql(&self.name))
+                .await
+                .map_err(Fault::Database)?;
+            result = self.try_insert(client, &records, batch).await;
+        }
+        if failed_with(&result, SqlState::UNTRANSLATABLE_CHARACTER) {
+            records = replace_untranslatable(client, &records)
+                .await
+                .map_err(Fault::Database)?;
+            result = self.try_insert(client, &records, batch).await;
+        }
+        if failed_with(&result, SqlState::INVALID_COLUMN_REFERENCE) {
+            self.key = if self.key == PRIMARY_KEYS[0] {
+                PRIMARY_KEYS[1]
+            } else {
+                PRIMARY_KEYS[0]
+            };
+            result = self.try_insert(client, &records, batch).await;
+        }
+        let row = result.map_err(Fault::Database)?;
+        self.note_instance(&row).map_err(Fault::Database)?;
+        if let Some(newest) = self.newest.filter(|newest| newest + 1 < batch.first) {
+            return Err(Fault::Gap(newest));
+        }
+        let inserted: i64 = row.try_get("inserted").map_err(Fault::Database)?;
+        if inserted.unsigned_abs() == batch.len() {
+            return Ok(());
+        }
+        // Some rows existed already. Check that they are from an earlier delivery of the same calls.
+        let conflicts = client
+            .query_typed(&conflicts_sql(&self.name), &[(&records, Type::TEXT)])
+            .await
+            .map_err(Fault::Database)?;
+        match conflicts.first().map(|row| row.try_get::<_, i64>(0)) {
+            Some(Ok(number)) => Err(Fault::Conflict(number)),
+            Some(Err(error)) => Err(Fault::Database(error)),
+            None => Ok(()),
+        }
+    }
+
+    async fn try_insert(
+        &mut self,
+        client: &Client,
+        records: &str,
+        batch: &Batch,
+    ) -> Result<Row, Error> {
+        let first = i64::try_from(batch.first).unwrap_or(i64::MAX);
+        loop {
+            let result = client
+                .query_typed_one(
+                    &self.insert_sql(),
+                    &[
+                        (&self.name, Type::TEXT),
+                        (&self.instance, Type::TEXT),
+                        (&records, Type::TEXT),
+                        (&first, Type::INT8),
+                    ],
+                )
+                .await;
+            if !self.drops_instance(&result) {
+                return result;
+            }
+        }
+    }
+
+    /// Does without `INSTANCE` on this connection if the server may have refused its functions. Returns whether to try again.
+    fn drops_instance<T>(&mut self, result: &Result<T, Error>) -> bool {
+        let code = result.as_ref().err().and_then(Error::code);
+        let is_refused =
+            self.instance_sql == INSTANCE && code.is_some_and(|code| REFUSALS.contains(code));
+        if is_refused {
+            self.instance_sql = NO_INSTANCE;
+        }
+        is_refused
+    }
+
+    fn note_instance(&mut self, found: &Row) -> Result<(), Error> {
+        let newest: Option<i64> = found.try_get("newest")?;
+        self.newest = newest.map(|seq| u64::try_from(seq).unwrap_or(0));
+        self.instance = Some(found.try_get("instance")?);
+        Ok(())
+    }
+
+    /// The instance of the table `$1`, and its highest `seq` unless that instance is `$2`.
+    fn found_sql(&self) -> String {
+        format!(
+            "SELECT instance, CASE WHEN instance IS DISTINCT FROM $2 THEN (SELECT max(seq)::bigint FROM {}) END AS newest \
+             FROM (SELECT {} AS instance) AS server",
+            self.name, self.instance_sql
+        )
+    }
+
+    /// Inserts the records `$3`, the first of which has the number `$4`, unless that would hide a gap. It is one statement
+    /// because a pooler may give each to another server.
+    fn insert_sql(&self) -> String {
+        let names = COLUMNS.map(|(name, ..)| name).join(", ");
+        let values = COLUMNS
+            .map(|(_, kind, field)| format!("(r->>'{field}')::{kind}"))
+            .join(", ");
+        format!(
+            "WITH banyan_found AS ({}), banyan_inserted AS (\
+             INSERT INTO {} ({names}, record) SELECT {values}, r FROM jsonb_array_elements($3::jsonb) r \
+             WHERE NOT EXISTS (SELECT 1 FROM banyan_found WHERE newest < $4 - 1) \
+             ON CONFLICT ({}) DO NOTHING RETURNING 1) \
+             SELECT instance, newest, (SELECT count(*) FROM banyan_inserted) AS inserted FROM banyan_found",
+            self.found_sql(),
+            self.name,
+            self.key
+        )
     }
 }
 
-/// Puts records into a table, which is made if it is missing. Sets `key` to the one that the table has.
-async fn insert_batch(
-    client: &Client,
-    table: &str,
-    key: &mut &'static str,
-    records: &str,
-    count: u64,
-) -> Result<(), Fault> {
-    let run = async |key: &str, records: &str| {
-        client
-            .execute_typed(&insert_sql(table, key), &[(&records, Type::TEXT)])
-            .await
-    };
-    let failed_with = |result: &Result<u64, Error>, code: SqlState| {
-        result
-            .as_ref()
-            .is_err_and(|error| error.code() == Some(&code))
-    };
-    let mut records = records.to_owned();
-    let mut result = run(key, &records).await;
-    // The server finds these faults in this order.
-    if failed_with(&result, SqlState::UNDEFINED_TABLE) {
-        client
-            .batch_execute(&create_table_sql(table))
-            .await
-            .map_err(Fault::Database)?;
-        result = run(key, &records).await;
-    }
-    if failed_with(&result, SqlState::UNTRANSLATABLE_CHARACTER) {
-        records = replace_untranslatable(client, &records)
-            .await
-            .map_err(Fault::Database)?;
-        result = run(key, &records).await;
-    }
-    if failed_with(&result, SqlState::INVALID_COLUMN_REFERENCE) {
-        *key = if *key == PRIMARY_KEYS[0] {
-            PRIMARY_KEYS[1]
-        } else {
-            PRIMARY_KEYS[0]
-        };
-        result = run(key, &records).await;
-    }
-    if result.map_err(Fault::Database)? == count {
-        return Ok(());
-    }
-    // Some rows existed already. Check that they are from an earlier delivery of the same calls.
-    let conflicts = client
-        .query_typed(&conflicts_sql(table), &[(&records, Type::TEXT)])
-        .await
-        .map_err(Fault::Database)?;
-    match conflicts.first().map(|row| row.try_get::<_, i64>(0)) {
-        Some(Ok(number)) => Err(Fault::Conflict(number)),
-        Some(Err(error)) => Err(Fault::Database(error)),
-        None => Ok(()),
-    }
+/// Class 42 of SQLSTATE: a syntax error or an access rule violation.
+fn is_about_statement(code: &SqlState) -> bool {
+    code.code().starts_with("42")
 }
 
 /// The text with `?` for each character that the database's encoding lacks. Only the server knows which those are.
@@ -281,17 +367,6 @@ fn create_table_sql(table: &str) -> String {
     format!(
         "CREATE TABLE IF NOT EXISTS {table} ({}, record jsonb NOT NULL)",
         columns.join(", ")
-    )
-}
-
-fn insert_sql(table: &str, key: &str) -> String {
-    let names = COLUMNS.map(|(name, ..)| name).join(", ");
-    let values = COLUMNS
-        .map(|(_, kind, field)| format!("(r->>'{field}')::{kind}"))
-        .join(", ");
-    format!(
-        "INSERT INTO {table} ({names}, record) SELECT {values}, r FROM jsonb_array_elements($1::jsonb) r \
-         ON CONFLICT ({key}) DO NOTHING"
     )
 }
 
@@ -328,6 +403,18 @@ fn without_nul(json: Vec<u8>) -> String {
 
 /// The primary keys that a table may have. That of a partitioned table must include the column that it is partitioned by.
 const PRIMARY_KEYS: [&str; 2] = ["seq", "seq, ended_at"];
+/// What tells one instance of the table `$1` from another: the server's start, its recovery from a crash, which resets the
+/// statistics, and the table's file. Every role may read these by default.
+const INSTANCE: &str = "concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), \
+    extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), $1::regclass::oid, pg_relation_filenode($1::regclass))";
+/// With this, only a new connection counts as a new instance.
+const NO_INSTANCE: &str = "$1::text";
+/// How a hardened or merely compatible server refuses a function.
+const REFUSALS: [SqlState; 3] = [
+    SqlState::INSUFFICIENT_PRIVILEGE,
+    SqlState::UNDEFINED_FUNCTION,
+    SqlState::FEATURE_NOT_SUPPORTED,
+];
 const IDLE_POLL: Duration = Duration::from_millis(1);
 
 #[cfg(test)]
@@ -349,6 +436,7 @@ mod tests {
         let name = |table: &str| {
             Table::new("host=h", table, None, b"")
                 .expect("it is valid")
+                .relation
                 .name
         };
         assert_eq!(name("calls"), "\"calls\"");
