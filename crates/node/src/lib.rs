@@ -58,7 +58,7 @@ pub use world::clock::SystemClock;
 pub use world::{World, disk};
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use env::BoxFuture;
@@ -68,6 +68,11 @@ use trunk::{Answer, Question};
 pub trait Resolve: Send + Sync + 'static {
     /// Queries the records of a name.
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer>;
+
+    /// The same name servers, but a later one's records come before an earlier one's denial. `None` if there is only one.
+    fn past_denials(&self) -> Option<Arc<dyn Resolve>> {
+        None
+    }
 }
 
 /// HTTP resources and local files: certificates, caller names, keys.

@@ -98,11 +98,7 @@ impl Parts {
             ..
         } = base;
 
-        let source_names = Arc::new(SourceNames::new(
-            site.clone(),
-            homes.clone(),
-            locator.clone(),
-        ));
+        let source_names = Arc::new(SourceNames::new(site.clone(), homes.clone()));
         let failed_hosts = calls.common.failed_hosts.clone();
         let services = Services::new(
             site.clone(),

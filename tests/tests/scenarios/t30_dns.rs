@@ -237,3 +237,56 @@ fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_
         std::thread::sleep(TTL);
     }
 }
+
+#[test]
+fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_address() {
+    let mut node = Node::new();
+    let [public, inside] =
+        [DNS, DNS + 1].map(|host| SocketAddr::from((node.loopback().address(host), 5353)));
+    let servers = format!("domain = \"banyan.test\"\ndns = [\"{public}\", \"{inside}\"]");
+    node.write_node_file(
+        &node
+            .default_node_file()
+            .replace("domain = \"banyan.test\"", &servers),
+    );
+    let [right, wrong, _] = HOSTS.map(|host| peer(&node, host).ip());
+    let office = peer(&node, CALLER).ip();
+    let _public = NameServer::start(
+        public,
+        "carrier.test",
+        &format!("known 60 A {right}\n_sip._udp.split 60 SRV 1 0 5060 private\n"),
+    );
+    let _inside = NameServer::start(
+        inside,
+        "carrier.test",
+        &format!(
+            "known 60 A {wrong}\n_sip._udp.known 60 SRV 1 0 5060 wrong\nwrong 60 A {wrong}\n\
+             private 60 A {right}\n_sip._udp.service 60 SRV 1 0 5060 private\noffice 60 A {office}\n"
+        ),
+    );
+    node.start();
+    let mut resources = "[[trunk]]\nname = 'office'\ndefault_caller_id = '+31201234567'\n\
+                         access.hosts = ['office.carrier.test']\n"
+        .to_owned();
+    let names = ["known", "private", "service", "split"];
+    for (index, name) in names.iter().enumerate() {
+        resources += &format!(
+            "[[gateway]]\nname = '{name}'\ntargets = ['sip:{name}.carrier.test']\nprefixes = ['+49{index}']\n\
+             probe.interval = '0s'\n"
+        );
+    }
+    node.apply(&resources);
+    wait::until("the office's name admits it", || {
+        let peers = Peers::default();
+        let pbx = peers.at(peer(&node, CALLER)).to(node.sip());
+        let probe = pbx
+            .request("OPTIONS", "node")
+            .uri(&format!("sip:{}", node.sip()));
+        probe.send().first_status(Duration::from_millis(300)) == Some(200)
+    });
+    let mut carrier = Sipp::callee(node.dir(), "uas", (right, 5060).into(), Transport::Udp).start();
+    for index in 0..names.len() {
+        call(&node, 1, &format!("+49{index}0001"));
+    }
+    assert_eq!(carrier.stop().created, 4);
+}

@@ -66,30 +66,21 @@ impl Locator {
         self.servers(&wanted, &transports, draw).await
     }
 
-    /// The hosts of a name over these transports.
+    /// The hosts of a name over these transports. A later name server counts only if the first one leaves no host, so it
+    /// adds no SRV record to a name that has an address.
     pub(crate) async fn servers(
         &self,
         wanted: &Wanted,
         transports: &[Transport],
         draw: u64,
     ) -> Vec<Hop> {
-        let mut known = BTreeMap::new();
-        let deadline = self.resolver.deadline();
-        for _ in 0..ROUNDS_MAX {
-            match locate::locate(wanted, transports, draw, &known) {
-                Ok(hops) => return hops,
-                Err(missing) => {
-                    let asked = missing.into_iter().map(|question| async move {
-                        (
-                            question.clone(),
-                            self.resolver.look_up(question, deadline).await,
-                        )
-                    });
-                    known.extend(join_all(asked).await);
-                }
-            }
+        let hops = servers_by(&self.resolver, wanted, transports, draw).await;
+        if hops.is_empty()
+            && let Some(resolver) = self.resolver.past_denials()
+        {
+            return servers_by(&resolver, wanted, transports, draw).await;
         }
-        Vec::new()
+        hops
     }
 
     /// The flows from a home to the hosts of a target.
@@ -109,6 +100,29 @@ impl Locator {
             .filter_map(|hop| flow_to_hop(&context, hop))
             .collect()
     }
+}
+
+/// The hosts of a name over these transports, by the answers of one resolver.
+pub(crate) async fn servers_by(
+    resolver: &Resolver,
+    wanted: &Wanted,
+    transports: &[Transport],
+    draw: u64,
+) -> Vec<Hop> {
+    let mut known = BTreeMap::new();
+    let deadline = resolver.deadline();
+    for _ in 0..ROUNDS_MAX {
+        match locate::locate(wanted, transports, draw, &known) {
+            Ok(hops) => return hops,
+            Err(missing) => {
+                let asked = missing.into_iter().map(|question| async move {
+                    (question.clone(), resolver.look_up(question, deadline).await)
+                });
+                known.extend(join_all(asked).await);
+            }
+        }
+    }
+    Vec::new()
 }
 
 /// The flow from a home to a host, if the home has a suitable socket.

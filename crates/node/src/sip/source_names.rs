@@ -12,10 +12,11 @@ use trunk::locate::RecordKind;
 use trunk::{Host, Hosts, Question, Resources, Transport, Wanted};
 
 use crate::lock;
-use crate::sip::locator::Locator;
+use crate::sip::locator::servers_by;
 use crate::sip::target_names::TargetNames;
 use crate::site::Site;
 use crate::site::home::Homes;
+use crate::world::Resolver;
 
 /// The addresses of the names, as last resolved.
 #[derive(Default)]
@@ -54,7 +55,6 @@ impl ResolvedNames {
 pub(crate) struct SourceNames {
     site: Arc<Site>,
     homes: Arc<Homes>,
-    locator: Arc<Locator>,
     resolved: Mutex<ResolvedNames>,
     /// The last view of the resources with its addresses, from which the next one is derived.
     last_view: Mutex<Option<(Arc<Hosts>, Arc<Resources>)>>,
@@ -66,12 +66,11 @@ pub(crate) struct SourceNames {
 
 impl SourceNames {
     /// Creates it with no names resolved.
-    pub(crate) fn new(site: Arc<Site>, homes: Arc<Homes>, locator: Arc<Locator>) -> SourceNames {
+    pub(crate) fn new(site: Arc<Site>, homes: Arc<Homes>) -> SourceNames {
         let targets = Arc::new(TargetNames::new(site.clone()));
         SourceNames {
             site,
             homes,
-            locator,
             resolved: Mutex::default(),
             last_view: Mutex::default(),
             registrars: Mutex::default(),
@@ -144,31 +143,13 @@ impl SourceNames {
 
     /// All addresses of a name: its own, and those of the servers that serve it (RFC 3263 §4).
     pub(crate) async fn addresses_of(&self, name: &str) -> Vec<IpAddr> {
-        let question = Question {
-            name: name.to_owned(),
-            kind: RecordKind::Address,
-        };
         let resolver = &self.site.world.resolver;
-        let mut found = resolver
-            .look_up(question, resolver.deadline())
-            .await
-            .addresses;
-        let wanted = Wanted {
-            host: name.to_owned(),
-            port: None,
-            transport: None,
-            secure: false,
-        };
-        let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
-        found.extend(
-            self.locator
-                .servers(&wanted, &all, 0)
-                .await
-                .into_iter()
-                .map(|hop| hop.address.ip()),
-        );
-        found.sort_unstable();
-        found.dedup();
+        let found = addresses_by(resolver, name).await;
+        if found.is_empty()
+            && let Some(resolver) = resolver.past_denials()
+        {
+            return addresses_by(&resolver, name).await;
+        }
         found
     }
 
@@ -213,6 +194,34 @@ impl SourceNames {
         *lock(&self.last_view) = Some((hosts.clone(), view.clone()));
         view
     }
+}
+
+/// The addresses of a name and of its servers, by the answers of one resolver.
+async fn addresses_by(resolver: &Resolver, name: &str) -> Vec<IpAddr> {
+    let question = Question {
+        name: name.to_owned(),
+        kind: RecordKind::Address,
+    };
+    let mut found = resolver
+        .look_up(question, resolver.deadline())
+        .await
+        .addresses;
+    let wanted = Wanted {
+        host: name.to_owned(),
+        port: None,
+        transport: None,
+        secure: false,
+    };
+    let all = [Transport::Udp, Transport::Tcp, Transport::Tls];
+    found.extend(
+        servers_by(resolver, &wanted, &all, 0)
+            .await
+            .into_iter()
+            .map(|hop| hop.address.ip()),
+    );
+    found.sort_unstable();
+    found.dedup();
+    found
 }
 
 /// The interval at which expired DNS answers are refreshed.

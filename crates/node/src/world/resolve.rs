@@ -18,12 +18,15 @@ use hickory_resolver::system_conf::read_system_conf;
 use trunk::locate::{Naptr, RecordKind, Srv};
 use trunk::{AddressFamily, Answer, Question, Records};
 
-use super::server_order::{Responsiveness, answer_in_order};
+use super::server_order::{Denial, Responsiveness, answer_in_order};
 use crate::Resolve;
 
 /// The system's DNS resolver.
 #[derive(Clone, Default)]
-pub struct SystemResolve(Arc<Servers>);
+pub struct SystemResolve {
+    servers: Arc<Servers>,
+    denial: Denial,
+}
 
 #[derive(Default)]
 struct Servers {
@@ -49,23 +52,36 @@ const NEGATIVE_TTL_MAX: Duration = Duration::from_secs(10_800);
 impl SystemResolve {
     /// Uses these servers, or the system's if the list is empty.
     pub fn by(servers: Vec<SocketAddr>) -> SystemResolve {
-        SystemResolve(Arc::new(Servers {
-            at: servers,
-            ..Servers::default()
-        }))
+        SystemResolve {
+            servers: Arc::new(Servers {
+                at: servers,
+                ..Servers::default()
+            }),
+            denial: Denial::Decides,
+        }
     }
 }
 
 impl Resolve for SystemResolve {
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer> {
-        let servers = self.0.clone();
+        let SystemResolve { servers, denial } = self.clone();
         Box::pin(async move {
             let Question { name, kind } = &question;
             let answer = match kind {
-                RecordKind::Naptr => servers.first_answer(name, RecordType::NAPTR).await,
-                RecordKind::Srv => servers.first_answer(name, RecordType::SRV).await,
-                RecordKind::Address => servers.addresses(name).await,
-                RecordKind::Host => servers.host(name).await,
+                RecordKind::Naptr => servers.first_answer(name, RecordType::NAPTR, denial).await,
+                RecordKind::Srv => servers.first_answer(name, RecordType::SRV, denial).await,
+                RecordKind::Address => {
+                    // A later server must not add a second address family to a host that an earlier one knows.
+                    let answer = servers.addresses(name, Denial::Decides).await;
+                    match denial {
+                        Denial::Decides => answer,
+                        Denial::Yields => servers.or_later_addresses(name, answer).await,
+                    }
+                }
+                RecordKind::Host => {
+                    let answer = servers.host(name).await;
+                    servers.or_later_addresses(name, answer).await
+                }
             };
             let has_failed = match &answer {
                 Answer::Resolved(..) => false,
@@ -81,29 +97,42 @@ impl Resolve for SystemResolve {
             answer
         })
     }
+
+    fn past_denials(&self) -> Option<Arc<dyn Resolve>> {
+        if self.servers.resolvers().len() < 2 {
+            return None;
+        }
+        Some(Arc::new(SystemResolve {
+            servers: self.servers.clone(),
+            denial: Denial::Yields,
+        }))
+    }
 }
 
 impl Servers {
-    /// The answer of the first server that gives one.
-    async fn first_answer(&self, name: &str, kind: RecordType) -> Answer {
-        let resolvers = self.resolvers.get_or_init(|| {
+    fn resolvers(&self) -> &[(TokioResolver, Arc<Responsiveness>)] {
+        self.resolvers.get_or_init(|| {
             let resolvers = self.configs().into_iter().filter_map(resolver);
             resolvers
                 .map(|resolver| (resolver, Arc::default()))
                 .collect()
-        });
+        })
+    }
+
+    /// The answer of the first server that gives one.
+    async fn first_answer(&self, name: &str, kind: RecordType, denial: Denial) -> Answer {
         let mut queries = Vec::new();
-        for (resolver, responsiveness) in resolvers {
+        for (resolver, responsiveness) in self.resolvers() {
             let resolver = resolver.clone();
             let name = name.to_owned();
             queries.push(responsiveness.start(async move { query(&resolver, &name, kind).await }));
         }
-        answer_in_order(queries).await
+        answer_in_order(queries, denial).await
     }
 
-    async fn addresses(&self, name: &str) -> Answer {
-        let v4 = pin!(self.first_answer(name, RecordType::A));
-        let v6 = pin!(self.first_answer(name, RecordType::AAAA));
+    async fn addresses(&self, name: &str, denial: Denial) -> Answer {
+        let v4 = pin!(self.first_answer(name, RecordType::A, denial));
+        let v6 = pin!(self.first_answer(name, RecordType::AAAA, denial));
         match select(v4, v6).await {
             Either::Left((v4, v6)) if has_address(&v4) => {
                 let v6 = tokio::time::timeout(AAAA_WAIT, v6).await;
@@ -111,6 +140,21 @@ impl Servers {
             }
             Either::Left((v4, v6)) => merge(v4, v6.await),
             Either::Right((v6, v4)) => merge(v4.await, v6),
+        }
+    }
+
+    /// `answer`, unless it has no address and a later server has addresses.
+    async fn or_later_addresses(&self, name: &str, answer: Answer) -> Answer {
+        let is_unanswered = answer == Answer::Failed;
+        if has_address(&answer) || is_unanswered || self.resolvers().len() < 2 {
+            return answer;
+        }
+        match (answer, self.addresses(name, Denial::Yields).await) {
+            (_, later) if has_address(&later) => later,
+            (Answer::Resolved(none, ttl), Answer::Resolved(_, other)) => {
+                Answer::Resolved(none, ttl.min(other))
+            }
+            (answer, _) => answer,
         }
     }
 
@@ -124,13 +168,13 @@ impl Servers {
         let first = if is_short {
             getaddrinfo(name).await
         } else {
-            self.addresses(name).await
+            self.addresses(name, Denial::Decides).await
         };
         if has_address(&first) {
             return first;
         }
         let second = if is_short {
-            self.addresses(name).await
+            self.addresses(name, Denial::Decides).await
         } else {
             getaddrinfo(name).await
         };

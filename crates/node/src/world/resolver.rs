@@ -22,6 +22,8 @@ pub struct Resolver {
     clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
     state: Arc<Mutex<State>>,
+    /// The state of [`Resolver::past_denials`], which has other answers to the same questions.
+    state_past_denials: Arc<Mutex<State>>,
 }
 
 #[derive(Default)]
@@ -53,6 +55,7 @@ impl Resolver {
             clock,
             spawn,
             state: Arc::default(),
+            state_past_denials: Arc::default(),
         }
     }
 
@@ -60,8 +63,19 @@ impl Resolver {
     pub(crate) fn with_own_cache(&self) -> Resolver {
         Resolver {
             state: Arc::default(),
+            state_past_denials: Arc::default(),
             ..self.clone()
         }
+    }
+
+    /// The resolver for a name that this one leaves without an address: it takes a later server's records where an earlier
+    /// server has none. `None` if there is only one server.
+    pub(crate) fn past_denials(&self) -> Option<Resolver> {
+        Some(Resolver {
+            servers: self.servers.past_denials()?,
+            state: self.state_past_denials.clone(),
+            ..self.clone()
+        })
     }
 
     /// The time after which a chain of look-ups that begins now takes stale records instead of waiting.

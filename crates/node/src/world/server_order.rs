@@ -1,5 +1,6 @@
 //! Chooses among the answers of several name servers. All are asked at once, so that a dead one costs little time, but their
-//! order decides (resolv.conf(5)): an inside server has names that a public one denies.
+//! order decides (resolv.conf(5)): an inside server has names that a public one denies. If that order leaves a target no
+//! address, it is looked up again past the denials, since the public server may be the first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -17,6 +18,16 @@ pub(super) struct Responsiveness {
     responses: AtomicU64,
     /// A query has timed out, and the server has sent nothing since that began.
     is_silent: AtomicBool,
+}
+
+/// What a server's denial of a name means.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Denial {
+    /// The servers after it do not count.
+    #[default]
+    Decides,
+    /// It counts only if no server has records.
+    Yields,
 }
 
 /// A query to one server.
@@ -51,7 +62,7 @@ impl Responsiveness {
 
 /// The answer of the first server that does not fail (RFC 1034 §5.3.3). Records may overtake a slow server; a negative
 /// answer only a silent one.
-pub(super) async fn answer_in_order(queries: Vec<Query>) -> Answer {
+pub(super) async fn answer_in_order(queries: Vec<Query>, denial: Denial) -> Answer {
     let began = Instant::now();
     let mut servers = Vec::new();
     let mut pending = FuturesUnordered::new();
@@ -64,7 +75,11 @@ pub(super) async fn answer_in_order(queries: Vec<Query>) -> Answer {
         pending.push(answer.map(move |answer| (index, answer.unwrap_or(Answer::Failed))));
     }
     loop {
-        let next = match choose(&servers) {
+        let best = match denial {
+            Denial::Decides => choose(&servers),
+            Denial::Yields => choose_past_denials(&servers),
+        };
+        let next = match best {
             Some((answer, Duration::ZERO)) => return answer,
             Some((answer, wait)) => match timeout_at(began + wait, pending.next()).await {
                 Ok(next) => next,
@@ -79,6 +94,7 @@ pub(super) async fn answer_in_order(queries: Vec<Query>) -> Answer {
     }
 }
 
+#[derive(Clone)]
 enum Progress {
     Awaited,
     Silent,
@@ -113,6 +129,42 @@ fn choose(servers: &[Progress]) -> Option<(Answer, Duration)> {
     None
 }
 
+/// Like [`choose`], but a denial counts as a failure while any server has records, or may still send some.
+fn choose_past_denials(servers: &[Progress]) -> Option<(Answer, Duration)> {
+    let without_denials: Vec<Progress> = servers
+        .iter()
+        .map(|server| match server {
+            Progress::Done(Answer::Resolved(records, _)) if *records == Records::default() => {
+                Progress::Done(Answer::Failed)
+            }
+            other => other.clone(),
+        })
+        .collect();
+    if let Some(found) = choose(&without_denials) {
+        return Some(found);
+    }
+    let (Answer::Resolved(none, mut ttl), mut wait) = choose(servers)? else {
+        return None;
+    };
+    for server in servers {
+        match server {
+            Progress::Done(Answer::Resolved(_, other)) => ttl = ttl.min(*other),
+            Progress::Done(_) => ttl = ttl.min(FALLBACK_TTL_MAX),
+            Progress::Silent => {
+                ttl = ttl.min(FALLBACK_TTL_MAX);
+                wait = wait.max(SILENT_WAIT);
+            }
+            Progress::Awaited => {
+                ttl = ttl.min(FALLBACK_TTL_MAX);
+                wait = DENIAL_WAIT;
+            }
+        }
+    }
+    Some((Answer::Resolved(none, ttl), wait))
+}
+
+/// How long a denial that yields waits for the records of a later server.
+const DENIAL_WAIT: Duration = Duration::from_secs(1);
 /// How long the records of a later server wait for an earlier one.
 const RECORDS_WAIT: Duration = Duration::from_millis(500);
 /// How long any answer waits for a server that has been silent, which may be back.
@@ -163,7 +215,33 @@ mod tests {
                 servers[0].start(slow),
                 servers[1].start(std::future::ready(second)),
             ];
-            let answer = answer_in_order(queries).await;
+            let answer = answer_in_order(queries, Denial::Decides).await;
+            assert_eq!(
+                (answer, began.elapsed().as_millis()),
+                (expected, expected_ms)
+            );
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_denial_that_yields_waits_a_second_for_later_records() {
+        let servers: [Arc<Responsiveness>; 2] = Default::default();
+        // The first server answers at once.
+        for (first, second, after_ms, expected, expected_ms) in [
+            (found(&[1], 60), found(&[2], 60), 30, found(&[1], 60), 0),
+            (found(&[], 60), found(&[2], 60), 900, found(&[2], 5), 900),
+            (found(&[], 60), found(&[], 20), 30, found(&[], 20), 30),
+            (found(&[], 60), Answer::Failed, 2_000, found(&[], 5), 1_000),
+            (found(&[], 60), Answer::Failed, 2_000, found(&[], 5), 50),
+        ] {
+            let began = Instant::now();
+            let slow = tokio::time::sleep(Duration::from_millis(after_ms)).map(move |()| second);
+            let queries = vec![
+                servers[0].start(std::future::ready(first)),
+                servers[1].start(slow),
+            ];
+            let answer = answer_in_order(queries, Denial::Yields).await;
             assert_eq!(
                 (answer, began.elapsed().as_millis()),
                 (expected, expected_ms)
