@@ -54,6 +54,16 @@ pub fn files(node: &Node, more: u64) -> ProcessLimit {
     ProcessLimit::set(node, Resource::Nofile, open as u64 + more)
 }
 
+/// Limits a node to `more` open files beyond those that it needs, which its idle media sockets are not.
+///
+/// # Panics
+/// As [`files`].
+pub fn needed_files(node: &Node, more: u64) -> ProcessLimit {
+    let open = fs::read_dir(format!("/proc/{}/fd", id(node))).map_or(0, Iterator::count);
+    let idle = node.metric("banyan_media_idle_sockets").unwrap_or(0.0);
+    ProcessLimit::set(node, Resource::Nofile, open as u64 - idle as u64 + more)
+}
+
 /// Limits a node to `more` additional bytes of address space.
 ///
 /// # Panics

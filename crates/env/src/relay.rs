@@ -345,6 +345,8 @@ pub trait Relay: Send + Sync + 'static {
     /// Closes the ports that stayed open, so that another process can bind them. Those of the present entries will be
     /// closed when they are removed.
     fn close_idle_sockets(&self) {}
+    /// Keeps at most this many sockets open that no entry has, and closes the others.
+    fn limit_idle_sockets(&self, _sockets_max: usize) {}
     /// Sets the free pairs of an address, by their RTP ports, at which the relay notes the streams that arrive. The next
     /// entry on such a pair drops them. If sockets are short, the first ports count. False if one could not be bound.
     fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool;

@@ -42,6 +42,24 @@ fn level(node: &Node, supply: &str) -> f64 {
 }
 
 #[test]
+fn t50_idle_media_sockets_are_closed_before_a_call_is_refused_for_open_files() {
+    let pbx_of = |node: &Node| SocketAddr::from((node.loopback().address(202), 5080));
+    let node = Node::with_resources(|node| office_at(pbx_of(node)));
+    let idle = || node.metric("banyan_media_idle_sockets").unwrap_or(0.0);
+    wait::until("free ports are watched", || idle() >= 64.0);
+
+    let before = idle();
+    // A node refuses calls with fewer than 32 free files.
+    let _few = machine_faults::files(&node, 24);
+    wait::until("the node has seen its limit", || {
+        idle() < before || !node.ready()
+    });
+    assert!(node.ready(), "{}", node.log_tail());
+    let figures = Load::start(node.sip(), pbx_of(&node), (10, 50), 0.5).figures();
+    assert_eq!(figures["completed"], 10, "{figures}");
+}
+
+#[test]
 fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones() {
     let mut node = Node::new();
     let clock = Clock::new(node.dir());
@@ -68,7 +86,7 @@ fn t50_a_machine_short_of_resources_refuses_new_calls_and_keeps_established_ones
     small_disk::empty(&node);
     node.wait_ready();
 
-    let few = machine_faults::files(&node, 24);
+    let few = machine_faults::needed_files(&node, 24);
     assert_refuses(
         &node,
         caller,

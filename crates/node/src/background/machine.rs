@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use env::Clock;
+use env::{Clock, Relay};
 use machine::{Instant, WallTime};
 use rustix::process::{Resource, getrlimit};
 
@@ -29,11 +29,15 @@ const JUMP_MIN_MS: i64 = 2_000;
 pub fn watch(node: &NodeHandle, directory: &Path) -> std::io::Result<()> {
     // The thread must not keep the node alive: the last owner of the node has to wait for its pending disk writes.
     let system = std::sync::Arc::downgrade(&node.parts.site.metrics.system);
-    let World { clock, .. } = node.parts.site.world.clone();
+    let World { clock, relay, .. } = node.parts.site.world.clone();
+    let relay = std::sync::Arc::downgrade(&relay);
     let directory = directory.to_owned();
     let poll = move || {
         let mut last = (clock.now(), clock.wall());
         while let Some(system) = system.upgrade() {
+            if let Some(relay) = relay.upgrade() {
+                limit_idle_sockets(&*relay);
+            }
             check(&system, &directory);
             last = check_time(&system, &*clock, last);
             drop(system);
@@ -44,6 +48,15 @@ pub fn watch(node: &NodeHandle, directory: &Path) -> std::io::Result<()> {
         .name("banyan-machine".to_owned())
         .spawn(poll)?;
     Ok(())
+}
+
+/// Leaves the relay's idle sockets only the files that nothing else is short of, so that they never cause a call's refusal.
+fn limit_idle_sockets(relay: &dyn Relay) {
+    let spare = files().map_or(u64::MAX, |Headroom { free, size }| {
+        let idle = relay.usage().idle_sockets as u64;
+        (free + idle).saturating_sub(SystemResource::Files.good_from(size))
+    });
+    relay.limit_idle_sockets(usize::try_from(spare).unwrap_or(usize::MAX));
 }
 
 fn check(system: &SystemResources, directory: &Path) {

@@ -67,6 +67,12 @@ impl SystemResource {
         }
     }
 
+    /// The least free amount that is `Good`, whatever the level was before.
+    pub(crate) fn good_from(self, size: u64) -> u64 {
+        let (low, _) = self.bounds(size);
+        low + low / 8
+    }
+
     /// The current level. It improves only with an eighth more than the threshold, so that a node near a threshold does
     /// not flap.
     pub(crate) fn level(self, left: Headroom, before: Level) -> Level {

@@ -37,6 +37,7 @@ use env::{
 };
 use machine::Instant;
 use media::RelaySession;
+use rustix::io::Errno;
 
 pub use free_ports::FreePorts;
 pub use kernel::Relayed;
@@ -220,7 +221,14 @@ impl SocketRelay {
         drop(pool);
         let pair = match idle {
             Some(pair) => pair,
-            None => self.bind_pair(local)?,
+            None => match self.bind_pair(local) {
+                // Calls have used up the files since the last `limit_idle_sockets`.
+                Err(error) if Errno::from_io_error(&error) == Some(Errno::MFILE) => {
+                    self.limit_idle_sockets(0);
+                    self.bind_pair(local)?
+                }
+                result => result?,
+            },
         };
         Ok(pair.with_reusable(reusable))
     }
@@ -405,6 +413,10 @@ impl Relay for SocketRelay {
         let idle = lock(&self.pool).take_all();
         // Closing thousands takes a while, for which no thread must wait.
         drop(idle);
+    }
+
+    fn limit_idle_sockets(&self, sockets_max: usize) {
+        lock(&self.pool).limit(sockets_max / 2);
     }
 
     fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool {

@@ -32,6 +32,8 @@ pub(super) struct SocketPool {
     watched: BTreeMap<(u16, IpAddr), Pair>,
     /// Counts the calls of [`SocketPool::take_all`].
     generation: u64,
+    /// The most pairs, idle or watched, that the limit on open files leaves room for.
+    open_max: Option<usize>,
 }
 
 struct Released {
@@ -82,7 +84,8 @@ impl SocketPool {
             }
             match self.take_idle(local) {
                 Some(pair) => self.add_watched(pair),
-                None => missing.push(local),
+                None if self.has_room(missing.len()) => missing.push(local),
+                None => {}
             }
         }
         missing
@@ -99,7 +102,7 @@ impl SocketPool {
         let current = Reusable {
             generation: self.generation,
         };
-        let may_stay = pair.reusable() == Some(current) && self.idle < room;
+        let may_stay = pair.reusable() == Some(current) && self.idle < room && self.has_room(0);
         let pair = if may_stay { make_idle(pair).ok() } else { None };
         self.idle += usize::from(pair.is_some());
         let replaced = self.released.insert(key(local), Released { at: now, pair });
@@ -141,11 +144,26 @@ impl SocketPool {
         }
     }
 
+    /// Closes pairs until at most `open_max` are left, and keeps to that. Idle pairs go first, since they only save time.
+    pub(super) fn limit(&mut self, open_max: usize) {
+        self.open_max = Some(open_max);
+        self.shrink_to(open_max.saturating_sub(self.watched.len()));
+        while self.watched.len() > open_max {
+            self.watched.pop_last();
+        }
+    }
+
+    /// Whether another pair may be open beside `planned` further ones.
+    fn has_room(&self, planned: usize) -> bool {
+        self.open_max.is_none_or(|max| self.open() + planned < max)
+    }
+
     /// Takes all idle pairs out. Those that are in use now are closed after their calls.
     pub(super) fn take_all(&mut self) -> SocketPool {
         let empty = SocketPool {
             generation: self.generation + 1,
             watched: std::mem::take(&mut self.watched),
+            open_max: self.open_max,
             ..SocketPool::default()
         };
         std::mem::replace(self, empty)

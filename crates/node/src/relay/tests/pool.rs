@@ -186,6 +186,27 @@ fn idle_sockets_stay_within_the_limit_and_give_way_to_calls() {
 }
 
 #[test]
+fn a_shortage_of_files_closes_idle_sockets_first_and_then_watched_ones() {
+    let mut world = busy_world(100);
+    let idle_port = world.entry.ingress.local;
+    end_call(&world);
+    move_to_own_address(&mut world);
+    let watched = world.entry.ingress.local;
+    let watch = || assert!(world.relay.watch(watched.ip(), &[watched.port()]));
+    watch();
+    assert_eq!(idle(&world), 6);
+
+    world.relay.limit_idle_sockets(2);
+    assert_eq!((is_open(idle_port), is_open(watched)), (false, true));
+    world.relay.limit_idle_sockets(0);
+    watch();
+    assert_eq!(idle(&world), 0);
+    world.relay.limit_idle_sockets(2);
+    watch();
+    assert!(is_open(watched));
+}
+
+#[test]
 fn a_stream_at_a_watched_port_does_not_reach_the_next_call() {
     let mut world = World::new();
     end_call(&world);
