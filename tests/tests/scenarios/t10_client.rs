@@ -131,3 +131,32 @@ fn t10_a_command_skips_endpoints_that_do_not_answer() {
         "{printed}"
     );
 }
+
+/// A tunnel to another cluster may have been meant, and may be down.
+#[test]
+fn t10_a_command_that_falls_back_to_this_machines_node_names_it_before_a_change() {
+    // Nothing listens at the default endpoint of this network.
+    tests::netns::isolate();
+    let node = Node::with_resources(|_| "[[tenant]]\nname = 'shop'\n".to_owned());
+    let config = node.dir().join("etc/banyan");
+    std::fs::create_dir_all(&config).expect("a folder");
+    std::fs::write(config.join("node.toml"), node.default_node_file()).expect("it is written");
+    let stderr_of = |line: &str| {
+        let output = std::process::Command::new(tests::node::binary())
+            .args(line.split(' '))
+            .env_clear()
+            .env("BANYAN_ROOT", node.dir())
+            .output()
+            .expect("it starts");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    assert_eq!(stderr_of("get tenant shop"), "");
+    assert_eq!(
+        stderr_of("delete tenant shop"),
+        format!(
+            "banyan: nothing listens at 127.0.0.1:8080; using node 1 of this machine, at {}\n",
+            node.http()
+        )
+    );
+}

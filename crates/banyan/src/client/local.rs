@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::os::unix::fs::MetadataExt as _;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use config::NodeFile;
@@ -34,11 +35,23 @@ fn find(args: &ClusterArgs) -> Option<Client> {
         .strip_prefix("http://")?
         .parse()
         .ok()?;
+    if covers(file.http.listen, default) {
+        return of_node(&file);
+    }
     // Such as a tunnel to another cluster.
-    if !covers(file.http.listen, default) && TcpStream::connect_timeout(&default, PROBE).is_ok() {
+    if TcpStream::connect_timeout(&default, PROBE).is_ok() {
         return None;
     }
-    of_node(&file)
+    // That tunnel may be down, and the user may not mean to change this cluster.
+    let notice = format!(
+        "nothing listens at {default}; using node {} of this machine, at {}",
+        file.node.id,
+        address(&file)
+    );
+    Some(Client {
+        fallback_notice: Mutex::new(Some(notice)),
+        ..of_node(&file)?
+    })
 }
 
 /// A client for the node of this file, with its token. `None` if its address is not one of this machine.
@@ -62,6 +75,7 @@ pub fn of_node(file: &NodeFile) -> Option<Client> {
         endpoints: Endpoints::new(&[format!("{scheme}://{at}")]),
         token: token(file),
         token_owner: Some(at),
+        fallback_notice: Mutex::default(),
     })
 }
 

@@ -6,7 +6,7 @@ pub(crate) mod local;
 use std::fmt;
 use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::HandshakeFailure;
@@ -30,6 +30,8 @@ pub struct Client {
     token: Option<String>,
     /// The address of this machine's node, if the token is from its file.
     token_owner: Option<std::net::SocketAddr>,
+    /// Names the node that the command has fallen back to. It is printed before the first change.
+    fallback_notice: Mutex<Option<String>>,
 }
 
 type Outcome = std::result::Result<ureq::http::Response<ureq::Body>, Vec<FailedAttempt>>;
@@ -60,6 +62,7 @@ impl Client {
             endpoints,
             token: cluster.token.clone().filter(|token| !token.is_empty()),
             token_owner: None,
+            fallback_notice: Mutex::default(),
         }
     }
 
@@ -144,6 +147,7 @@ impl Client {
 
     /// POST of a slow request that may be sent twice. It goes to another node if one fails.
     pub fn post_repeatable(&self, path: &str, body: &Value) -> Result<Value> {
+        self.print_fallback_notice();
         self.finish(self.send(Effect::Idempotent, |endpoint| {
             let request = self
                 .agent
@@ -278,9 +282,20 @@ impl Client {
         path: &str,
         request: impl Fn(String) -> std::result::Result<ureq::http::Response<ureq::Body>, ureq::Error>,
     ) -> Outcome {
+        self.print_fallback_notice();
         self.send(Effect::NonIdempotent, |endpoint| {
             request(format!("{endpoint}{path}"))
         })
+    }
+
+    fn print_fallback_notice(&self) {
+        let mut notice = self
+            .fallback_notice
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if let Some(notice) = notice.take() {
+            eprintln!("banyan: {notice}");
+        }
     }
 
     /// Sends a request, and repeats it while the token's quota is used up. A node has not acted on a request that gets 429.
@@ -638,6 +653,7 @@ mod tests {
             endpoints: Endpoints::new(&[url]),
             token: None,
             token_owner: None,
+            fallback_notice: Mutex::default(),
         };
         let code = client
             .delete("/v1/numbers/1")
@@ -665,6 +681,7 @@ mod tests {
             endpoints: Endpoints::new(&[endpoint.to_owned()]),
             token: Some("wrong".to_owned()),
             token_owner: None,
+            fallback_notice: Mutex::default(),
         }
     }
 
