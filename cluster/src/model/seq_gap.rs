@@ -35,10 +35,11 @@ impl SeqGap {
     /// The last number that may have been used. `saved` is the last one at the backup, if the backup has it, and `own` the
     /// last one of the restoring cluster.
     pub(crate) fn last_used(&self, saved: Option<u64>, own: u64) -> u64 {
-        let last = saved.unwrap_or_else(|| self.unsaved_max()).max(own);
-        if self.is_planned && saved.is_some() {
-            return last.max(self.at_least);
+        // The operator has asked for no gap, so a count that the backup lacks begins at 1.
+        if self.is_planned {
+            return saved.unwrap_or(0).max(own).max(self.at_least);
         }
+        let last = saved.unwrap_or_else(|| self.unsaved_max()).max(own);
         // Half of the numbers that are left always remain.
         let room = Skipped::SEQ_MAX.saturating_sub(last) / 2;
         let gap = lines_in(self.age_ms() + MARGIN_MS).min(room);
@@ -107,13 +108,14 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_move_has_a_gap_only_where_the_count_is_unknown() {
+    fn a_planned_move_has_no_gap_even_where_the_count_is_unknown() {
         let planned = SeqGap {
             is_planned: true,
             ..aged(0)
         };
         assert_eq!(planned.last_used(Some(7), 0), 7);
-        assert_eq!(planned.last_used(None, 0), 8_643_600_000);
+        assert_eq!(planned.last_used(None, 0), 0);
+        assert_eq!(planned.last_used(None, 3), 3);
     }
 
     #[test]
