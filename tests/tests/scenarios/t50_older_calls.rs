@@ -1,4 +1,4 @@
-//! The calls in the data directories of releases 0.4 and 0.5 (`tests/data`) continue where their node was killed.
+//! The calls in the data directories of releases from 0.4 on (`tests/data`) continue where their node was killed.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -33,6 +33,14 @@ const QUEUED: [(&str, &str); 2] = [
 /// In the data of 0.5: a call whose tenant was deleted, and one between two tenants.
 const OF_DELETED_TENANT: &str = "00000222d353c4e0";
 const BETWEEN_TENANTS: &str = "00000222d353c4e1";
+/// In the data of 0.6: a call on hold whose tariff has a margin, a call to a group's PBX, an agent's call, and the caller who
+/// waits for that agent.
+const RESOLD: &str = "00000322e2399f10";
+const WITH_MEMBER: &str = "00000322e2399f11";
+const WITH_AGENT: &str = "00000322e2399f12";
+const AWAITS_AGENT: &str = "00000322e2399f13";
+/// The members of that release's groups.
+const CENTRE: &str = "127.0.27.52:5060";
 
 #[test]
 fn t50_a_half_transferred_call_of_the_fourth_release_is_completed() {
@@ -142,6 +150,42 @@ fn t50_calls_of_the_fifth_release_are_billed_to_their_tenants() {
         assert_eq!(cdr["tenant_id"], tenant);
         assert_eq!(cdr["amount"], "0.6");
     }
+}
+
+#[test]
+fn t50_calls_of_the_sixth_release_keep_their_margin_members_and_queue() {
+    netns::isolate();
+    let centre = Peer::bind(CENTRE);
+    let sample = open("sixth", &[RESOLD, WITH_MEMBER, WITH_AGENT, AWAITS_AGENT]);
+    let node = &sample.nodes[0];
+
+    hang_up(node, RESOLD);
+    let cdr = await_cdr(node, RESOLD);
+    // One increment of an hour at 0.02 a minute, plus 25 % and 0.001 a minute.
+    assert_eq!(cdr["amount"], "1.56");
+    assert_eq!(cdr["band"], "peak");
+
+    hang_up(node, WITH_MEMBER);
+    assert_eq!(await_cdr(node, WITH_MEMBER)["answered_by"], "main");
+
+    let presence = get_json(node, "/v1/presence?group=advisers");
+    let activity_of = |name: &str| {
+        let members = presence["items"].as_array().expect("a list");
+        let member = members.iter().find(|member| member["name"] == name);
+        member.expect("it is in the group")["activity"].clone()
+    };
+    assert_eq!(
+        ["ready", "paused", "absent"].map(activity_of),
+        ["talking", "paused", "logged-out"]
+    );
+    hang_up(node, WITH_AGENT);
+    let (dialog, invite) = centre.receive("INVITE sip:ready@", &["+3237770013"]);
+    centre.0.lock().agent.respond(dialog, 200);
+    centre.receive("ACK ", &[invite.header("Call-ID")]);
+    hang_up(node, AWAITS_AGENT);
+    let cdr = await_cdr(node, AWAITS_AGENT);
+    assert_eq!(cdr["answered_by"], "ready");
+    assert_eq!(cdr["queues"][0]["name"], "advice");
 }
 
 /// Starts the killed node at its SIP address, and asserts that it lists these calls as the release did.

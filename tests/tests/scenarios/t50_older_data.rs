@@ -1,5 +1,6 @@
 //! The data of each release (`tests/data`) loads completely: the nodes report what `expected.json` recorded then.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -99,6 +100,8 @@ impl Sample {
     /// Every node has everything that was recorded.
     fn assert_whole(&self) {
         for node in &self.nodes {
+            let file = read(&node.dir().join(format!("node-{}.toml", node.id())));
+            let is_witness = file.contains("witness = true");
             // Outbound registrations appear after a moment, and requests fail during an election.
             let mut lost = Vec::new();
             wait::for_some(|| {
@@ -107,6 +110,8 @@ impl Sample {
                 self.compare_others(node, &mut lost);
                 self.compare_answers(node, &mut lost);
                 compare_weekly_count(node, &mut lost);
+                // A witness has no storage for recordings.
+                lost.retain(|line| !(is_witness && line.contains("recordings")));
                 lost.is_empty().then_some(())
             });
             assert!(
@@ -411,13 +416,11 @@ fn assert_backup_is_restored(release: &str, name: &str) {
         "{}",
         String::from_utf8_lossy(&restored.stderr)
     );
-    // No release has saved all three counts, and each sequence gets a gap all the same.
+    // Each sequence gets a gap, even if the release has not saved its count.
     let status = get_json(node, "/v1/status");
-    assert_eq!(
-        status["skipped_seq"].as_array().map(Vec::len),
-        Some(3),
-        "{status}"
-    );
+    let gaps = status["skipped_seq"].as_array().expect("a list");
+    let sequences: BTreeSet<_> = gaps.iter().map(|gap| gap["of"].as_str()).collect();
+    assert_eq!(sequences.len(), 3, "{status}");
     assert!(
         !String::from_utf8_lossy(&restored.stderr).contains("a clock is wrong"),
         "{restored:?}"
@@ -479,4 +482,25 @@ fn t50_data_of_the_fifth_release_opens_whole() {
 fn t50_a_backup_of_the_fifth_release_is_restored_whole() {
     assert_backup_is_restored("fifth", "backup");
     assert_backup_is_restored("fifth", "records");
+}
+
+#[test]
+fn t50_a_planned_move_from_the_fifth_release_begins_the_unsaved_counts_at_one() {
+    let sample = Sample::open("fifth", "backup", 1);
+    let node = &sample.nodes[0];
+    node.await_version(APPLY_VERSION);
+    let restored = node.banyan(["restore", "sample.backup", "--no-gap"]);
+    assert!(restored.status.success(), "{restored:?}");
+    assert_eq!(node.get("audit", &[])[0]["seq"], 1);
+}
+
+#[test]
+fn t50_data_of_the_sixth_release_opens_whole() {
+    assert_data_opens("sixth");
+}
+
+#[test]
+fn t50_a_backup_of_the_sixth_release_is_restored_whole() {
+    assert_backup_is_restored("sixth", "backup");
+    assert_backup_is_restored("sixth", "records");
 }
