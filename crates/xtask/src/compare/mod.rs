@@ -9,9 +9,11 @@ mod intended;
 mod journal;
 mod node;
 mod output;
+mod party;
 mod release;
 mod settings;
 mod side;
+mod udp_server;
 
 use std::collections::BTreeMap;
 use std::fs;

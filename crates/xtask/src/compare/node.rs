@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::thread;
@@ -14,33 +14,89 @@ use super::output::{Outcome, Output};
 use super::side::Side;
 use crate::shell::{self, Failure};
 
-/// A cluster of one, which ends when it is dropped.
+/// A running node, which ends when it is dropped.
 #[derive(Debug)]
 pub struct Node {
     program: PathBuf,
     directory: PathBuf,
+    address: IpAddr,
     server: Child,
 }
 
 impl Node {
-    /// Starts an empty node, and waits until it is ready.
+    /// Starts an empty cluster of one at 127.0.0.1, and waits until it is ready.
     pub fn start(side: &Side) -> Result<Self, Failure> {
-        let directory = side.directory.join("node");
+        Self::start_with_name_servers(side, &[])
+    }
+
+    /// The same with these values of `sip.dns`.
+    pub fn start_with_name_servers(side: &Side, servers: &[String]) -> Result<Self, Failure> {
+        let address = Ipv4Addr::LOCALHOST.into();
+        let file = node_file(1, address, &format!("dns = {servers:?}"));
+        let node = Self::spawn(side, "node", address, &file)?;
+        node.wait_until_ready()?;
+        Ok(node)
+    }
+
+    /// Starts three empty nodes with the virtual IP, in the order of their ids.
+    pub fn start_three(side: &Side) -> Result<Vec<Self>, Failure> {
+        let mut nodes = Vec::new();
+        for id in 1..=3 {
+            let address = Ipv4Addr::new(127, 0, 0, 10 + id).into();
+            let tables = format!(
+                r#"[cluster]
+listen = "{address}:7000"
+peers = ["1@127.0.0.11:7000", "2@127.0.0.12:7000", "3@127.0.0.13:7000"]
+secret_file = "api.token"
+detect = "5s"
+[[home]]
+name = "sip"
+address = "{VIRTUAL_IP}/32"
+sip = ["udp:5060"]
+media_ports = "10000-19999"
+"#
+            );
+            let file = node_file(id, address, "domain = \"banyan.test\"") + &tables;
+            nodes.push(Self::spawn(side, &format!("node-{id}"), address, &file)?);
+        }
+        for node in &nodes {
+            node.wait_until_ready()?;
+        }
+        Ok(nodes)
+    }
+
+    fn spawn(side: &Side, name: &str, address: IpAddr, file: &str) -> Result<Self, Failure> {
+        let directory = side.directory.join(name);
         if directory.exists() {
             fs::remove_dir_all(&directory).map_err(Failure::file(&directory))?;
         }
-        let server = spawn(&side.program, &directory).map_err(Failure::file(&side.program))?;
-        let node = Self {
+        let server =
+            spawn(&side.program, &directory, file).map_err(Failure::file(&side.program))?;
+        Ok(Self {
             program: side.program.clone(),
             directory,
+            address,
             server,
-        };
-        node.wait_for("/readyz", Output::is_success)?;
+        })
+    }
+
+    fn wait_until_ready(&self) -> Result<(), Failure> {
+        self.wait_for("/readyz", Output::is_success)?;
         // A new cluster begins with the first format, which refuses most settings.
-        node.wait_for("/v1/status", |status| {
+        self.wait_for("/v1/status", |status| {
             status.json()["apply_version"].as_u64() > Some(1)
         })?;
-        Ok(node)
+        Ok(())
+    }
+
+    /// Its own address.
+    pub fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    /// The directory in which its commands run.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Repeats a request until its response meets the condition.
@@ -78,6 +134,7 @@ impl Node {
     /// Runs a command of any program.
     pub fn command_of(&self, program: &Path, line: &str) -> Result<Output, Failure> {
         let output = command(program, &self.directory)
+            .env("BANYAN_ENDPOINT", format!("http://{}", self.http()))
             .args(line.split_whitespace())
             .output()
             .map_err(Failure::file(program))?;
@@ -119,21 +176,47 @@ impl Node {
         path: &str,
         body: &Value,
     ) -> Result<Output, Failure> {
+        self.request(
+            &format!("Authorization: Bearer {token}"),
+            method,
+            path,
+            body,
+        )
+    }
+
+    /// Places a call as the provider.
+    pub fn place_call(&self, key: &str, order: &Value) -> Result<Output, Failure> {
+        let headers = format!("Authorization: Bearer {PROVIDER_TOKEN}\r\nIdempotency-Key: {key}");
+        self.request(&headers, "POST", "/v1/calls", order)
+    }
+
+    fn request(
+        &self,
+        headers: &str,
+        method: &str,
+        path: &str,
+        body: &Value,
+    ) -> Result<Output, Failure> {
         let body = if body.is_null() {
             String::new()
         } else {
             body.to_string()
         };
+        let http = self.http();
         // A response to HTTP/1.0 has no chunks, and ends with its connection.
         let request = format!(
-            "{method} {path} HTTP/1.0\r\nHost: {HTTP}\r\nAuthorization: Bearer {token}\r\n\
+            "{method} {path} HTTP/1.0\r\nHost: {http}\r\n{headers}\r\n\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
-        exchange(&request).map_err(|error| Failure::Precondition {
+        exchange(http, &request).map_err(|error| Failure::Precondition {
             step: format!("{method} {path}"),
             result: format!("{error}; see {}", self.directory.join("log").display()),
         })
+    }
+
+    fn http(&self) -> SocketAddr {
+        SocketAddr::new(self.address, 8080)
     }
 }
 
@@ -145,9 +228,9 @@ impl Drop for Node {
     }
 }
 
-fn spawn(program: &Path, directory: &Path) -> io::Result<Child> {
+fn spawn(program: &Path, directory: &Path, node_file: &str) -> io::Result<Child> {
     fs::create_dir_all(directory)?;
-    fs::write(directory.join("node.toml"), NODE_FILE)?;
+    fs::write(directory.join("node.toml"), node_file)?;
     fs::write(directory.join("api.token"), PROVIDER_TOKEN)?;
     let log = File::create(directory.join("log"))?;
     command(program, directory)
@@ -155,6 +238,31 @@ fn spawn(program: &Path, directory: &Path) -> io::Result<Child> {
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
+}
+
+/// `sip` has further lines of that table.
+fn node_file(id: u8, address: IpAddr, sip: &str) -> String {
+    format!(
+        r#"
+[node]
+id = {id}
+data_dir = "data"
+[sip]
+listen = ["udp://{address}:5060", "tcp://{address}:5060"]
+{sip}
+[media]
+address = "{address}"
+ports = "10000-40000"
+[recording]
+directory = "."
+[overload]
+scheduling_delay = "10s"
+[http]
+listen = "{address}:8080"
+token_file = "api.token"
+rate_per_minute = 1000000
+"#
+    )
 }
 
 fn command(program: &Path, directory: &Path) -> Command {
@@ -166,8 +274,8 @@ fn command(program: &Path, directory: &Path) -> Command {
     command
 }
 
-fn exchange(request: &str) -> io::Result<Output> {
-    let mut stream = TcpStream::connect(HTTP)?;
+fn exchange(http: SocketAddr, request: &str) -> io::Result<Output> {
+    let mut stream = TcpStream::connect(http)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(request.as_bytes())?;
     let mut response = Vec::new();
@@ -191,24 +299,7 @@ fn exchange(request: &str) -> io::Result<Output> {
 /// The content of the node's `token_file`.
 pub const PROVIDER_TOKEN: &str = "the-token-of-a-node-in-its-own-namespace";
 
-const HTTP: &str = "127.0.0.1:8080";
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// The virtual IP of three nodes.
+pub const VIRTUAL_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 10));
 
-const NODE_FILE: &str = r#"
-[node]
-id = 1
-data_dir = "data"
-[sip]
-listen = ["udp://127.0.0.1:5060", "tcp://127.0.0.1:5060"]
-[media]
-address = "127.0.0.1"
-ports = "10000-40000"
-[recording]
-directory = "."
-[overload]
-scheduling_delay = "10s"
-[http]
-listen = "127.0.0.1:8080"
-token_file = "api.token"
-rate_per_minute = 1000000
-"#;
+const TIMEOUT: Duration = Duration::from_secs(60);

@@ -43,6 +43,27 @@ pub fn observe(side: &Side, journal: &mut Journal) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Dials from 127.0.0.2 at an address of the cluster, hangs up after the answer, and returns the outcome.
+pub fn dial(side: &Side, node: &Node, address: &str, number: &str) -> Result<String, Failure> {
+    let line = format!(
+        "load --target {address}:5060 --listen 127.0.0.2:5070 --from +31205550100 --to {number} --calls 1 --hold 0.2 -o json"
+    );
+    let output = node.command_of(&side.peer, &line)?;
+    let report = output.json();
+    if report.is_null() {
+        output.require(&line)?;
+    }
+    Ok(outcome(&report))
+}
+
+fn outcome(report: &Value) -> String {
+    if report["completed"] == 1 {
+        "completed".to_owned()
+    } else {
+        format!("failed {}", report["failed"]).replace('"', "")
+    }
+}
+
 fn read_and_end_live_call(node: &Node, journal: &mut Journal) -> Result<(), Failure> {
     let calls = node.wait_for("/v1/calls", |calls| {
         calls.json()["items"][0]["answered_at"].is_string()
@@ -90,13 +111,8 @@ impl Caller {
         for number in self.numbers.split_whitespace() {
             let line = format!("{LOAD} --hold 0.2 --to {number} {}", self.options);
             let report = node.command_of(&side.peer, &line)?.json();
-            let outcome = if report["completed"] == 1 {
-                "completed".to_owned()
-            } else {
-                format!("failed {}", report["failed"]).replace('"', "")
-            };
             let result = json!({
-                "call": outcome,
+                "call": outcome(&report),
                 "received": report["received"],
                 "cdrs": records_after(node, seq)?,
             });

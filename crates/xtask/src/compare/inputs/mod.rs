@@ -1,11 +1,14 @@
 //! The inputs of the comparison. They have no expected values: the release supplies those.
 
 mod calls;
+mod cluster;
 mod decks;
 mod lists;
+mod names;
 mod numbers;
 mod reads;
 mod resources;
+mod workbooks;
 
 use std::fmt;
 
@@ -22,10 +25,14 @@ pub enum Part {
     Numbers,
     /// Resource files: checked, applied, renamed and deleted.
     Resources,
-    /// Rate decks, number lists and block lists.
+    /// Rate decks, workbooks, number lists and block lists.
     Imports,
     /// Calls and their CDRs, and then every route that reads.
     Calls,
+    /// Calls to names about which two name servers disagree.
+    Names,
+    /// Placed calls and dead carriers, on three nodes with a virtual IP.
+    Cluster,
 }
 
 impl Part {
@@ -36,9 +43,12 @@ impl Part {
             Self::Resources => resources::observe(side, journal),
             Self::Imports => {
                 decks::observe(side, journal)?;
+                workbooks::observe(side, journal)?;
                 lists::observe(side, journal)
             }
             Self::Calls => calls::observe(side, journal),
+            Self::Names => names::observe(side, journal),
+            Self::Cluster => cluster::observe(side, journal),
         }
     }
 }
