@@ -168,20 +168,25 @@ fn check_roles(table: &mut Table, reading: &mut Reading) -> Result<(), ReadError
             role: "range_end",
             letter: letter(last),
         };
-        // A fax number is near its main number too.
         let heading = match table.heading(last) {
             // A row of unknown headings counts as data.
             "" => table.values(last).next().unwrap_or_default(),
             known => known,
         };
-        let heading = cell::words(heading).concat();
+        let words = cell::words(heading);
+        let has = |list: &str| words.iter().any(|word| is_in(list, word));
+        let joined = words.concat();
         let is_named = ["range", "block", "last"]
             .iter()
-            .any(|word| heading.contains(word))
-            || heading.starts_with("end")
-            || heading.ends_with("end");
+            .any(|word| joined.contains(word))
+            || joined.starts_with("end")
+            || (joined.ends_with("end") && !has("weekend"));
+        let may_name_an_end = has(ENDS) || words.first().is_none_or(|word| word == "to");
+        // A former number or that of a fax is near the main one too, and may end in 9 by chance.
+        let has_other_role = table.has_header() && !may_name_an_end;
         let mut rows = table.body().filter(|row| cell::is_numeric(row.get(last)));
-        let are_blocks = !heading.contains("fax")
+        let are_blocks = !has_other_role
+            && !joined.contains("fax")
             && rows.all(|row| row.get(first).ends_with('0') && row.get(last).ends_with('9'));
         if is_named || are_blocks {
             return Err(doubt);
@@ -467,6 +472,8 @@ const OWN_ROLES: [&str; 6] = [
     "country_code",
     "area_code",
 ];
+/// Further words in the heading of a range's end.
+const ENDS: &str = "until till through thru upper high highest final stop max 2 bis letzte tot laatste fin dernier hasta ultimo";
 const NUMBERS_MAX: usize = 500_000;
 
 /// Each role, its headings, and its headings of lower priority.
