@@ -128,8 +128,8 @@ pub enum ReadError {
     MaybePerSecond { column: String },
     #[error("{note}: decide with --unit per-second or --unit whole")]
     NoteSuggestsPerSecond { note: String },
-    #[error("{column} may be in cents like the price: decide with --unit cents or --unit whole")]
-    MaybeInCents { column: String },
+    #[error("{column} may be in cents like {other}: decide with --unit cents or --unit whole")]
+    MaybeInCents { column: String, other: String },
     #[error("{note}: decide with --unit cents or --unit whole")]
     NoteSuggestsCents { note: String },
     #[error("{column} {what}{choices}")]
@@ -194,11 +194,6 @@ pub enum ReadError {
         cause: Box<ReadError>,
         ignore: String,
     },
-    #[error(
-        "the tariff prices {prefix} by origin or time band, and the amendment does not: decide with \
-         --other-prices keep or --other-prices remove, or add the carrier's --surcharge"
-    )]
-    OtherPrices { prefix: String },
     #[error(
         "the file states the increments {in_file}, and the tariff's last import had {saved}: decide with {option}"
     )]

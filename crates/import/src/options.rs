@@ -60,7 +60,7 @@ pub struct RateOptions {
     pub ignore: Option<String>,
     /// Which of several rows with the same prefix, origins and date applies: first, last, highest or lowest
     pub duplicates: Option<String>,
-    /// What becomes of a prefix's prices by origin or time band if an amendment has none: keep or remove
+    /// What becomes of a prefix's prices by origin or time band if an amendment has none: keep or remove; left out: they stay, with a warning
     pub other_prices: Option<String>,
     /// Neither use nor keep the options of the tariff's last import
     pub forget_options: bool,

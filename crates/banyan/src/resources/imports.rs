@@ -121,7 +121,7 @@ pub struct RateArgs {
     /// Which of several rows with the same prefix, origin and date applies
     #[arg(long, value_name = "WHICH", value_parser = ["first", "last", "highest", "lowest"])]
     duplicates: Option<String>,
-    /// What becomes of a prefix's prices by origin or time band if an amendment has none
+    /// What becomes of a prefix's prices by origin or time band if an amendment has none [default: they stay, with a warning]
     #[arg(long, value_name = "WHAT", value_parser = ["keep", "remove"])]
     other_prices: Option<String>,
     /// Neither use nor keep the options of the tariff's last import

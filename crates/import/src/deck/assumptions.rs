@@ -43,12 +43,21 @@ impl Assumptions<'_> {
     }
 
     /// The units of the prices. After a doubt, they are taken as written.
-    pub(super) fn units(&self, doubts: &mut Doubts) -> Result<Units, ReadError> {
+    pub(super) fn units(
+        &self,
+        doubts: &mut Doubts,
+        reading: &mut Reading,
+    ) -> Result<Units, ReadError> {
         let currency = self.likely_currency();
         let units =
             |options: &RateOptions| Units::of(self.table, options, self.notes, currency.as_deref());
         match doubts.check(units(self.options)) {
-            Some(units) => Ok(units),
+            Some(units) => {
+                if let Some(warning) = &units.warning {
+                    reading.warn(warning);
+                }
+                Ok(units)
+            }
             None => units(&RateOptions {
                 unit: Some("whole".to_owned()),
                 ..self.options.clone()

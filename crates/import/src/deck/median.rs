@@ -42,12 +42,6 @@ impl<'a> Medians<'a> {
         }
     }
 
-    /// Whether the deck looks like a successor of the tariff's last one.
-    pub(super) fn agree(&self) -> bool {
-        self.new_and_old
-            .is_some_and(|(new, old)| ratio(new, old) < AGREEING_FACTOR)
-    }
-
     /// Stops if the median price of a minute is [`FACTOR`] times higher or lower than expected. It only warns if a wrong
     /// unit is not the likely cause.
     pub(super) fn check(
@@ -236,7 +230,6 @@ fn units_in_a_euro(currency: &str) -> Option<u64> {
 }
 
 const FACTOR: u64 = 20;
-const AGREEING_FACTOR: u64 = 3;
 /// The factors that suggest cents (100) or prices of a second (60).
 const UNIT_FACTORS: RangeInclusive<u64> = 50..=200;
 /// The median of fewer rates shows little about a unit.

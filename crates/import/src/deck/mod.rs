@@ -2,6 +2,7 @@
 
 mod amendment;
 mod assumptions;
+mod bare_prices;
 mod callers;
 mod cgrates;
 mod code_columns;
@@ -12,6 +13,7 @@ mod headless;
 mod increments;
 mod kept;
 mod median;
+mod noted_cents;
 mod noted_charges;
 mod noted_prices;
 mod notes;
@@ -25,6 +27,7 @@ mod sheets;
 mod start_dates;
 mod stated_increments;
 mod status;
+mod subjects;
 mod surcharges;
 mod unit;
 mod unknown_headings;
@@ -165,8 +168,8 @@ fn read(
     check_roles(&mut table, doubts, reading)?;
     kept.warn_of_unused(&table, &options, reading);
     let keep = Keep::given(&options)?;
-    let weak_doubts = unused::check(
-        target,
+    unused::check(
+        target.now,
         &table,
         given,
         &options,
@@ -187,7 +190,15 @@ fn read(
         given: given.ignore.as_deref(),
         settled: &mut settled,
     };
-    let sheets = sheets::sort(&mut table, &mut notes, &mut groups, &mut ignored, reading)?;
+    let is_chosen = options.sheet.is_some();
+    let sheets = sheets::sort(
+        &mut table,
+        &mut notes,
+        &mut groups,
+        &mut ignored,
+        is_chosen,
+        reading,
+    )?;
     notes.drop_ignored(&mut ignored, reading);
     groups.add_names_of(target.tariff);
     destinations.groups = groups.clone();
@@ -198,7 +209,7 @@ fn read(
         options: &options,
         target,
     };
-    let prices = PriceReader::new(&table, &options, facts.units(doubts)?)?;
+    let prices = PriceReader::new(&table, &options, facts.units(doubts, reading)?)?;
     let variants = variants::of(&table, &groups)?;
     let mut reader = RowReader::new(&table, &options, destinations, prices, variants, reserve)?;
     doubts.check(reader.find_start(&table, &options, &notes, target.now, reading));
@@ -238,7 +249,7 @@ fn read(
     doubts.check(facts.check_notes_against_options(&findings, &mut settled));
     kept.save(&table, given, &options, settled, reading)?;
     deck.options = kept;
-    check_whole(&mut deck, &facts, &findings, weak_doubts, doubts, reading);
+    check_whole(&mut deck, &facts, &findings, doubts, reading);
     other_prices::settle(&mut deck, &facts, reading, reserve)?;
     Ok(deck)
 }
@@ -291,7 +302,6 @@ fn check_whole(
     deck: &mut Deck,
     facts: &Assumptions<'_>,
     findings: &Findings,
-    weak_doubts: Vec<ReadError>,
     doubts: &mut Doubts,
     reading: &mut Reading,
 ) {
@@ -307,24 +317,15 @@ fn check_whole(
     let lacks_currency = decided == Some(None) && deck.currency.is_none();
     let currency = decided.flatten();
     facts.increments(deck, reading);
-    let medians = currency
-        .as_deref()
-        .map(|currency| Medians::of(deck, currency, target));
-    for doubt in weak_doubts {
-        if medians.as_ref().is_some_and(Medians::agree) {
-            unused::warn(&doubt, reading);
-        } else {
-            doubts.add(doubt);
-        }
-    }
     // Bad rows are reported first. The median is checked also if the tariff has kept a unit.
     let is_whole = reading.bad_rows == 0 || given.skip_bad_rows;
-    if let Some(medians) = medians
+    if let Some(currency) = &currency
         && is_whole
         && given.unit.is_none()
         && deck.export.is_none()
         && !doubts.has_provisional_prefixes()
     {
+        let medians = Medians::of(deck, currency, target);
         doubts.check(medians.check(given.amend, facts.is_unit_stated(findings), reading));
     }
     if !doubts.has_provisional_prefixes() {

@@ -232,8 +232,11 @@ impl Notes {
     /// The notes with words such as `prices are per second`.
     pub(super) fn about_seconds(&self) -> impl Iterator<Item = ConflictingNote> {
         let has_phrase = |note: &&Note| {
-            let words: Vec<&String> = note
-                .words
+            // `Rate/second` may head a billing increment, but `EUR/second` is a unit.
+            let has_money = money::common_currency(&note.text).is_some();
+            let slash = if has_money { " per " } else { " " };
+            let spelled = cell::words(&note.text.replace('/', slash));
+            let words: Vec<&String> = spelled
                 .iter()
                 .filter(|word| !is_in("are is sind", word))
                 .collect();
@@ -661,33 +664,6 @@ impl Note {
         money::currency_word(word).or(rare)
     }
 
-    /// `Prices in euro cents`, but not `a fee of 5 cents`, `per cent` or `rounded to the nearest cent`.
-    fn has_cents_as_unit(&self) -> bool {
-        let is_about_rounding = self
-            .words
-            .iter()
-            .any(|word| ROUNDING_STEMS.iter().any(|stem| word.contains(stem)));
-        let mut previous = "";
-        for (at, word) in self.words.iter().enumerate() {
-            let is_amount = previous.starts_with(|c: char| c.is_ascii_digit())
-                || is_in("per one two five ten", previous);
-            let is_precision = is_about_rounding && is_in(BEFORE_PRECISION, previous);
-            let is_before_minute = self
-                .words
-                .get(at + 1)
-                .is_some_and(|next| is_in("min minute pro per", next));
-            let is_cents = is_in(CENTS, word)
-                || (is_in("ct cts", word) && (previous == "in" || is_before_minute));
-            if is_cents && !is_amount && !is_precision {
-                return true;
-            }
-            if money::currency_word(word).is_none() && word != "us" {
-                previous = word;
-            }
-        }
-        self.text.contains("¢/") || self.text.contains("in ¢")
-    }
-
     /// The text of the date behind a word such as `effective`.
     fn start_date(&self) -> Option<String> {
         let parts: Vec<&str> = self.text.split_whitespace().take(PARTS_MAX).collect();
@@ -753,7 +729,6 @@ const PARTS_MAX: usize = 40;
 const CURRENCY_LABELS: &str = "currency wahrung waehrung valuta devise moneda divisa";
 const PRICES: &str =
     "price prices rate rates preis preise tarieven prijzen prix tarifs precios tarifas";
-const CENTS: &str = "cent cents eurocent eurocents centime centimes centimos centavos rappen pence";
 const BILLING_STEMS: [&str; 9] = [
     "bill",
     "increment",
@@ -765,10 +740,6 @@ const BILLING_STEMS: [&str; 9] = [
     "factur",
     "palier",
 ];
-const ROUNDING_STEMS: [&str; 6] = ["round", "rund", "afgerond", "afrond", "arrondi", "redonde"];
-/// The words before the unit that an amount is rounded to.
-const BEFORE_PRECISION: &str =
-    "nearest next whole full higher the a to auf volle vollen ganze ganzen nachsten op hele au al";
 pub(super) const NOTES_MAX: usize = 200;
 const ALL_NOTES_MAX: usize = 1_000;
 const NOTE_BYTES_MAX: usize = 4_000;

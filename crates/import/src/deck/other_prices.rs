@@ -1,14 +1,13 @@
-//! An amendment with one price for a prefix that the tariff prices by origin or by time band. Those other prices take
-//! precedence, so the amendment would leave most calls at their old price.
+//! An amendment that has only some of a prefix's prices by origin or by time band. The other calls keep their old prices.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use machine::WallTime;
 use trunk::{Rate, Tariff};
 
 use super::assumptions::Assumptions;
 use super::callers::Side;
-use super::{Deck, Entry, EntryKind};
+use super::{Deck, Entry, EntryKind, origins};
 use crate::error::{FileError, ReadError};
 use crate::reading::Reading;
 use crate::table::Table;
@@ -21,7 +20,7 @@ enum Choice {
     Remove,
 }
 
-/// Adds removals of the other prices where the option or a row's status demands them, and otherwise asks for the option.
+/// Adds removals of the other prices where the option or a row's status demands them, and warns of those that stay.
 pub(super) fn settle(
     deck: &mut Deck,
     facts: &Assumptions<'_>,
@@ -42,24 +41,72 @@ pub(super) fn settle(
         if !is_price(entry) || choice == Some(Choice::Remove) {
             reserve(budget::memory_of_rate(old.origins.len())).map_err(FileError::Memory)?;
             removals.push(removal(entry, old));
-        } else if choice.is_none() {
-            // Release 0.5 has neither bands nor named origins. Its amendments must still succeed unattended.
-            if old.band.is_some() || has_named_origin(old) {
-                return Err(ReadError::OtherPrices {
-                    prefix: old.prefix.to_string(),
-                });
-            }
-            reading.warn(
-                "the amendment has no origins or surcharges, so its prefixes keep their old prices by origin: \
-                 --other-prices remove ends those",
-            );
         }
     }
     deck.entries.extend(removals);
+    // A saved option does not show that somebody has looked at this file.
+    let is_confirmed = choice == Some(Choice::Keep) && facts.given.other_prices.is_some();
+    let left = left_behind(deck, tariff, facts.target.now);
+    if !is_confirmed && !left.is_empty() {
+        reading.warn(&warning(&left));
+    }
     Ok(())
 }
 
-/// Each entry with the old prices of its calls that it does not replace.
+/// The old prices of the amendment's prefixes that stay for some origin or band.
+fn left_behind<'a>(deck: &Deck, tariff: &'a Tariff, now: WallTime) -> Vec<&'a Rate> {
+    let mut listed: BTreeMap<(&str, bool), Vec<&Entry>> = BTreeMap::new();
+    for entry in &deck.entries {
+        let key = (entry.rate.prefix.as_str(), entry.rate.incoming);
+        listed.entry(key).or_default().push(entry);
+    }
+    let mut left = Vec::new();
+    for ((prefix, incoming), entries) in listed {
+        let start = entries.iter().map(|entry| entry.rate.effective_from).min();
+        let start = start.flatten().unwrap_or(now).max(now);
+        for old in tariff.rates.of_prefix(prefix, incoming) {
+            let has_successor = |origin: &str| {
+                let mut of_band = entries.iter().filter(|entry| entry.rate.band == old.band);
+                of_band.any(|entry| entry.has_origin(origin))
+            };
+            let has_ended = old.effective_until.is_some_and(|end| end <= start);
+            if !has_ended && !old.blocked && !origins(old).all(has_successor) {
+                left.push(old);
+            }
+        }
+    }
+    left
+}
+
+fn warning(left: &[&Rate]) -> String {
+    let examples: Vec<String> = left
+        .iter()
+        .take(EXAMPLES_MAX)
+        .map(|rate| describe(rate))
+        .collect();
+    format!(
+        "the amendment leaves {} old price(s) of its prefixes, such as {}: add them to the file, or confirm that with \
+         --other-prices keep. If it has no origins or no bands at all, --other-prices remove ends them",
+        left.len(),
+        examples.join("; ")
+    )
+}
+
+fn describe(rate: &Rate) -> String {
+    let callers = match rate.origins.as_slice() {
+        [] => String::new(),
+        [only] => format!(" from the origin {only}"),
+        [first, ..] => format!(" from origins such as {first}"),
+    };
+    let times = match &rate.band {
+        Some(band) => format!(" in the band {band}"),
+        None if callers.is_empty() => " for all other callers and times".to_owned(),
+        None => String::new(),
+    };
+    format!("{} for {}{callers}{times}", rate.per_minute, rate.prefix)
+}
+
+/// Each entry with the old prices that it stands for, because the file has no bands or no origins at all.
 fn omitted<'a>(
     deck: &'a Deck,
     table: &Table,
@@ -103,12 +150,6 @@ fn is_price_by_origin(entry: &Entry) -> bool {
     Side::of(&rate.destination).is_some() || (is_price(entry) && !rate.origins.is_empty())
 }
 
-fn has_named_origin(rate: &Rate) -> bool {
-    rate.origins
-        .iter()
-        .any(|origin| origin.starts_with(char::is_alphabetic))
-}
-
 /// Ends an old rate when an entry begins.
 fn removal(entry: &Entry, old: &Rate) -> Entry {
     let mut origins = old.origins.clone();
@@ -122,3 +163,5 @@ fn removal(entry: &Entry, old: &Rate) -> Entry {
         has_increments: true,
     }
 }
+
+const EXAMPLES_MAX: usize = 5;

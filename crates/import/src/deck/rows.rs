@@ -21,7 +21,7 @@ use crate::error::{FileError, OptionError, ReadError, RowError};
 use crate::options::{self, RateOptions};
 use crate::reading::Reading;
 use crate::sheet::Row;
-use crate::table::Table;
+use crate::table::{Table, letter};
 
 /// Reads the rows of one table into a deck.
 pub(super) struct RowReader<'a> {
@@ -297,6 +297,12 @@ impl<'a> RowReader<'a> {
         for index in 0..self.variants.len() {
             let (at, variant) = self.variants[index].clone();
             if is_priced && is_blank(row.get(at)) {
+                if !matches!(variant, Variant::Surcharge(_)) {
+                    reading.warn(&format!(
+                        "where column {} is empty, its calls cost the row's price for all other callers and times",
+                        letter(at)
+                    ));
+                }
                 continue;
             }
             match variant {

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::callers::{self, Groups, key};
 use super::headings::{self, PREFIX_ROLES};
 use super::notes::{NOTES_MAX, Notes};
-use super::settled::Ignored;
+use super::settled::{self, Ignored};
 use super::status::{self, Status};
+use super::subjects::{Subject, Subjects};
 use super::{headless, increments, surcharges};
 use crate::budget::Budget;
 use crate::cell::{self, quoted};
@@ -143,40 +144,41 @@ pub(super) fn sort(
     notes: &mut Notes,
     groups: &mut Groups,
     ignored: &mut Ignored<'_>,
+    is_chosen: bool,
     reading: &mut Reading,
 ) -> Result<Vec<TermSheet>, ReadError> {
     let mut others = std::mem::take(&mut main.others);
     let main = &*main;
     others.retain(|other| !ignored.has_sheet(other.name(), reading));
+    let is_other_deck = |other: &Table| kind(other).is_none() && is_deck(other);
+    let decks = others.iter().filter(|other| is_other_deck(other));
+    let subjects = Subjects::new(main.name(), decks.map(Table::name), is_chosen);
     others.retain(|other| {
-        let is_other_service = kind(other).is_some() && is_about_messages(other);
-        if is_other_service {
-            reading.warn(&format!("{} is not read", describe(other)));
+        if is_other_deck(other) {
+            let rows = other.rows().count();
+            reading.warn(&format!("{} with {rows} rows is not read", describe(other)));
+            return false;
         }
-        !is_other_service
-    });
-    let workbooks_with_decks: BTreeSet<String> = others
-        .iter()
-        .filter(|other| kind(other).is_none() && is_deck(other))
-        .filter_map(|other| workbook(other).map(str::to_owned))
-        .collect();
-    // `Silver surcharges` belongs to the deck `Silver`.
-    let decks: Vec<String> = others
-        .iter()
-        .filter(|other| kind(other).is_none() && is_deck(other))
-        .map(|other| key(other.name()))
-        .collect();
-    others.retain(|other| {
-        let name = key(other.name());
-        let is_of_other_deck = !name.contains(&key(main.name()))
-            && decks
-                .iter()
-                .any(|deck| deck.len() > 2 && *deck != name && name.contains(deck));
-        let is_of_other_workbook = workbook(other)
-            .zip(workbook(main))
-            .is_some_and(|(its, own)| its != own && workbooks_with_decks.contains(its));
-        // The other deck itself stays, for its warning.
-        !is_of_other_deck && (!is_of_other_workbook || (kind(other).is_none() && is_deck(other)))
+        let subject = if kind(other).is_some() && is_about_messages(other) {
+            Subject::Other
+        } else {
+            subjects.of(other.name())
+        };
+        match subject {
+            Subject::Other => reading.warn(&format!(
+                "{} is not read, since it is about something else than {}: give any terms for these rates as options",
+                describe(other),
+                describe(main)
+            )),
+            Subject::Unknown if is_chosen => reading.warn(&format!(
+                "{} counts as a part of {}: if it is about something else, leave it out with {}",
+                describe(other),
+                describe(main),
+                settled::ignore_option(other.name())
+            )),
+            Subject::Unknown | Subject::Same => {}
+        }
+        subject != Subject::Other
     });
     let mut sheets = Vec::new();
     let mut rest = Vec::new();
@@ -194,13 +196,7 @@ pub(super) fn sort(
     }
     names.retain(|name| !groups.has(name));
     for table in &rest {
-        if is_deck(table) {
-            reading.warn(&format!(
-                "{} with {} rows is not read",
-                describe(table),
-                table.rows().count()
-            ));
-        } else if !read_groups(table, &names, groups, reading)? {
+        if !read_groups(table, &names, groups, reading)? {
             notes.add_sheet(table, |_| true);
             let rows = table.rows().count();
             if has_codes(table) || rows > NOTES_MAX {
@@ -352,11 +348,6 @@ fn status_in_name(table: &Table) -> Status {
 /// A sheet's name without its folder and workbook.
 pub(super) fn own_name(table: &Table) -> &str {
     table.name().rsplit('/').next().unwrap_or_default()
-}
-
-/// The workbook or folder of a sheet in an archive.
-fn workbook(table: &Table) -> Option<&str> {
-    Some(table.name().rsplit_once('/')?.0)
 }
 
 /// The keys of the origins that a table names by a word.

@@ -1,5 +1,6 @@
 //! The unit of a deck's prices: whole or hundredths of the currency, and for a minute, another time or a call.
 
+use super::bare_prices;
 use super::notes::Notes;
 use crate::cell::{self, is_in, quoted};
 use crate::error::{ReadError, RowError};
@@ -40,6 +41,8 @@ pub(super) struct Units {
     pub(super) period: Period,
     /// The source of the unit of `per_minute`; `None` if there is none, or it is the option.
     pub(super) source: Option<String>,
+    /// Names a column that is taken in whole units beside prices in cents.
+    pub(super) warning: Option<String>,
 }
 
 impl Units {
@@ -68,6 +71,7 @@ impl Units {
             is_given: given.is_some(),
             period,
             source: None,
+            warning: None,
         };
         let Some(main) = table.column("per_minute") else {
             return Ok(units);
@@ -126,27 +130,24 @@ impl Units {
             }
         }
         if given.is_none() {
-            units.check(table, notes, main, &prices)?;
+            units.check(table, notes, main)?;
+            units.warning = bare_prices::check(table, notes, &units, currency, is_in_pence)?;
         }
         Ok(units)
     }
 
     /// Stops if something suggests another unit than the one that would be used.
-    fn check(
-        &self,
-        table: &Table,
-        notes: &Notes,
-        main: usize,
-        prices: &[usize],
-    ) -> Result<(), ReadError> {
+    fn check(&self, table: &Table, notes: &Notes, main: usize) -> Result<(), ReadError> {
         let heading = table.heading(main);
-        let words = cell::words(heading);
         let has_unit_column = table.column("unit").is_some();
-        let has_period = has_unit_column || period_in_heading(heading).is_some();
-        if words.iter().any(|word| is_in(SECOND, word)) && !has_period {
-            return Err(ReadError::MaybePerSecond {
-                column: table.describe(main),
-            });
+        for at in std::iter::once(main).chain(super::variants::columns(table)) {
+            let words = cell::words(table.heading(at));
+            let has_period = has_unit_column || period_in_heading(table.heading(at)).is_some();
+            if words.iter().any(|word| is_in(SECOND, word)) && !has_period {
+                return Err(ReadError::MaybePerSecond {
+                    column: table.describe(at),
+                });
+            }
         }
         if !names_minutes(heading)
             && !has_unit_column
@@ -154,23 +155,8 @@ impl Units {
         {
             return Err(ReadError::NoteSuggestsPerSecond { note: note.text });
         }
-        let is_plain = |at: usize| {
-            let is_charged =
-                |text: &str| cell::is_numeric(text) && text.contains(|c| ('1'..='9').contains(&c));
-            let has_unit = |text: &str| money::currency(text).is_some();
-            !self.is_in_cents(at)
-                && !has_unit(table.heading(at))
-                && table
-                    .values(at)
-                    .any(|text| is_charged(text) && !has_unit(text))
-        };
         if self.is_in_cents(main) {
-            return match prices.iter().find(|at| is_plain(**at)) {
-                Some(at) => Err(ReadError::MaybeInCents {
-                    column: table.describe(*at),
-                }),
-                None => Ok(()),
-            };
+            return Ok(());
         }
         let names_cents = |role: &str| {
             table
@@ -292,7 +278,7 @@ pub(super) fn names_minutes(heading: &str) -> bool {
 }
 
 /// `Rate C` is the third of some rates, and `Rp` is also the rupiah.
-fn names_cents(heading: &str, currency: Option<&str>) -> bool {
+pub(super) fn names_cents(heading: &str, currency: Option<&str>) -> bool {
     let lower = heading.to_lowercase();
     let is_cents = |word: &String| match word.as_str() {
         "c" => ["(c", "[c", "c/", "c)", "in c"]
@@ -306,7 +292,7 @@ fn names_cents(heading: &str, currency: Option<&str>) -> bool {
 }
 
 /// In British decks, `p/min`, and pence per minute and per call.
-fn names_pence(heading: &str) -> bool {
+pub(super) fn names_pence(heading: &str) -> bool {
     has_p_as_unit(heading)
         || cell::words(heading)
             .iter()

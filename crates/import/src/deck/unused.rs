@@ -8,7 +8,7 @@ use super::callers::Side;
 use super::settled::Settled;
 use super::status::{self, Status};
 use super::unit::PRICE_ROLES;
-use super::{Target, increments, start_dates, variants};
+use super::{increments, start_dates, variants};
 use crate::cell::{self, is_in};
 use crate::doubts::Doubts;
 use crate::error::ReadError;
@@ -18,18 +18,15 @@ use crate::table::{Table, letter};
 use crate::{date, money};
 
 /// Checks all unused columns, and names each that needs a decision. `options` are `given` and the kept ones.
-/// Returns the doubts that only a column's values raise. Prices that agree with the tariff's make warnings of those.
 pub(super) fn check(
-    target: Target<'_>,
+    now: WallTime,
     table: &Table,
     given: &RateOptions,
     options: &RateOptions,
     settled: &mut Settled,
     doubts: &mut Doubts,
     reading: &mut Reading,
-) -> Vec<ReadError> {
-    let has_rates = target.tariff.is_some_and(|tariff| !tariff.rates.is_empty());
-    let mut weak_doubts = Vec::new();
+) {
     // A cell beyond a CSV file's header makes its row bad.
     let width = table.csv_width().unwrap_or(usize::MAX);
     for at in table.unused().into_iter().filter(|at| *at < width) {
@@ -37,8 +34,7 @@ pub(super) fn check(
         if column.values.is_empty() {
             continue;
         }
-        if let Some((what, roles)) =
-            column.possible_content(target.now, given, options, settled, reading)
+        if let Some((what, roles)) = column.possible_content(now, given, options, settled, reading)
         {
             let letter = letter(at);
             let choices: Vec<String> = roles
@@ -59,13 +55,11 @@ pub(super) fn check(
                 what,
                 choices,
             };
-            if column.has_dates(target.now) || column.has_values_of_terms() {
-                doubts.add(doubt);
-            } else if column.describes_the_route() {
-                warn(&doubt, reading);
-            } else if has_rates && column.has_word(DERIVED_PRICES) && !column.has_heading_of_terms()
+            if column.is_for_information()
+                && !column.has_dates(now)
+                && !column.has_values_of_terms()
             {
-                weak_doubts.push(doubt);
+                reading.warn(&format!("a column is not used, although {doubt}"));
             } else {
                 doubts.add(doubt);
             }
@@ -82,7 +76,6 @@ pub(super) fn check(
             });
         }
     }
-    weak_doubts
 }
 
 /// Whether an unused column has prices of a minute that differ from the row's, and that may be charged.
@@ -92,14 +85,9 @@ pub(super) fn may_be_a_further_price(table: &Table, at: usize) -> bool {
     column.may_hold_prices()
         && column.may_be_charged()
         && !is_fee
-        && !column.describes_the_route()
+        && !column.is_for_information()
         && !column.has_word(FORMER)
         && !column.has_word(DERIVED_PRICES)
-}
-
-/// Reports a doubtful column at which the import does not stop.
-pub(super) fn warn(doubt: &ReadError, reading: &mut Reading) {
-    reading.warn(&format!("a column is not used, although {doubt}"));
 }
 
 struct Column<'a> {
@@ -218,7 +206,7 @@ impl<'a> Column<'a> {
         let table = self.table;
         let heading = table.heading(self.at);
         let price = table.column("per_minute");
-        if self.has_word(DERIVED_PRICES) || self.describes_the_route() {
+        if self.has_word(DERIVED_PRICES) || self.is_for_information() {
             return false;
         }
         if variants::band_in(heading).is_some() {
@@ -228,16 +216,15 @@ impl<'a> Column<'a> {
         let amounts = self
             .distinct_values()
             .filter(|text| text.contains(|c| ('1'..='9').contains(&c)));
-        let is_flat =
-            amounts.count() == 1 && !self.has_word("exchange fx") && !self.has_word(PRICES) && {
-                let rows = table
-                    .body()
-                    .filter(|row| money::has_decimals(row.get(self.at)));
-                let mut prices = rows.map(|row| row.get(price));
-                prices
-                    .next()
-                    .is_some_and(|first| prices.any(|other| other != first))
-            };
+        let is_flat = amounts.count() == 1 && !self.has_word(PRICES) && {
+            let rows = table
+                .body()
+                .filter(|row| money::has_decimals(row.get(self.at)));
+            let mut prices = rows.map(|row| row.get(price));
+            prices
+                .next()
+                .is_some_and(|first| prices.any(|other| other != first))
+        };
         let is_for_later_minutes = self.has_word("subsequent additional");
         is_flat
             || is_for_later_minutes
@@ -259,35 +246,79 @@ impl<'a> Column<'a> {
             || (self.may_hold_increments() && self.distinct_values().any(is_pair))
     }
 
-    /// Whether its heading is that of a route's quality, capacity or features.
-    fn describes_the_route(&self) -> bool {
-        let is_known =
-            |word: &String| is_in(ROUTE_PROPERTIES, word) || is_in(ROUTE_QUALIFIERS, word);
-        // `Calls` alone could head a fee or a permission.
-        let is_capacity = self.has_word("calls")
-            && self.has_word("max maximum simultaneous")
-            && self.distinct_values().all(cell::is_digits);
-        (is_capacity || self.has_word(ROUTE_PROPERTIES)) && self.words.iter().all(is_known)
+    /// Whether its numbers or flags charge nothing: it describes the route, or repeats a price with tax or the like.
+    fn is_for_information(&self) -> bool {
+        let is_whole = self.distinct_values().all(cell::is_digits);
+        // Only a minimum duration is charged, and `Max calls` with decimals could be a fee.
+        let is_extent = self.has_word("max maximum simultaneous avg average total")
+            && (self.has_word("duration length") || (self.has_word("calls") && is_whole));
+        let counts_digits = self.has_word("length len")
+            && !self.has_word("call")
+            && self
+                .distinct_values()
+                .all(|text| text.parse().is_ok_and(|count: u8| count <= DIGITS_MAX));
+        let is_class = is_whole && self.has_word(CLASSES) && !self.has_word(INCREMENTS);
+        if is_extent || counts_digits || is_class || self.has_word(ROUTE_PROPERTIES) {
+            let is_further = |word: &&String| {
+                let is_explained = (is_extent && is_in("duration sec secs seconds", word))
+                    || (is_class && (is_in(PRICES, word) || *word == "connection"));
+                !is_explained && !is_in(ROUTE_PROPERTIES, word) && !is_in(ROUTE_QUALIFIERS, word)
+            };
+            let further: Vec<String> = self.words.iter().filter(is_further).cloned().collect();
+            return !self.suggests_terms(&further) && !self.suggests_a_price(&further);
+        }
+        if self.has_word(DERIVED_PRICES) {
+            // The gross set-up fee is for information only beside the net one.
+            let has_net_fee = self.has_word(SETUP_FEES) && self.table.column("setup").is_some();
+            let mut further = self.words.clone();
+            further.retain(|word| !is_in(DERIVED_PRICES, word));
+            return has_net_fee || !self.suggests_terms(&further);
+        }
+        // Under an unknown heading, only the most common increments look like increments.
+        let is_count = is_whole && !self.distinct_values().any(|text| is_in("6 30 60", text));
+        !self.words.is_empty()
+            && !self.suggests_terms(&self.words)
+            && !self.suggests_a_price(&self.words)
+            && (self.is_too_large_for_prices() || (is_count && !self.has_both_flags()))
     }
 
-    /// Whether its heading is missing, or suggests fees, states, increments or another price to charge.
-    fn has_heading_of_terms(&self) -> bool {
-        let lists = [FEES, INCREMENTS, NEGATIVE_STATES, POSITIVE_STATES, TERMS];
-        if self.words.is_empty() || lists.iter().any(|list| self.has_word(list)) {
-            return true;
-        }
-        let heading = self.words.concat();
-        let has_stem = |stems: &str| {
-            stems
-                .split_ascii_whitespace()
-                .any(|stem| heading.contains(stem))
-        };
-        let is_price = self.has_word(PRICES)
-            || self.has_word("min minute")
-            || has_stem(PRICE_STEMS)
-            || money::currency(self.table.heading(self.at)).is_some()
-            || (self.has_word(KINDS_OF_NUMBERS) && self.may_hold_prices());
-        has_stem(TERM_STEMS) || (is_price && !self.has_word(DERIVED_PRICES))
+    /// Whether it has several numbers with decimals, all far above the rows' prices, as statistics have.
+    fn is_too_large_for_prices(&self) -> bool {
+        let number = |text: &str| text.replace(',', ".").parse::<f64>().ok();
+        let price = self.table.column("per_minute");
+        let rows = self.table.body().take(VALUES_MAX);
+        let mut pairs = rows
+            .filter_map(|row| number(row.get(self.at)).zip(number(row.get(price))))
+            .filter(|(own, _)| *own > 0.0);
+        let count = pairs.clone().count();
+        let far_above = pairs.clone().filter(|(own, price)| *own > 5.0 * price);
+        self.distinct_values().any(money::has_decimals)
+            && self.distinct_values().nth(1).is_some()
+            && far_above.count() * 2 > count
+            && pairs.all(|(own, _)| own >= 1.0)
+    }
+
+    /// Whether these words of its heading suggest fees, states, increments, origins or time bands.
+    fn suggests_terms(&self, words: &[String]) -> bool {
+        let lists = [
+            FEES,
+            INCREMENTS,
+            NEGATIVE_STATES,
+            POSITIVE_STATES,
+            TERMS,
+            ORIGINS,
+        ];
+        lists.iter().any(|list| has_word(words, list)) || has_stem(words, TERM_STEMS)
+    }
+
+    fn suggests_a_price(&self, words: &[String]) -> bool {
+        let heading = self.table.heading(self.at);
+        has_word(words, PRICES)
+            || has_word(words, "min minute")
+            || has_stem(words, PRICE_STEMS)
+            || money::currency(heading).is_some()
+            || money::names_hundredths(heading)
+            || (has_word(words, KINDS_OF_NUMBERS) && self.may_hold_prices())
     }
 
     /// Numbers such as `20270108` count only if one is still to come: they may be identifiers.
@@ -554,8 +585,19 @@ impl<'a> Column<'a> {
     }
 
     fn has_word(&self, list: &str) -> bool {
-        self.words.iter().any(|word| is_in(list, word))
+        has_word(&self.words, list)
     }
+}
+
+fn has_word(words: &[String], list: &str) -> bool {
+    words.iter().any(|word| is_in(list, word))
+}
+
+fn has_stem(words: &[String], stems: &str) -> bool {
+    let joined = words.concat();
+    stems
+        .split_ascii_whitespace()
+        .any(|stem| joined.contains(stem))
 }
 
 fn is_state(text: &str) -> bool {
@@ -566,6 +608,8 @@ fn is_state(text: &str) -> bool {
 }
 
 const VALUES_MAX: usize = 500;
+/// The digits of a number in E.164, with some room for a prefix.
+const DIGITS_MAX: u8 = 20;
 const SETTLED_VALUES_MAX: usize = 12;
 /// Words in the headings of former values. Only such a column is not checked at all.
 const FORMER: &str = "old previous prev prior alt alter bisher oud oude vorig ancien anterior";
@@ -592,10 +636,14 @@ const NEGATIVE_STATES: &str =
 const POSITIVE_STATES: &str = "allowed available open active enabled offered";
 const KINDS_OF_NUMBERS: &str = "wireless wireline landline line mobile fixed geographic premium tollfree special cli ani fax \
     sms eu eea new";
-/// Words for a route's quality, capacity and features. `38` is that of `T.38`.
-const ROUTE_PROPERTIES: &str =
-    "mos ner aloc quality jitter latency channels ports concurrent cps 38 t38 dtmf srtp tls";
-const ROUTE_QUALIFIERS: &str = "t fax max maximum simultaneous min avg average score call calls ms sec support supported enabled available";
+/// Words for a route's quality, capacity, traffic and features. `38` is that of `T.38`.
+const ROUTE_PROPERTIES: &str = "mos ner aloc quality score rating stars jitter latency delay loss uptime channels ports \
+    concurrent cps digit digits stellen count attempts volume traffic share offset timezone utc gmt 38 t38 dtmf srtp tls \
+    codec codecs mnp lnp cnam portability tested direct lines days";
+const ROUTE_QUALIFIERS: &str = "t fax max maximum min minimum simultaneous avg average call calls ms sec minutes support \
+    supported enabled available";
+/// Words in the headings of whole numbers that classify a rate, as in `Rate class`.
+const CLASSES: &str = "class category code type level band plan center centre";
 /// Further words in the headings of what may change a call's price or permission.
 const TERMS: &str = "extra additional discount first initial init next subsequent new future night day evening weekend \
     eea flagfall status state removed unit units free";
@@ -604,4 +652,5 @@ const TERM_STEMS: &str = "peak setup connect conex connex establec surcharge fee
     start takt incr interval block blok bloq sperr aktiv activ actif actief";
 const PRICE_STEMS: &str = "rate price cost charge preis entgelt kosten tarif tarief prijs";
 /// Words in the headings of prices that are given only for information.
-const DERIVED_PRICES: &str = "vat tax gst gross brutto bruto mwst ust btw ttc tva iva retail rrp recommended suggested margin";
+const DERIVED_PRICES: &str = "vat tax gst gross brutto bruttopreis bruto mwst ust btw ttc tva iva retail rrp recommended suggested margin \
+    markup list exchange fx";

@@ -381,36 +381,42 @@ fn passes(old: Option<&Tariff>, file: &str, amend: bool) -> bool {
 }
 
 #[test]
-fn a_column_that_is_doubtful_only_by_its_values_does_not_stop_a_later_deck() {
+fn an_unused_column_for_information_only_warns() {
     let old = last_deck();
-    // The results are for a new tariff, and for the one with the last deck.
     for (heading, [first, second], expected) in [
-        ("MOS", ["4.1", "3.9"], [true, true]),
-        ("T.38", ["yes", "no"], [true, true]),
-        ("Max calls", ["30", "60"], [true, true]),
-        ("Max calls", ["0.5", "1.5"], [false, false]),
-        ("Max channels", ["30", "60"], [true, true]),
-        ("Rate incl. VAT", ["0.0121", "0.0242"], [false, true]),
-        ("Blacklisted", ["yes", "no"], [false, false]),
-        ("Scatto alla risposta", ["0.05", "0.06"], [false, false]),
-        ("Setup incl. VAT", ["0.05", "0.06"], [false, false]),
-        ("Weekend", ["0.005", "0.01"], [false, false]),
-        ("Open", ["yes", "no"], [false, false]),
-        ("First", ["30", "60"], [false, false]),
-        ("Quality", ["good", "blocked"], [false, false]),
+        ("MOS", ["4.1", "3.9"], true),
+        ("T.38", ["yes", "no"], true),
+        ("Max calls", ["30", "60"], true),
+        ("Max calls", ["0.5", "1.5"], false),
+        ("Max channels", ["30", "60"], true),
+        ("Max digits", ["12", "15"], true),
+        ("Minimum digits", ["10", "12"], true),
+        ("Max length", ["12", "15"], true),
+        ("Min length", ["30", "60"], false),
+        ("Max call duration (sec)", ["3600", "7200"], true),
+        ("Sort order", ["10", "20"], true),
+        ("Rate class", ["2", "3"], true),
+        ("Gesprächsdauer", ["3.2", "2.4"], true),
+        ("Quality surcharge", ["0.01", "0.02"], false),
+        ("Rate incl. VAT", ["0.0121", "0.0242"], true),
+        ("Exchange rate", ["1.08", "1.08"], true),
+        ("Gold", ["0.05", "0.09"], false),
+        ("Avgift", ["1.5", "1.5"], false),
+        ("Blacklisted", ["yes", "no"], false),
+        ("Scatto alla risposta", ["0.05", "0.06"], false),
+        ("Setup incl. VAT", ["0.05", "0.06"], false),
+        ("Weekend", ["0.005", "0.01"], false),
+        ("Open", ["yes", "no"], false),
+        ("First", ["30", "60"], false),
+        ("Quality", ["good", "blocked"], false),
     ] {
         let file = format!("Prefix,Rate,{heading}\n31,0.01,{first}\n3712,0.02,{second}\n");
-        assert_eq!(
-            [None, Some(&old)].map(|old| passes(old, &file, false)),
-            expected,
-            "{heading}"
-        );
+        for old in [None, Some(&old)] {
+            assert_eq!(passes(old, &file, false), expected, "{heading}");
+        }
     }
-    assert!(!passes(
-        Some(&old),
-        "Prefix,Rate,Gold\n31,0.05,0.01\n3712,0.09,0.02\n",
-        false
-    ));
+    let both_fees = "Prefix,Rate,Setup,Setup incl. VAT\n31,0.01,0.1,0.121\n";
+    assert_eq!(rates(both_fees), "+31 0.01 setup 0.1");
 }
 
 #[test]
@@ -449,4 +455,116 @@ fn a_stated_unit_does_not_excuse_the_median_of_a_whole_deck() {
         let file = format!("Prefix,Rate (EUR/min)\n3110-3129,{price}\n");
         assert!(!passes(old, &file, false), "{price}");
     }
+}
+
+#[test]
+fn a_unit_that_is_named_once_is_not_lost_for_the_other_prices() {
+    let pounds = RateOptions {
+        currency: some("GBP"),
+        columns: some("during:peak=B,per_minute=C"),
+        ..options()
+    };
+    let pence = RateOptions {
+        unit: some("cents"),
+        ..pounds.clone()
+    };
+    for head in [
+        "Code,Peak (ppm),Off-peak",
+        "Code,Peak,Off-peak (p/min)",
+        "Code,Peak (GBp),Off-peak (GBp)",
+        "Code,Pence per minute,\n,Peak,Off-peak",
+        "Code,Peak,Off-peak,Destination\n,ppm,ppm",
+        "Code,Peak,Off-peak\n,p,p",
+        ",p/min,\nCode,Peak,Off-peak",
+        "All rates in ppm\nCode,Peak,Off-peak",
+        "Rates (p)\nCode,Peak,Off-peak",
+        "Price list 2027,Pence per minute\nCode,Peak,Off-peak",
+    ] {
+        let file = format!("{head}\n91,1.9,1.5\n");
+        let refusal = rates_with(&file, &pounds);
+        assert!(refusal.contains("--unit cents"), "{head}: {refusal}");
+        assert_eq!(
+            rates_with(&file, &pence),
+            "+91 0.015; +91 0.019 during peak",
+            "{head}"
+        );
+    }
+    for (file, columns) in [
+        (
+            "Code,EEA (ct),Others\n90,0.9,1.8\n",
+            "from:EEA=B,per_minute=C",
+        ),
+        (
+            "Code,EEA,Others\n90,0.9 ct,1.8\n",
+            "from:EEA=B,per_minute=C",
+        ),
+        (
+            "Code,EEA,Others (ct)\n90,0.4,20\n",
+            "from:EEA=B,per_minute=C",
+        ),
+        (
+            "Prices c/min\nCode,EEA,Others\n90,0.9,1.8\n",
+            "from:EEA=B,per_minute=C",
+        ),
+        ("Code,Rate,Extra (ct)\n90,0.9,15\n", "surcharge:non-EEA=C"),
+        (
+            "Code,Gold (ct),Silver\n90,1.8,0.9\n",
+            "per_minute=C,ignore=B",
+        ),
+        (
+            "Code,Interstate,Intrastate (cents)\n1201200,0.08,0.12\n",
+            "",
+        ),
+        ("Code,Rate,Unit\n90,1.8,ct/min\n91,0.9,\n", ""),
+        (
+            "Code,Peak per second,Off-peak\n90,0.002,0.001\n",
+            "during:peak=B,per_minute=C",
+        ),
+        (
+            ",EUR/sec,\nCode,Peak,Off-peak\n90,0.002,0.001\n",
+            "during:peak=B,per_minute=C",
+        ),
+    ] {
+        let given = RateOptions {
+            columns: some(columns),
+            ..options()
+        };
+        let refusal = rates_with(file, &given);
+        assert!(refusal.contains("decide with --unit"), "{file}: {refusal}");
+    }
+}
+
+#[test]
+fn prices_that_are_too_small_for_cents_need_no_unit_beside_cents() {
+    for (file, expected) in [
+        ("Code,Rate,Setup (ct)\n90,0.12,5\n", "+90 0.12 setup 0.05"),
+        ("Code,Rate (ct),Setup\n90,12,0.05\n", "+90 0.12 setup 0.05"),
+        (
+            "Code,Rate (EUR),Setup (ct)\n53,0.7,5\n",
+            "+53 0.7 setup 0.05",
+        ),
+        ("(c) Acme\nCode,Rate\n53,0.7\n", "+53 0.7"),
+        ("Rates in ppm\nCode,Rate\n53,0.7\n", "+53 0.7"),
+    ] {
+        assert_eq!(rates(file), expected, "{file}");
+    }
+    // A price by origin may be a hundred times the other.
+    let given = RateOptions {
+        columns: some("from:EEA=B,per_minute=C"),
+        ..options()
+    };
+    assert_eq!(
+        rates_with("Code,EEA,Others\n43,0.003,0.3\n", &given),
+        "+43 0.3; +43 0.003 for EEA"
+    );
+}
+
+#[test]
+fn an_empty_price_of_a_band_gets_a_warning() {
+    let given = RateOptions {
+        columns: some("during:peak=B,per_minute=C"),
+        ..options()
+    };
+    let warnings = reading(None, "Code,Peak,Off-peak\n43,n/a,0.01\n", &given).warnings;
+    assert!(warnings[0].contains("column B is empty"), "{warnings:?}");
 }

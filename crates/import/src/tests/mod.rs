@@ -11,6 +11,7 @@ mod layouts;
 mod memory;
 mod merging;
 mod numbers;
+mod subjects;
 mod terms;
 
 use machine::WallTime;

@@ -4,11 +4,11 @@ use super::decks::check_decided;
 use super::files::zipped;
 use super::*;
 
-const DECK: &str =
+pub(super) const DECK: &str =
     "Destination,Code,Rate\nAustria,43,0.01\nAustria Mobile,436,0.02\nPeru,51,0.03\n";
-const PLAIN: &str = "+43 0.01; +436 0.02; +51 0.03";
+pub(super) const PLAIN: &str = "+43 0.01; +436 0.02; +51 0.03";
 
-fn with_sheet(deck: &str, name: &str, sheet: &str) -> Vec<u8> {
+pub(super) fn with_sheet(deck: &str, name: &str, sheet: &str) -> Vec<u8> {
     zipped(&[
         (format!("{name}.csv").as_str(), sheet.as_bytes()),
         ("Rates.csv", deck.as_bytes()),
@@ -306,11 +306,15 @@ fn an_amendment_with_one_price_decides_on_those_by_origin_and_band() {
         };
         let old = tariff("Code,Rate,Other\n43,0.01,0.02\n", &given);
         let file = "Code,Rate\n43,0.03\n";
-        assert!(next(&old, file, &amend(None)).contains("--other-prices keep"));
-        assert_eq!(
-            next(&old, file, &amend(Some("keep"))),
-            format!("+43 0.02 {calls}; +43 0.03")
-        );
+        for (choice, warnings) in [(None, 1), (Some("keep"), 0)] {
+            assert_eq!(
+                next(&old, file, &amend(choice)),
+                format!("+43 0.02 {calls}; +43 0.03")
+            );
+            let all = reading(Some(&old), file, &amend(choice)).warnings;
+            let left = all.iter().filter(|text| text.contains("0.02 for +43"));
+            assert_eq!(left.count(), warnings, "{all:?}");
+        }
         assert_eq!(next(&old, file, &amend(Some("remove"))), "+43 0.03");
         let dated = "Code,Rate,Effective date\n43,0.03,2027-03-01\n";
         assert_eq!(
@@ -328,6 +332,28 @@ fn an_amendment_with_one_price_decides_on_those_by_origin_and_band() {
         next(&old, "Code,Rate\n43,0.03\n", &amend(None)),
         "+43 0.02 for +41; +43 0.03"
     );
+}
+
+#[test]
+fn an_amendment_with_some_bands_or_origins_warns_of_the_old_prices_that_stay() {
+    for (first, second, left) in [
+        ("during:peak", "during:weekend", "in the band weekend"),
+        ("from:EEA", "from:Turkey", "from the origin +90"),
+    ] {
+        let with = |columns: String| RateOptions {
+            columns: Some(columns),
+            ..amending()
+        };
+        let all = with(format!("{first}=C,{second}=D"));
+        let whole = "Code,Rate,One,Two\n43,0.01,0.02,0.03\n51,0.01,0.02,0.03\n";
+        let old = tariff(whole, &all);
+        let some = with(format!("{first}=C"));
+        let warnings = reading(Some(&old), "Code,Rate,One\n43,0.04,0.05\n", &some).warnings;
+        let expected =
+            format!("leaves 1 old price(s) of its prefixes, such as 0.03 for +43 {left}:");
+        assert!(warnings.concat().contains(&expected), "{warnings:?}");
+        assert_eq!(reading(Some(&old), whole, &all).warnings, [""; 0]);
+    }
 }
 
 #[test]

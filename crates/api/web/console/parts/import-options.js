@@ -38,7 +38,7 @@ export const IMPORTS = {
       { key: "setup", label: "Setup", help: "The set-up fee of rows without one." },
       { key: "ignore", label: "Ignore", help: "Sheets and lines of notes, separated by commas." },
       { key: "duplicates", label: "Duplicates", choices: [["", "Refuse"], "first", "last", "highest", "lowest"] },
-      { key: "other_prices", label: "Other prices", choices: [["", "Ask"], "keep", "remove"], help: "Those by origin or time band, if an amendment has none." },
+      { key: "other_prices", label: "Other prices", choices: [["", "Warn"], "keep", "remove"], help: "Those by origin or time band, if an amendment has none." },
       ...LAYOUT,
       { key: "forget_options", label: "Forget options", type: "checkbox", help: "Those of the tariff's last import." },
     ],

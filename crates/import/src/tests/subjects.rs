@@ -1,0 +1,72 @@
+//! Which of a file's other sheets belong to its deck.
+
+use super::files::zipped;
+use super::terms::{DECK, PLAIN, with_sheet};
+use super::*;
+
+/// The rates and the warnings of a deck on the sheet `own`, which is chosen, beside one other sheet.
+fn beside(own: &str, name: &str, sheet: &str) -> (String, String) {
+    let own = format!("{own}.csv");
+    let other = format!("{name}.csv");
+    let file = zipped(&[(&other, sheet.as_bytes()), (&own, DECK.as_bytes())]);
+    let given = RateOptions {
+        sheet: Some(own),
+        ..options()
+    };
+    let mut reading = Reading::default();
+    let _ = read_deck(
+        &file,
+        &given,
+        new_tariff(),
+        &mut reading,
+        &|_, _| {},
+        &|_| Ok(()),
+    );
+    (rates_with(&file, &given), reading.warnings.join("\n"))
+}
+
+const PERU_BY_THE_MINUTE: &str = "Country,Increments\nPeru,60/60\n";
+
+#[test]
+fn a_sheet_whose_name_shows_another_subject_is_skipped_with_a_warning() {
+    for (own, name, sheet) in [
+        ("Gold", "Announcements", "Effective date: 15 March 2035\n"),
+        ("Gold", "Inbound", "Billing increments: 60/60\n"),
+        ("Gold", "Gold inbound", "Billing increments: 60/60\n"),
+        ("Gold", "Numbers", "Currency: USD\n"),
+        ("Gold", "Silver", "Billing increments: 60/60\n"),
+        ("Gold", "Silver increments", PERU_BY_THE_MINUTE),
+        ("Alpha rates", "Beta increments", PERU_BY_THE_MINUTE),
+        ("Inbound", "Outbound increments", PERU_BY_THE_MINUTE),
+        ("Rates", "History", "Code,Status\n436,Blocked\n"),
+        ("Rates", "SMS terms", "Prices in cents\n"),
+    ] {
+        let (rates, warnings) = beside(own, name, sheet);
+        assert_eq!(rates, PLAIN, "{name}");
+        assert!(
+            warnings.contains(&format!("`{name}.csv` is not read")),
+            "{name}: {warnings}"
+        );
+    }
+    let unchosen = with_sheet(DECK, "Inbound", "Billing increments: 60/60\n");
+    assert_eq!(rates(unchosen), PLAIN);
+}
+
+#[test]
+fn a_sheet_whose_name_shows_no_other_subject_applies() {
+    for (own, name, has_warning) in [
+        ("Gold", "Billing increments", false),
+        ("Gold", "Sheet2", false),
+        ("Gold", "Peru increments", false),
+        ("Gold rates", "Gold increments", false),
+        ("Gold", "Gold & Silver increments", false),
+        ("Gold", "Terms and contacts", false),
+        ("Inbound", "Inbound increments", false),
+        ("Gold", "Acme Telecom", true),
+        ("Rates", "Acme increments", true),
+    ] {
+        let (rates, warnings) = beside(own, name, PERU_BY_THE_MINUTE);
+        assert_eq!(rates, format!("{PLAIN} 60/60"), "{name}");
+        assert_eq!(warnings.contains("--ignore"), has_warning, "{name}");
+    }
+}
