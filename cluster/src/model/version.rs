@@ -220,7 +220,9 @@ gates! {
     }
     SEVENTH {
         /// Whether a call to a member is billed on, and recorded by, the trunk that delivers it there.
-        bills_delivering_trunks
+        bills_delivering_trunks,
+        /// Whether a call whose payer can't afford its first second costs at most what was reserved for it.
+        caps_unaffordable_calls
     }
 }
 

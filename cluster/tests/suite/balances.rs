@@ -802,6 +802,25 @@ fn a_call_that_rings_into_a_dearer_band_lasts_as_long_as_its_money() {
 }
 
 #[test]
+fn a_call_that_rings_into_a_band_that_it_cannot_afford_costs_its_reservation() {
+    let mut prepaid = resold("0.6");
+    let Resource::Tariff(mut dear) = cost("0.5") else {
+        panic!("it is a tariff")
+    };
+    dear.increments = [60, 60];
+    prepaid.put(Resource::Tariff(dear));
+    prepaid.pass(55_000);
+    let call = prepaid.admitted();
+    assert_eq!(prepaid.figures().1, "0.08");
+    // Its first minute now costs 1.00.
+    prepaid.pass(10_000);
+    prepaid.answer(call);
+    prepaid.talk(call, 1);
+    assert_eq!(prepaid.billed(), 80_000);
+    assert_eq!(prepaid.figures(), ("-0.08".to_owned(), "0".to_owned()));
+}
+
+#[test]
 fn a_call_keeps_its_rate_when_the_base_or_the_band_changes() {
     for change in [cost("3"), peak("20:00-21:00")] {
         let mut prepaid = resold("100");

@@ -172,6 +172,11 @@ impl Balances {
         // No leg of an emergency call has a reservation, also if it is forwarded to an ordinary number.
         let is_exempt =
             cdr.facts.is_exempt() || (is_emergency && version.limits_emergency_forwards());
+        // Banyan has ended such a call at its answer, as in a dearer band than that of its admission.
+        let is_unaffordable = version.caps_unaffordable_calls()
+            && reserve
+                .as_ref()
+                .is_some_and(|reserve| reserve.covered.seconds == 0);
         // A cap or a credit limit that came after the call began does not lower its price.
         let (free, limit) = match reserve {
             Some(_) => self.headroom(tenant),
@@ -184,7 +189,12 @@ impl Balances {
             ),
         };
         // A limit that was lowered during the call does not reduce its reservation.
-        let taken = Money(cost.0.min(free.0.max(reserved)));
+        let available = if is_unaffordable && free < cost {
+            reserved
+        } else {
+            free.0.max(reserved)
+        };
+        let taken = Money(cost.0.min(available));
         if taken < cost {
             price.amount = Some(taken);
             let event = if limit == LimitedBy::Credit {
