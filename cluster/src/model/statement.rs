@@ -1,5 +1,6 @@
 //! Closed statements, and the usage that a backup saves for the months that are still open.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -102,15 +103,30 @@ impl Statements {
     /// Those of a tenant's month, oldest first.
     pub fn adjustments_of(&self, tenant: &TenantId, month: &str) -> Vec<Arc<Adjustment>> {
         let mut found: Vec<_> = self
-            .adjustments
-            .range((tenant.clone(), String::new())..)
-            .map(|(_, adjustment)| adjustment)
-            .take_while(|adjustment| adjustment.tenant == *tenant)
+            .all_adjustments_of(tenant)
             .filter(|adjustment| adjustment.month == month)
             .cloned()
             .collect();
         found.sort_by_key(|adjustment| adjustment.at);
         found
+    }
+
+    /// The months before this one that are open for a tenant, and have adjustments.
+    pub fn adjusted_months_before(&self, tenant: &TenantId, month: &str) -> BTreeSet<&str> {
+        self.all_adjustments_of(tenant)
+            .map(|adjustment| adjustment.month.as_str())
+            .filter(|earlier| *earlier < month && self.is_open(tenant, earlier))
+            .collect()
+    }
+
+    fn all_adjustments_of<'a>(
+        &'a self,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = &'a Arc<Adjustment>> {
+        self.adjustments
+            .range((tenant.clone(), String::new())..)
+            .map(|(_, adjustment)| adjustment)
+            .take_while(move |adjustment| adjustment.tenant == *tenant)
     }
 
     /// Stores an adjustment, unless its month is closed or its id is taken.

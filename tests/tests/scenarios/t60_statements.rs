@@ -219,6 +219,35 @@ fn assert_tenant_token_is_confined(node: &Node) {
 }
 
 #[test]
+fn t60_the_month_of_a_restore_has_its_balance_and_its_close_names_an_earlier_charge() {
+    let month = last_month();
+    let mut node = node_with_records(&month);
+    node.apply("[[tenant]]\nname = 'shop'\ncredit = '0'\n");
+    run(&node, "pay shop 10 EUR --id 1");
+    run(&node, "backup backup");
+    lose_disk(&mut node);
+    node.start();
+    run(&node, "restore backup");
+    let statement = parse(&get(&node, "/v1/statements/shop"));
+    assert!(statement["complete_since"].is_string(), "{statement}");
+    assert_eq!(statement["balance"]["closing"], "10", "{statement}");
+
+    let now = node::SystemClock::start().wall().0;
+    let earlier = &WallTime(now - 200 * cluster::DAY_MS).to_rfc3339()[..7];
+    run(
+        &node,
+        &format!("month charge shop 5 EUR --id T-1 --description Fee --month {earlier}"),
+    );
+    for option in ["--dry-run", "--provider X"] {
+        let printed = warnings(&node, &format!("month close {month} --incomplete {option}"));
+        assert!(
+            printed.contains(&format!("has charges or credits in {earlier}")),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
 fn t60_records_are_restored_at_one_node_and_reach_all() {
     let month = last_month();
     let old = node_with_records(&month);

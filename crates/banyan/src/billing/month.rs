@@ -183,6 +183,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
     let mut already_closed = 0;
     let mut unrated = 0;
     let mut unrated_ids = Vec::new();
+    let mut warnings = Vec::new();
     loop {
         let response = client
             .post_repeatable("/v1/statements", &request)
@@ -201,6 +202,7 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         already_closed += page.already_closed;
         unrated += page.unrated;
         unrated_ids.extend(page.unrated_ids.unwrap_or_default());
+        warnings.extend(page.warnings);
         let done = items.len() + previews.len() + refused.len() + already_closed;
         progress.set_length((done + page.remaining) as u64);
         progress.set_position(done as u64);
@@ -235,6 +237,9 @@ fn close(client: &Client, args: &CloseArgs) -> Result {
         eprintln!(
             "warning: {unrated} answered call(s) have no price, and are not in the totals. Bill them with `banyan month charge{month}`"
         );
+    }
+    for warning in warnings {
+        eprintln!("warning: {warning}");
     }
     for id in unrated_ids {
         eprintln!("without a price: call {id}");

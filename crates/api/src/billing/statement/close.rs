@@ -74,6 +74,9 @@ pub struct MonthClosed {
     /// Without `dry_run`: the ids of those calls, up to 100 of a tenant, if their records exist
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unrated_ids: Option<Vec<String>>,
+    /// Earlier months of these tenants that are open and have charges or credits; left out if there are none
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The number of tenants that follow `next`
     pub remaining: usize,
     /// Set if `limit` has ended the work: send it as `after`
@@ -183,6 +186,9 @@ pub(crate) async fn close(
         }
     };
     let mut accounts = run.take_open(&terms, order.limit, &mut result);
+    for account in &accounts {
+        result.warnings.extend(terms.forgotten_months(account.id()));
+    }
     let mut closed_tenants = Vec::new();
     while !accounts.is_empty() {
         let cluster = node.cluster().clone();
@@ -459,6 +465,19 @@ impl Terms {
 
     fn is_closed(&self, tenant: &TenantId) -> bool {
         self.earlier.get(tenant, &self.month.label()).is_some()
+    }
+
+    /// A warning of charges that are on no statement, unless somebody closes their earlier months too.
+    fn forgotten_months(&self, tenant: &TenantId) -> Option<String> {
+        let months = self
+            .earlier
+            .adjusted_months_before(tenant, &self.month.label());
+        let first = *months.first()?;
+        Some(format!(
+            "{tenant} has charges or credits in {}, which no closed statement has: bill them with `banyan month close {first} \
+             --tenant {tenant}`",
+            Vec::from_iter(months).join(" and ")
+        ))
     }
 
     fn preview(

@@ -89,6 +89,16 @@ impl Account {
     /// The time from which on nothing of a period is missing, if something earlier may be.
     fn complete_since(&self, times: &Range<WallTime>) -> Option<WallTime> {
         let gaps = self.gaps.iter().filter(|(start, _)| *start < times.end);
+        gaps.map(|(_, end)| *end).max().max(self.explained_since())
+    }
+
+    /// The time from which on the calls and payments explain the balance. What a restore has lost after its backup is
+    /// missing in both, so that gap does not count.
+    fn explained_since(&self) -> Option<WallTime> {
+        let gaps = self
+            .gaps
+            .iter()
+            .filter(|(start, _)| *start == saved_usage::BEGINNING);
         let of_balance = if self.journal.payments.is_empty() {
             self.balance.complete_since()
         } else {
@@ -243,7 +253,7 @@ impl Month {
             .max(all_usage.complete_since);
         let complete_since = complete_since.filter(|at| *at > self.times.start);
         let is_balanced = tenant.is_some_and(|tenant| tenant.credit.is_some())
-            && complete_since.is_none()
+            && account.explained_since().max(all_usage.complete_since) <= Some(self.times.start)
             && account
                 .journal
                 .balanced_since
@@ -338,16 +348,19 @@ impl Month {
                 .map(|(_, payment)| i128::from(payment.amount.0))
                 .sum()
         };
-        let later = account.saved.iter().filter(|sum| {
-            sum.period >= self.times.end && sum.currency.as_deref() == Some(currency)
-        });
-        let unpaid: i128 = later.map(|sum| i128::from(sum.unpaid)).sum();
-        let closing = i128::from(account.balance.money.0)
-            - paid(self.times.end..WallTime(i64::MAX))
+        // CDRs from after a restored backup were never taken from its balance.
+        let unpaid = |times: Range<WallTime>| -> i128 {
+            let sums = account.saved.iter().filter(|sum| {
+                times.contains(&sum.period) && sum.currency.as_deref() == Some(currency)
+            });
+            sums.map(|sum| i128::from(sum.unpaid)).sum()
+        };
+        let later = self.times.end..WallTime(i64::MAX);
+        let closing = i128::from(account.balance.money.0) - paid(later.clone())
             + calls(self.times.end)
-            - unpaid;
+            - unpaid(later);
         let paid = paid(self.times.clone());
-        let calls = calls(self.times.start);
+        let calls = calls(self.times.start) - unpaid(self.times.clone());
         Some(StatementBalance {
             currency: currency.to_owned(),
             opening: amount(closing - paid + calls),

@@ -237,7 +237,8 @@ fn subtract(saved: &mut Vec<UsageSum>, present: Vec<UsageSum>) {
     saved.retain(|sum| sum.answered > 0 || sum.currency.is_some());
 }
 
-const BEGINNING: WallTime = WallTime(i64::MIN);
+/// The start of a gap that reaches back before the backup.
+pub(super) const BEGINNING: WallTime = WallTime(i64::MIN);
 /// The months before the current one whose usage a backup has.
 const MONTHS_BACK: u8 = 2;
 const ADOPTION_PAUSE: Duration = Duration::from_millis(250);

@@ -97,6 +97,7 @@ function preview(parts) {
   const refused = refusals(parts);
   return el("div", { class: "stack" },
     refused && notice("note", refused),
+    parts.flatMap((part) => part.warnings ?? []).slice(0, ROWS_SHOWN).map((warning) => notice("note", warning)),
     unrated > 0 && notice("note", `Answered calls without a price: ${figure(unrated)}. They are not in the totals. Bill them by a charge on the customer's statement.`),
     calls.length > 0 && table("Calls without a price", calls.slice(0, ROWS_SHOWN), [
       ["Customer", (call) => call.tenant_id, "text"],
