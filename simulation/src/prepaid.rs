@@ -83,7 +83,7 @@ fn resold_tariff(per_second: u64, minimum: u64) -> Vec<Resource> {
     let rates = resale::rates(&name, "prefix = '+31'", 0, per_second, minimum);
     let source = Source {
         path: "tariff.toml".to_owned(),
-        text: resale::toml(&name, &rates),
+        text: resale::toml(&name, &rates, ""),
     };
     config::read_resources(&[source], Notation::Toml, &Passwords::Refuse)
         .expect("the tariff is valid")

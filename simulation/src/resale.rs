@@ -56,12 +56,14 @@ pub(crate) fn rates(name: &str, keys: &str, setup: u64, per_second: u64, minimum
 }
 
 /// The tariff with its base and its schedule. A world begins at midnight in UTC, which is 05:45 in Nepal.
-pub(crate) fn toml(name: &str, rates: &str) -> String {
+///
+/// `keys` are further lines of the tariff with the margin.
+pub(crate) fn toml(name: &str, rates: &str, keys: &str) -> String {
     format!(
         "[[schedule]]\nname = '{name}-peak'\ntime_zone = 'Asia/Kathmandu'\n\
          hours = ['05:45-05:46', '05:47-05:48', '05:49-05:50']\n\
          [[tariff]]\nname = '{name}-cost'\ncurrency = 'EUR'\nbands = ['{name}-peak']\nrates = [{rates}]\n\
-         [[tariff]]\nname = '{name}'\ncurrency = 'EUR'\nbase = '{name}-cost'\nmargin_percent = 25\nrates = []\n"
+         [[tariff]]\nname = '{name}'\ncurrency = 'EUR'\nbase = '{name}-cost'\nmargin_percent = 25\nrates = []\n{keys}"
     )
 }
 

@@ -14,6 +14,8 @@ mod handover;
 mod lists;
 #[path = "http/login.rs"]
 mod login;
+#[path = "http/money.rs"]
+mod money;
 #[path = "http/numbers.rs"]
 mod numbers;
 #[path = "http/omitted.rs"]

@@ -308,7 +308,8 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
         )
     };
     let mut rates = vec!["{ prefix = '+31', per_minute = '0' }".to_owned()];
-    if hosts.has(Feature::TollFree) {
+    // The base of a resold tariff always has an incoming rate, which only a toll-free trunk inherits.
+    if hosts.has(Feature::TollFree) || hosts.has(Feature::Resold) {
         rates.push(rate("+31", Rate::Incoming));
     }
     for party in [Party::Customer, Party::External] {
@@ -320,7 +321,8 @@ fn tariff(hosts: &Hosts, is_repriced: bool) -> String {
         rates.push(rate(&Number::ported(party), Rate::Ported));
     }
     if hosts.has(Feature::Resold) {
-        return resale::toml(&hosts.name(), &rates.join(", "));
+        let keys = format!("inherit_incoming = {}\n", hosts.has(Feature::TollFree));
+        return resale::toml(&hosts.name(), &rates.join(", "), &keys);
     }
     format!(
         "[[tariff]]\nname = '{}'\ncurrency = 'EUR'\nincrements = [1, 1]\nrates = [{}]\n",

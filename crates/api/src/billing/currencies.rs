@@ -8,10 +8,31 @@ use crate::problem::Problem;
 
 /// Refuses a set that gives a tenant with a cap a second currency. Returns a warning for each that had two before.
 pub(crate) fn check(set: &[Resource], all: &Resources) -> Result<Vec<String>, Problem> {
+    let Mixed { known, new } = find(set, all);
+    if new.is_empty() {
+        Ok(known)
+    } else {
+        Err(Problem::invalid_file(new))
+    }
+}
+
+/// A warning for each tenant with a cap that has two currencies after a set.
+pub(crate) fn warnings(set: &[Resource], all: &Resources) -> Vec<String> {
+    let Mixed { known, new } = find(set, all);
+    [new, known].concat()
+}
+
+/// A line for each such tenant, by whether it had these currencies before.
+#[derive(Default)]
+struct Mixed {
+    known: Vec<String>,
+    new: Vec<String>,
+}
+
+fn find(set: &[Resource], all: &Resources) -> Mixed {
     let before = View::new(&[], all);
     let after = View::new(set, all);
-    let mut errors = Vec::new();
-    let mut warnings = Vec::new();
+    let mut mixed = Mixed::default();
     for tenant in after.touched_tenants() {
         let currencies = after.capped_currencies(&tenant);
         if currencies.len() < 2 {
@@ -24,16 +45,12 @@ pub(crate) fn check(set: &[Resource], all: &Resources) -> Result<Vec<String>, Pr
             currencies.into_iter().collect::<Vec<_>>().join(" and ")
         );
         if is_known {
-            warnings.push(line);
+            mixed.known.push(line);
         } else {
-            errors.push(line);
+            mixed.new.push(line);
         }
     }
-    if errors.is_empty() {
-        Ok(warnings)
-    } else {
-        Err(Problem::invalid_file(errors))
-    }
+    mixed
 }
 
 /// The resources as they are after a set is applied.

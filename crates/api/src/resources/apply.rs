@@ -15,7 +15,10 @@ use utoipa::ToSchema;
 
 use super::body::{MEMORY_PER_BYTE_MAX, notation, read};
 use super::checks::{Stored, check_allowed, check_targets};
-use super::{LISTED_MAX, dead_ends, flows, parse_kind, precedence, self_service, tenant_changes};
+use super::{
+    LISTED_MAX, dead_ends, flows, money_limits, parse_kind, precedence, self_service,
+    tenant_changes,
+};
 use crate::access::{self, Client, audit};
 use crate::commit::{TRIES, await_large_commit, busy, fenced};
 use crate::http::etag::{self, Condition};
@@ -272,7 +275,7 @@ pub(crate) async fn put_all(
 }
 
 /// The warnings about what a set does to calls. Unless this is a dry run, the cluster has the set already.
-async fn effect_warnings(
+pub(super) async fn effect_warnings(
     node: &NodeHandle,
     client: &Client,
     before: Arc<Resources>,
@@ -293,6 +296,7 @@ async fn effect_warnings(
     let mut warnings = precedence::of_set(after.clone(), client, set).await;
     if client.tenant.is_none() {
         warnings.extend(super::rates::warnings(&before, after.clone(), file).await);
+        warnings.extend(money_limits::of_change(node, &before, after.clone(), set).await);
     }
     warnings.extend(dead_ends::of_change(node, client, before, after, set).await);
     warnings

@@ -11,6 +11,7 @@ pub(crate) mod flows;
 pub(crate) mod forms;
 pub(crate) mod imports;
 pub(crate) mod lists;
+mod money_limits;
 pub(crate) mod numbers;
 pub(crate) mod precedence;
 pub(crate) mod prompts;

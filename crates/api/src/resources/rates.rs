@@ -282,6 +282,11 @@ pub(super) async fn warnings(
     file: &config::ResourceSet,
 ) -> Vec<String> {
     let mut names = trunk::changed_tariffs(before, &after);
+    for resource in &file.resources {
+        if let Resource::Tariff(tariff) = resource {
+            names.insert(tariff.name.clone());
+        }
+    }
     names.retain(|name| {
         after
             .pricing(name)

@@ -63,7 +63,7 @@ declare namespace Api {
     unrated_calls: { id: string; answered_at: string; to: string; duration_ms: number }[];
   }
   interface MonthClosed {
-    preview?: StatementPreview[];
+    preview?: StatementPreview[]; warnings?: string[];
     items: ClosedStatement[]; already_closed: number; refused: { tenant_id: string; reason: string }[]; unrated: number;
     remaining: number; next: Maybe<string>;
   }
@@ -147,7 +147,7 @@ declare namespace Api {
   }
   interface Tariff {
     name: string; currency: string; increments: number[]; trunk_fee: string; number_fee: string; rate_count: number;
-    base?: string; margin_percent?: string; margin_per_minute?: string; minimum?: string;
+    base?: string; margin_percent?: string; margin_per_minute?: string; inherit_incoming?: boolean; minimum?: string;
     country_increments?: Record<string, number[]>; origin_groups?: Record<string, string[]>;
   }
   interface Band { name: string; time_zone: string; hours: string[]; holidays: string[] }

@@ -41,6 +41,7 @@ pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec
             "base",
             "margin_percent",
             "margin_per_minute",
+            "inherit_incoming",
         ],
         _ => &[],
     };

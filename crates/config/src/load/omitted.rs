@@ -151,7 +151,7 @@ fn omitted_by(item: &Item) -> Vec<&'static str> {
 }
 
 /// The keys of a tariff that are part of its prices, and so stay with its rates.
-const PRICE_TERMS: [&str; 8] = [
+const PRICE_TERMS: [&str; 9] = [
     "increments",
     "country_increments",
     "minimum",
@@ -160,6 +160,7 @@ const PRICE_TERMS: [&str; 8] = [
     "base",
     "margin_percent",
     "margin_per_minute",
+    "inherit_incoming",
 ];
 
 /// The most resources that one warning names.

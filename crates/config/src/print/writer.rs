@@ -12,6 +12,8 @@ use crate::syntax::output_tree::Output;
 #[derive(Default)]
 pub(crate) struct Writer {
     entries: Vec<(String, Output)>,
+    /// The keys whose `false` differs from omitting them.
+    stated_false: Vec<&'static str>,
     /// Whether passwords are written out, as in the request of `banyan apply`.
     reveals_passwords: bool,
     /// Whether the keys that a file must have are left out.
@@ -21,9 +23,8 @@ pub(crate) struct Writer {
 impl Writer {
     pub(crate) fn new(reveals_passwords: bool) -> Writer {
         Writer {
-            entries: Vec::new(),
             reveals_passwords,
-            skips_required: false,
+            ..Writer::default()
         }
     }
 
@@ -46,6 +47,7 @@ impl Writer {
     fn within(&self, visit: impl FnOnce(&mut Writer)) -> Vec<(String, Output)> {
         let mut below = Writer {
             entries: Vec::new(),
+            stated_false: Vec::new(),
             ..*self
         };
         visit(&mut below);
@@ -61,8 +63,9 @@ impl Visit for Writer {
             .position(|(name, _)| name == key)
             .map_or(self.entries.len(), |at| at + 1);
         let mut rest = self.entries.split_off(kept);
-        rest.retain(|(_, value)| match value {
-            Output::Absent | Output::Boolean(false) => false,
+        rest.retain(|(name, value)| match value {
+            Output::Absent => false,
+            Output::Boolean(false) => self.stated_false.contains(&name.as_str()),
             Output::Text(text) => !text.is_empty(),
             Output::List(items) => !items.is_empty(),
             Output::Inline(entries) => !entries.is_empty(),
@@ -72,7 +75,11 @@ impl Visit for Writer {
     }
 
     fn field<T: Field>(&mut self, key: &'static str, value: &mut T) {
-        self.put(key, value.write());
+        let output = value.write();
+        if T::IS_OPTIONAL && matches!(output, Output::Boolean(false)) {
+            self.stated_false.push(key);
+        }
+        self.put(key, output);
     }
 
     fn required<T: Field>(&mut self, key: &'static str, value: &mut T) {

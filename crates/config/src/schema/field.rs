@@ -34,6 +34,9 @@ impl Reporter<'_, '_> {
 
 /// A type that a key can have.
 pub(crate) trait Field: Sized {
+    /// Whether omitting the key differs from every value.
+    const IS_OPTIONAL: bool = false;
+
     /// Reads a value. Reports an invalid one, and returns `None` for it.
     fn read(node: &Node, reporter: &mut Reporter<'_, '_>) -> Option<Self>;
 
@@ -193,6 +196,8 @@ impl Field for StatusPattern {
 }
 
 impl<T: Field> Field for Option<T> {
+    const IS_OPTIONAL: bool = true;
+
     fn schema() -> serde_json::Value {
         crate::describe::json_schema::nullable(T::schema())
     }

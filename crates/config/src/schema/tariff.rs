@@ -23,6 +23,13 @@ impl Consistent for Tariff {
                 v.report(key, Diagnostic::new(format!("`{key}` needs a base"), hint));
             }
         }
+        if self.inherit_incoming.is_some() && self.base.is_none() {
+            let diagnostic = Diagnostic::new(
+                "`inherit_incoming` needs a base",
+                "add `base`, or remove the key",
+            );
+            v.report("inherit_incoming", diagnostic);
+        }
     }
 }
 

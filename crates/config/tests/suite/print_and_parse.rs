@@ -138,7 +138,7 @@ fn bases(kind: Kind) -> Vec<Value> {
         ]),
         Kind::Number => json!([{"e164": "+31201234500", "trunk": "t"}, {"e164": "+31201234500"}]),
         Kind::Tariff => json!([
-            {"name": "x", "currency": "EUR"},
+            {"name": "x", "currency": "EUR", "base": "t"},
             {"name": "x", "currency": "EUR", "rates": [{"prefix": "+1", "per_minute": "0"}]},
         ]),
         Kind::Emergency => json!([{}]),

@@ -19,10 +19,11 @@ use utoipa::ToSchema;
 use super::progress::Progress;
 use super::{ANY_SIZE, Refusal};
 use crate::access::Client;
+use crate::billing::currencies;
 use crate::commit::{await_large_commit, fenced};
 use crate::http::Query;
 use crate::problem::Problem;
-use crate::resources::apply::refusal;
+use crate::resources::apply::{effect_warnings, refusal};
 use crate::uploads::{FilePermit, Upload};
 
 /// The result of importing a rate deck.
@@ -124,7 +125,8 @@ async fn run(
         let (mut tariff, mut summary) = merged
             .map_err(|error| Refusal::Content(error.to_string(), Box::new(reading.clone())))?;
         summary.warnings.extend(drop_unstorable(&node, &mut tariff));
-        let set = vec![Resource::Tariff(tariff)];
+        let file = config::ResourceSet::of(vec![Resource::Tariff(tariff)]);
+        let set = file.resources.clone();
         let outcome = if options.dry_run {
             let node = node.clone();
             permit.run(move |_| node.cluster().dry_run(set)).await?
@@ -146,6 +148,12 @@ async fn run(
                 .audit(&node, "imported", "tariff", &options.tariff, None)
                 .await;
         }
+        // `apply` refuses a second currency beside a spending cap, but an import of it has always succeeded.
+        summary
+            .warnings
+            .extend(currencies::warnings(&file.resources, &resources));
+        let effects = effect_warnings(&node, &client, resources, &file, options.dry_run).await;
+        summary.warnings.extend(effects);
 
         return Ok(RateImport {
             tariff: options.tariff.clone(),

@@ -6,6 +6,8 @@ import { compactSpan, shown } from "./values.js";
 
 /** Lists whose items may have commas. */
 const BY_LINE = ["targets", "hours", "holidays", "servers", "siprec"];
+/** The flags whose omission is neither true nor false. */
+const UNDECIDED = ["inherit_incoming"];
 
 /**
  * @param {Api.Field} field
@@ -16,6 +18,11 @@ const BY_LINE = ["targets", "hours", "holidays", "servers", "siprec"];
  */
 export function control(field, value, usual, set) {
   const { key, input, choices } = field;
+  if (UNDECIDED.includes(key)) {
+    const list = select([["", "Not set"], ["true", "Yes"], ["false", "No"]], String(value ?? ""));
+    list.addEventListener("change", () => set(list.value ? list.value === "true" : undefined));
+    return list;
+  }
   if (input === "boolean") {
     // A key that the resource has stays in it, since some keep their stored value when they are left out.
     const onchange = () => set(box.checked === usual && value === undefined ? undefined : box.checked);

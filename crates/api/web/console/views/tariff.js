@@ -74,11 +74,11 @@ export default async function view(page) {
  * The terms that apply to all rates.
  * @param {Api.Tariff} tariff
  */
-function terms({ currency, base, margin_percent, margin_per_minute, minimum, country_increments, origin_groups }) {
+function terms({ currency, base, margin_percent, margin_per_minute, inherit_incoming, minimum, country_increments, origin_groups }) {
   const margin = [margin_percent && `${margin_percent} %`, margin_per_minute && `${money(margin_per_minute, currency)} a minute`].filter(Boolean).join(" and ");
   const countries = Object.entries(country_increments ?? {}).map(([prefix, steps]) => `${prefix} ${steps.join("/")}`).join(", ");
   return [
-    base && el("p", {}, "It inherits the rates of ", named("tariffs", base), margin ? `, with a margin of ${margin}.` : "."),
+    base && el("p", {}, inherit_incoming === false ? "It inherits the outgoing rates of " : "It inherits the rates of ", named("tariffs", base), margin ? `, with a margin of ${margin}.` : "."),
     minimum && el("p", {}, `Minimum charge: ${money(minimum, currency)}`),
     countries && el("p", {}, `Increments by country: ${countries}`),
     Object.entries(origin_groups ?? {}).map(([group, members]) => el("p", {}, `Callers from ${group}: ${members.join(" ")}`)),

@@ -372,6 +372,22 @@ fn tariff_terms() -> Table {
         .key("base", [("'cheap'", "0.61 EUR"), ("'dear'", "1.22 EUR")], with(""))
         .key("margin_percent", [("-10", CALLED), ("10", "INVITE to 198.51.100.2")], called)
         .key("margin_per_minute", [("0", "0.61 EUR"), ("0.6", "1.22 EUR")], resold)
+        .key("inherit_incoming", [("true", "0.6"), ("false", "free")], incoming_price)
+}
+
+/// The price of an incoming call of a minute, by a tariff whose base charges 0.60.
+fn incoming_price(setting: &str) -> String {
+    let base = NL.replace("per_minute", "incoming = true, per_minute");
+    let all = apply(&format!(
+        "{setting}name = 'retail'\ncurrency = 'EUR'\nbase = 'nl'\n{base}"
+    ));
+    let call = trunk::Rated {
+        direction: trunk::Direction::In,
+        lasted_ms: Some(60_000),
+        ..trunk::Rated::outgoing("+31301111111", "", machine::WallTime(0))
+    };
+    let price = all.unwrap().pricing("retail").unwrap().price(call);
+    price.map_or("free".to_owned(), |price| price.amount.unwrap().to_string())
 }
 
 fn rate_terms() -> Table {

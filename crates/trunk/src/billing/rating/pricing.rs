@@ -90,6 +90,14 @@ impl<'a> Pricing<'a> {
         std::iter::successors(Some(self), |link| link.inherited()).take(BASES_MAX + 1)
     }
 
+    /// The bases whose rates of this direction it inherits.
+    pub(crate) fn bases(self, incoming: bool) -> impl Iterator<Item = Pricing<'a>> {
+        self.chain()
+            .zip(self.chain().skip(1))
+            .take_while(move |(heir, _)| heir.inherits(incoming))
+            .map(|(_, base)| base)
+    }
+
     /// Whether its prices depend on no other resource.
     pub fn is_self_contained(self) -> bool {
         self.base.is_none() && self.bands.is_empty()
@@ -310,7 +318,9 @@ impl<'a> Pricing<'a> {
             .best(number, incoming, call.matching, |rate| self.fit(rate, call))
             .map(|rate| Found { rate, depth });
         let inherited = match self.inherited() {
-            Some(base) if depth < BASES_MAX => base.best_for(number, call, depth + 1),
+            Some(base) if depth < BASES_MAX && self.inherits(incoming) => {
+                base.best_for(number, call, depth + 1)
+            }
             _ => return own,
         };
         let digits_left = |found: Found<'_>| digits_after(&found.rate.prefix, number);

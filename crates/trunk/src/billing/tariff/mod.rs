@@ -49,6 +49,8 @@ settings! {
         47 margin_percent: Option<Percent> = None, Any, since 17, rare true;
         /// The amount that is then added to each price of a minute. Free rates stay free.
         48 margin_per_minute: Option<UnitPrice> = None, Any, since 17, rare true;
+        /// Whether it inherits the `incoming` rates of `base`. If it is omitted, they are inherited with a warning.
+        49 inherit_incoming: Option<bool> = None, Any, since 18, rare true;
         /// What imports have stored with it. A tariff that is put without this keeps that of the stored one.
         70 imports: Option<Box<Imports>> = None, Apart, since 16;
         /// Only the excerpt that a live call keeps has this.

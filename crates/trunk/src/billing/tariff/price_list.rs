@@ -145,6 +145,9 @@ impl PriceList {
         let mut from = rate.effective_from;
         let mut until = rate.effective_until;
         for link in self.pricing().chain().take(depth) {
+            if !link.inherits(rate.incoming) {
+                return None;
+            }
             let others = link.tariff().rates.covering(&rate.prefix, rate.incoming);
             for other in others.filter(|other| replaces(other, rate)) {
                 match (other.effective_from, other.effective_until) {
@@ -174,7 +177,7 @@ fn listed_rates(tariff: Pricing<'_>) -> Rates {
         .iter()
         .filter(|own| own.band.is_some() && own.origins.is_empty())
     {
-        for base in tariff.chain().skip(1) {
+        for base in tariff.bases(own.incoming) {
             for inherited in base.rates.of_prefix(&own.prefix, own.incoming) {
                 let mut repeated = own.clone();
                 repeated.origins = origins_without_groups(&base, inherited);

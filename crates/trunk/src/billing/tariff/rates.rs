@@ -28,6 +28,7 @@ struct Indexed {
     has_plus: bool,
     has_dialled_form: bool,
     has_minimums: bool,
+    has_incoming: bool,
     bands: OrdSet<Name>,
     origin_names: OrdSet<String>,
 }
@@ -100,6 +101,10 @@ impl Rates {
 
     pub(crate) fn has_minimums(&self) -> bool {
         self.0.has_minimums
+    }
+
+    pub(crate) fn has_incoming(&self) -> bool {
+        self.0.has_incoming
     }
 
     /// The bands that any of them has.
@@ -204,6 +209,7 @@ impl Extend<Rate> for Rates {
             has_plus,
             has_dialled_form,
             has_minimums,
+            has_incoming,
             bands,
             origin_names,
         } = &mut *self.0;
@@ -218,6 +224,7 @@ impl Extend<Rate> for Rates {
             *depend_on_caller |= rate.depends_on_caller();
             *has_plus |= rate.prefix.starts_with('+');
             *has_dialled_form |= is_dialled_form(&rate.prefix);
+            *has_incoming |= rate.incoming;
             *has_minimums |= rate.minimum.is_some();
             if let Some(band) = &rate.band
                 && !bands.contains(band)

@@ -47,6 +47,11 @@ impl OriginMatch {
 }
 
 impl Tariff {
+    /// Whether it has the rates of its base in this direction.
+    pub(crate) fn inherits(&self, incoming: bool) -> bool {
+        !incoming || self.inherit_incoming != Some(false)
+    }
+
     /// The prefixes that an entry of `origins` stands for.
     pub fn origin_prefixes<'a>(&'a self, origin: &'a str) -> Vec<&'a str> {
         let members = match self.origin_groups.get(origin) {

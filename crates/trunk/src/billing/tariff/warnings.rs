@@ -20,7 +20,10 @@ impl TariffWarning {
     /// All warnings about a tariff.
     pub fn all(tariff: Pricing<'_>) -> Vec<TariffWarning> {
         let gap = TariffWarning::band_gap(&tariff, &tariff.schedules());
-        gap.into_iter().chain(sold_by_the_second(tariff)).collect()
+        [gap, unstated_increments(tariff), inherited_incoming(tariff)]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// A prefix that has prices only in bands, which leave some time out. Bands without a schedule here are not judged.
@@ -82,17 +85,28 @@ fn time_outside(bands: &BTreeSet<&Name>, known: &[&Schedule]) -> Option<String> 
     None
 }
 
-/// An own rate without increments that replaces an inherited one with longer ones, as the rates of an imported deck have.
-fn sold_by_the_second(tariff: Pricing<'_>) -> Option<TariffWarning> {
+/// An own rate without increments. It has those of its base tariff, but not those of the rate that it replaces.
+fn unstated_increments(tariff: Pricing<'_>) -> Option<TariffWarning> {
     let base = tariff.base.as_ref()?;
     for rate in tariff.rates.iter() {
         let is_priced = !rate.blocked && !rate.is_free();
-        if !is_priced || rate.increments.is_some() || tariff.increments_for(&rate.prefix) != [1, 1]
-        {
+        if !is_priced || rate.increments.is_some() {
             continue;
         }
-        let mut bases = tariff.chain().skip(1);
-        let replaced = bases.find_map(|link| {
+        let [first, next] = tariff.increments_for(&rate.prefix);
+        if [first, next] != tariff.increments_of(rate) {
+            return Some(TariffWarning {
+                found: format!(
+                    "tariff `{}`: its own rate for {} is charged in the steps of its base `{base}`, {first}/{next}",
+                    tariff.name, rate.prefix
+                ),
+                advice: "give each such rate `increments`, since a tariff's `increments = [1, 1]` counts as omitted",
+            });
+        }
+        if [first, next] != [1, 1] {
+            continue;
+        }
+        let replaced = tariff.bases(rate.incoming).find_map(|link| {
             link.tariff()
                 .rates
                 .covering(&rate.prefix, rate.incoming)
@@ -107,6 +121,27 @@ fn sold_by_the_second(tariff: Pricing<'_>) -> Option<TariffWarning> {
                     tariff.name, rate.prefix
                 ),
                 advice: "give each such rate `increments`",
+            });
+        }
+    }
+    None
+}
+
+/// A base's price for incoming calls. It is often a carrier's cost, which customers are not meant to pay.
+fn inherited_incoming(tariff: Pricing<'_>) -> Option<TariffWarning> {
+    if tariff.inherit_incoming.is_some() {
+        return None;
+    }
+    for base in tariff.bases(true).filter(|base| base.rates.has_incoming()) {
+        let mut rates = base.tariff().rates.iter();
+        if let Some(rate) = rates.find(|rate| rate.incoming && !rate.is_free()) {
+            return Some(TariffWarning {
+                found: format!(
+                    "tariff `{}` inherits `incoming` rates from `{}`, such as that for {}, so its trunks pay for calls to \
+                     their numbers, and callers of a prepaid tenant without money get 402",
+                    tariff.name, base.name, rate.prefix
+                ),
+                advice: "set `inherit_incoming = false`, or `true` if that is intended",
             });
         }
     }
