@@ -261,7 +261,8 @@ fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_ad
         "carrier.test",
         &format!(
             "known 60 A {wrong}\n_sip._udp.known 60 SRV 1 0 5060 wrong\nwrong 60 A {wrong}\n\
-             private 60 A {right}\n_sip._udp.service 60 SRV 1 0 5060 private\noffice 60 A {office}\n"
+             private 60 A {right}\n_sip._udp.service 60 SRV 1 0 5060 private\noffice 60 A {office}\n\
+             0.0.1.0.5.5.5.5.1.2.1.e164 60 NAPTR 10 10 u E2U+pstn:tel \"!^.*$!tel:+12155550100;npdi;rn=+12155550199!\" .\n"
         ),
     );
     node.start();
@@ -275,6 +276,10 @@ fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_ad
              probe.interval = '0s'\n"
         );
     }
+    resources += "[[route]]\nname = 'ported'\nprefixes = ['+1']\ngateways = ['known']\n\
+                  portability.enum_domain = 'e164.carrier.test'\n\
+                  [[trunk]]\nname = 'centre'\ndelivery.targets = ['stream:ws://private.carrier.test:8765/bot']\n\
+                  [[number]]\ne164 = '+31201110000'\ntrunk = 'centre'\n";
     node.apply(&resources);
     wait::until("the office's name admits it", || {
         let peers = Peers::default();
@@ -288,5 +293,17 @@ fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_ad
     for index in 0..names.len() {
         call(&node, 1, &format!("+49{index}0001"));
     }
-    assert_eq!(carrier.stop().created, 4);
+    call(&node, 1, "+12155550100");
+    assert_eq!(carrier.stop().created, 5);
+    let ported = &node.settle(5)[4];
+    assert_eq!(
+        ported.text("routing_number"),
+        "+12155550199",
+        "{}",
+        ported.0
+    );
+
+    let bot = EchoBot::start((right, 8765).into());
+    call(&node, 1, "+31201110000");
+    assert_eq!(bot.starts().len(), 1);
 }
