@@ -193,7 +193,7 @@ impl DeliveryTask {
                 tracing::warn!(%sink, newest = after, delivered = up_to, "the sink has lost records: they are delivered again");
                 SinkStep::Failed {
                     why: format!(
-                        "the sink has lost the records {} to {up_to}: they are delivered again",
+                        "the sink has lost the records {} to {up_to}: those that the cluster still has are delivered again",
                         after + 1
                     ),
                     at: self.host.clock().wall(),

@@ -42,7 +42,7 @@ fn t50_a_standby_behind_a_pooler_gets_what_it_lacks_with_or_without_a_further_ca
             let shown = described(&node, mode);
             shown["state"] == "delivering"
                 && shown["last_error"]["message"]
-                    == "the sink has lost the records 5 to 6: they are delivered again"
+                    == "the sink has lost the records 5 to 6: those that the cluster still has are delivered again"
         });
     }
 }
