@@ -87,9 +87,9 @@ fn respond(server: usize, query: &[u8]) -> Option<Vec<u8>> {
         }
         _ => None,
     };
-    let is_known = match labels.as_slice() {
-        &[name, "test"] => name == host,
-        &[first, second, "test"] => [first, second][server] != "nothing",
+    let is_known = match *labels.as_slice() {
+        [name, "test"] => name == host,
+        [first, second, "test"] => [first, second][server] != "nothing",
         _ => data.is_some(),
     };
     let code = if is_known { 0 } else { NAME_ERROR };
