@@ -640,11 +640,13 @@ impl Cdr {
 
 /// The trunk that pays the incoming rate if this attempt takes the call, and its account.
 fn incoming_payer(tried: &Tried) -> Option<(&Name, Option<u8>)> {
-    let trunk = match &tried.delivered_by {
-        Some(trunk) => trunk,
-        None if is_forwarded(tried) => return None,
-        None => tried.party.trunk()?,
-    };
+    // A forwarded leg has a CDR of its own, so the trunk that was called before pays. Only a member on an outside number
+    // may have no earlier attempt. A redirect can lead to the members of any trunk.
+    let is_called_directly = tried.delivered_by.is_some() && tried.redirected.is_none();
+    if is_forwarded(tried) && !is_called_directly {
+        return None;
+    }
+    let trunk = tried.delivered_by.as_ref().or(tried.party.trunk())?;
     Some((trunk, tried.party.account_at(trunk)))
 }
 

@@ -354,12 +354,13 @@ impl CallRecord {
         let member = self.attempts.last()?.member.as_ref()?;
         // A group's own attempt names the member too, and an agent's redirect may lead to other trunks.
         let attempts = self.attempts.iter().rev();
-        attempts
+        let first = attempts
             .take_while(|tried| {
                 tried.member.as_ref() == Some(member) && !tried.uri.starts_with("group:")
             })
-            .last()?
-            .trunk()
+            .last()?;
+        // The trunk of a member on an outside number forwards the call to it.
+        first.party.trunk().or(first.trunk())
     }
 
     /// The caller's place, if it is in a queue.

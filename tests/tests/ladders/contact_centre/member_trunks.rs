@@ -140,6 +140,34 @@ fn the_trunk_of_a_member_on_a_mobile_pays_only_for_the_forwarded_leg() {
 }
 
 #[test]
+fn a_trunk_that_forwards_its_call_by_a_redirect_pays_for_it_whichever_member_answers() {
+    for delivery in ["group:support", "member:bob"] {
+        let ladder = centre(AGENT);
+        ladder.pay("shop", "5");
+        ladder.add(&format!(
+            "[[number]]\ne164 = '+12025550101'\ntrunk = 'desks'\ndelivery = ['{delivery}']"
+        ));
+        ladder.set(
+            "trunk desk",
+            "redirect = { follow = true, untrusted = 'reauthorize' }",
+        );
+        ladder.set(
+            "tariff freephone",
+            "rates = [{ prefix = '+1', incoming = true, setup = '0.06', per_minute = '0' }, { prefix = '+1', per_minute = '0' }]",
+        );
+        let [carrier, desk] = peers(&ladder);
+        let caller = carrier.calls(NUMBER);
+        desk.is_called()
+            .response(302)
+            .with("Contact: <sip:+12025550101@pbx.example.com>")
+            .send();
+        caller.hangs_up_on(ladder.udp(BOB).answers(caller));
+        let expected = [Some("desk"), Some("desks"), Some("0.06")];
+        assert_eq!(bill(&ladder.records()[0]), expected);
+    }
+}
+
+#[test]
 fn a_trunk_target_pays_for_the_call_that_it_takes() {
     let ladder = centre("trunk:desks:202");
     ladder.set("trunk desks", "delivery.targets = ['sip:192.0.2.21']");

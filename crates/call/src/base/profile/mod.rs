@@ -331,7 +331,7 @@ impl CallProfile {
 
     /// The trunk that delivers the call to a member. It records the call as if the member were its own PBX.
     pub fn delivering_trunk(&self) -> Option<&Trunk> {
-        // A member that the API has chosen is called for a transferred or placed call, which has its own recording.
+        // The API calls its members for a placed call, or for a transferred one that has its recordings already.
         if self.is_chosen {
             return None;
         }
