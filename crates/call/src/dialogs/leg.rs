@@ -162,17 +162,10 @@ impl Leg {
 
     /// Whether no node has the address by which its peer knows us.
     pub(super) fn is_contact_lost(&self, profile: &CallProfile) -> bool {
-        if self.flow.is_internal() {
-            return false;
-        }
-        let known = Flow {
-            local: self.known_at,
-            ..self.flow
-        };
-        let contact = profile.contact_flow(self.side(), known);
-        !profile
-            .context()
-            .can_send_from(contact.transport, contact.local)
+        !self.flow.is_internal()
+            && !profile
+                .context()
+                .can_send_from(self.flow.transport, self.known_at)
     }
 
     pub const fn flow(&self) -> Flow {

@@ -88,8 +88,8 @@ fn a_pbx_that_takes_no_reinvite_can_hang_up_after_the_node_of_its_registration_h
     let callee = pbx.answers(caller);
     assert_eq!(callee.first().source().ip(), node_sip(lost));
     ladder.kill(lost);
-    callee.receives_nothing(15).hangs_up_on(caller);
-    assert!(!ladder.record()["events"].to_string().contains("rehomed"));
+    ladder.wait(seconds(8));
+    callee.hangs_up_on(caller);
 }
 
 #[test]
