@@ -296,6 +296,12 @@ impl Timekeeper {
             let latest = later(time, calendar.unplaced_after(committed_at, unreported));
             date_within(time, latest, date)
         };
+        // The date alone may continue an attempt from before the calendar, so an answer is the better measure.
+        let attempt = attempt.filter(|(_, committed_at)| {
+            let calendar = readings.calendar;
+            let billed = calendar.billed_between(*committed_at, readings.elapsed, unreported);
+            answer.is_none() || billed.is_some()
+        });
         // Each result is too early by the time that its commit took.
         match attempt.into_iter().chain(answer).map(continued).max() {
             // An emergency call may have been committed long after it began.
