@@ -79,6 +79,7 @@ fn a_successor_does_not_dial_for_a_call_that_a_suspension_ends() {
     ladder.set("trunk pbx", "suspended = true\nhang_up = true");
     ladder.kill(ladder.holder());
     caller.within(5).receives(503).with("suspended");
+    carrier.receives("CANCEL").responds(481);
     carrier.is_not_called();
     ladder.all_is_over_and_recorded(1);
 }

@@ -83,10 +83,11 @@ mod tests {
             let mut keys: Vec<&str> = expected.rsplit(',').collect();
             keys.insert(keys.len() / 2, "new");
             let item: Value = keys.into_iter().map(|key| (key, 1)).collect();
-            assert_eq!(
-                full_header(output, Some(&item), &[]).join(","),
-                format!("{expected},new")
-            );
+            let header = full_header(output, Some(&item), &[]);
+            // The columns that have been added since the release follow too.
+            let (released, added) = header.split_at(expected.split(',').count());
+            assert_eq!(released.join(","), expected);
+            assert!(added.contains(&"new".to_owned()), "{output}: {added:?}");
         }
     }
 
