@@ -176,9 +176,8 @@ fn check_roles(table: &mut Table, reading: &mut Reading) -> Result<(), ReadError
         let words = cell::words(heading);
         let has = |list: &str| words.iter().any(|word| is_in(list, word));
         let joined = words.concat();
-        let is_named = ["range", "block", "last"]
-            .iter()
-            .any(|word| joined.contains(word))
+        let is_named = ["range", "block"].iter().any(|word| joined.contains(word))
+            || (joined.contains("last") && !has("used called dialed dialled"))
             || joined.starts_with("end")
             || (joined.ends_with("end") && !has("weekend"));
         let may_name_an_end = has(ENDS) || words.first().is_none_or(|word| word == "to");

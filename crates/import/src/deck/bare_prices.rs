@@ -1,8 +1,6 @@
 //! Prices without a unit, in a file that names cents somewhere else. A deck often names its unit once for all columns.
 
-use trunk::UnitPrice;
-
-use super::notes::Notes;
+use super::notes::{Note, Notes};
 use super::unit::{self, Units};
 use crate::cell;
 use crate::error::ReadError;
@@ -21,28 +19,33 @@ pub(super) fn check(
     is_in_pence: bool,
 ) -> Result<Option<String>, ReadError> {
     let prices = Prices::new(table, units, currency, is_in_pence);
-    let Some(other) = prices.place_of_cents(notes) else {
+    let Some(cents) = prices.find_cents(notes) else {
         return Ok(None);
     };
     let columns = unit::price_columns(table);
-    let lowest_in_cents = columns
-        .iter()
-        .flat_map(|at| prices.written(*at, Stated::Cents))
-        .min();
     let mut warning = None;
-    for at in columns {
-        let bare = || prices.written(at, Stated::Nothing);
-        let Some((lowest, highest)) = bare().min().zip(bare().max()) else {
+    for &at in &columns {
+        let is_for_a_minute = !is_fee(table, at);
+        if !prices.has_bare(at) || (!is_for_a_minute && cents.scope == Scope::OtherSheet) {
             continue;
-        };
+        }
         let doubt = ReadError::MaybeInCents {
             column: table.describe(at),
-            other: other.clone(),
+            other: cents.place.clone(),
         };
-        // No deck in cents has only tiny prices for all callers, but the price of one band or origin may be tiny.
-        let is_main = table.role(at) == Some("per_minute");
-        let is_small = lowest < LOWEST_CENTS || (is_main && highest < LOW_CENTS);
-        let is_apart = lowest_in_cents.is_none_or(|cents| cents.0 / APART_FACTOR >= lowest.0);
+        let is_small = prices.are_mostly_below(at, LOWEST_CENTS)
+            || (is_for_a_minute
+                && cents.scope != Scope::Rates
+                && prices.are_usual_in_whole_units(at));
+        // A fee's size says nothing about the price of a minute.
+        let is_apart = columns
+            .iter()
+            .filter(|other| !(is_for_a_minute && is_fee(table, **other)))
+            .flat_map(|other| {
+                let in_cents = prices.written(*other, Stated::Cents);
+                ratios(in_cents, prices.written(at, Stated::Nothing))
+            })
+            .all(|ratio| ratio >= APART_FACTOR);
         if !(is_small && is_apart) {
             return Err(doubt);
         }
@@ -51,6 +54,27 @@ pub(super) fn check(
         ));
     }
     Ok(warning)
+}
+
+/// Whether most prices of a minute are so small that they may be those of a second.
+pub(super) fn may_be_for_a_second(table: &Table, units: &Units, main: usize) -> bool {
+    Prices::new(table, units, None, false).are_mostly_below(main, ONE / 100)
+}
+
+/// Where a file names cents.
+struct Cents {
+    place: String,
+    scope: Scope,
+}
+
+/// What the cents are named for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Rates,
+    /// Many decks in whole units have their fees in cents.
+    Fees,
+    /// A sheet that is skipped.
+    OtherSheet,
 }
 
 /// The prices of a table, by what it states about their unit.
@@ -91,32 +115,89 @@ impl<'a> Prices<'a> {
         }
     }
 
-    /// The first column or note that names cents.
-    fn place_of_cents(&self, notes: &Notes) -> Option<String> {
+    /// The column or note with cents that is most likely to apply to the bare prices.
+    fn find_cents(&self, notes: &Notes) -> Option<Cents> {
         let table = self.table;
-        if table
-            .column("per_minute")
-            .is_some_and(|at| self.units.is_in_cents(at))
-        {
-            return Some("the price".to_owned());
-        }
-        // The unit may head a column that is not used, such as that of another product.
-        let by_heading = (0..table.width())
-            .find(|at| self.is_headed_in_cents(*at) && table.values(*at).any(money::is_price));
-        let by_cells = || {
-            let mut columns = unit::price_columns(table).into_iter();
-            columns.find(|at| table.values(*at).any(money::names_hundredths))
+        let main = table.column("per_minute")?;
+        let found = |place: String, scope: Scope| {
+            let place = format!("the unit in {place}");
+            Some(Cents { place, scope })
         };
-        match by_heading
-            .or(self.row_units.first().copied())
-            .or_else(by_cells)
-        {
-            Some(at) => Some(format!("the unit in {}", table.describe(at))),
-            None => notes
-                .iter()
-                .find(|note| note.abbreviates_cents(self.is_in_pence))
-                .map(|note| format!("the unit in {}", note.place())),
+        if self.units.is_in_cents(main) {
+            return Some(Cents {
+                place: "the price".to_owned(),
+                scope: Scope::Rates,
+            });
         }
+        let used = unit::price_columns(table);
+        let has_cents = |at: &usize| {
+            (self.is_headed_in_cents(*at) && table.values(*at).any(money::is_price))
+                || table.values(*at).any(money::names_hundredths)
+        };
+        let (fees, rates): (Vec<usize>, Vec<usize>) =
+            used.iter().copied().partition(|at| is_fee(table, *at));
+        let column = rates
+            .into_iter()
+            .find(has_cents)
+            .or(self.row_units.first().copied())
+            .or_else(|| {
+                (0..table.width()).find(|at| !used.contains(at) && self.may_share_unit(*at, main))
+            });
+        if let Some(at) = column {
+            return found(table.describe(at), Scope::Rates);
+        }
+        let names_cents = |note: &&Note| note.abbreviates_cents(self.is_in_pence);
+        if let Some(note) = notes.iter().find(names_cents) {
+            return found(note.place(), Scope::Rates);
+        }
+        if let Some(at) = fees.into_iter().find(has_cents) {
+            return found(table.describe(at), Scope::Fees);
+        }
+        let mut skipped = notes.skipped();
+        let note = skipped.find(|note| note.may_name_cents(self.is_in_pence))?;
+        found(note.place(), Scope::OtherSheet)
+    }
+
+    /// Whether an unused column, such as that of another product, is in cents and has numbers like the bare ones of `main`.
+    fn may_share_unit(&self, unused: usize, main: usize) -> bool {
+        if !self.is_headed_in_cents(unused) {
+            return false;
+        }
+        let its = self.numbers(unused).map(|price| Some(price?.0));
+        let (mut near, mut far) = (0, 0);
+        for ratio in ratios(its, self.written(main, Stated::Nothing)) {
+            if ratio < OTHER_UNIT_FACTOR {
+                near += 1;
+            } else {
+                far += 1;
+            }
+        }
+        near > 0 && near >= far
+    }
+
+    fn has_bare(&self, at: usize) -> bool {
+        self.written(at, Stated::Nothing)
+            .any(|price| price.is_some())
+    }
+
+    fn are_mostly_below(&self, at: usize, bound: u64) -> bool {
+        let (below, all) = self.count_below(at, bound);
+        below * 2 > all
+    }
+
+    /// Whether the bare prices are like those of a deck for the world. In cents, many of those would be above 1.
+    fn are_usual_in_whole_units(&self, at: usize) -> bool {
+        let (low, all) = self.count_below(at, LOW_CENTS);
+        let (below_one, _) = self.count_below(at, ONE);
+        low * 2 >= all && below_one * 10 >= all * 9
+    }
+
+    /// How many of a column's bare prices are below a bound, and how many it has.
+    fn count_below(&self, at: usize, bound: u64) -> (usize, usize) {
+        let bare = self.written(at, Stated::Nothing).flatten();
+        bare.fold((0, 0), |(below, all), price| {
+            (below + usize::from(price < bound), all + 1)
+        })
     }
 
     fn is_headed_in_cents(&self, at: usize) -> bool {
@@ -128,8 +209,16 @@ impl<'a> Prices<'a> {
         is_named && !heading.to_lowercase().contains("per cent")
     }
 
-    /// The numbers above zero in a column, as they are written, in the cells with this statement.
-    fn written(&self, at: usize, wanted: Stated) -> impl Iterator<Item = UnitPrice> {
+    /// Each row's number in a column, if its cell has this statement.
+    fn written(&self, at: usize, wanted: Stated) -> impl Iterator<Item = Option<u64>> {
+        self.numbers(at).map(move |number| {
+            let (price, stated) = number?;
+            (stated == wanted).then_some(price)
+        })
+    }
+
+    /// Each row's number in a column as it is written, if it is above zero.
+    fn numbers(&self, at: usize) -> impl Iterator<Item = Option<(u64, Stated)>> {
         let table = self.table;
         let parser = PriceParser::new(None, table.values(at));
         let of_column = if self.units.is_in_cents(at) {
@@ -139,7 +228,7 @@ impl<'a> Prices<'a> {
         } else {
             Stated::Nothing
         };
-        table.body().filter_map(move |row| {
+        table.body().map(move |row| {
             let text = row.get(at);
             // `1.234` is at least 1, whichever separator it has.
             let (price, stated) = match parser.read(text, false) {
@@ -151,7 +240,7 @@ impl<'a> Prices<'a> {
                 Err(_) if money::has_decimals(text) => (ONE, self.stated_in(row, of_column)),
                 Err(_) => return None,
             };
-            (stated == wanted && price > 0).then_some(UnitPrice(price))
+            (price > 0).then_some((price, stated))
         })
     }
 
@@ -169,9 +258,27 @@ impl<'a> Prices<'a> {
     }
 }
 
+/// Whether a column's amounts are charged beside the price of a minute.
+fn is_fee(table: &Table, at: usize) -> bool {
+    let is_surcharge = |role: &str| role.starts_with("surcharge");
+    unit::is_for_a_call(table, at) || table.role(at).is_some_and(is_surcharge)
+}
+
+/// The number in cents divided by the bare one, in each row that has both.
+fn ratios(
+    in_cents: impl Iterator<Item = Option<u64>>,
+    bare: impl Iterator<Item = Option<u64>>,
+) -> impl Iterator<Item = u64> {
+    in_cents
+        .zip(bare)
+        .filter_map(|(in_cents, bare)| in_cents?.checked_div(bare?))
+}
+
 const ONE: u64 = 1_000_000_000;
 /// Hardly any call costs less than a tenth of a cent.
-const LOWEST_CENTS: UnitPrice = UnitPrice(ONE / 10);
-const LOW_CENTS: UnitPrice = UnitPrice(ONE / 2);
-/// Numbers that are nearer than this to those in cents have the same unit, as in a US deck.
-const APART_FACTOR: u64 = 5;
+const LOWEST_CENTS: u64 = ONE / 10;
+const LOW_CENTS: u64 = ONE / 10 * 3;
+/// A number that is nearer than this to one in cents in its row may have the same unit.
+const APART_FACTOR: u64 = 20;
+/// A retail price may be 20 times the cost, so an unused column must be further away.
+const OTHER_UNIT_FACTOR: u64 = 50;

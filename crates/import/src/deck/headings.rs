@@ -201,6 +201,7 @@ fn price_columns(table: &mut Table) {
         && table.column("per_minute").is_some_and(|price| price != at)
         && table.column("first_increment").is_none()
         && table.most_values_are(at, increments::is_usual)
+        && !super::unused::bounds_digits(table, at)
     {
         table.set(at, Some("first_increment"));
     }

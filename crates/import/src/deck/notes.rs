@@ -15,8 +15,12 @@ use crate::sheet::Row;
 use crate::table::Table;
 
 /// The rows above the header, those below it without data, and those of other sheets.
-#[derive(Debug)]
-pub(super) struct Notes(Vec<Note>);
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    read: Vec<Note>,
+    /// The notes of skipped sheets that name a unit. They apply to nothing, but may raise a doubt.
+    skipped: Vec<Note>,
+}
 
 /// One row of text, or one of its sentences.
 #[derive(Debug)]
@@ -70,7 +74,10 @@ impl Notes {
             .map(|row| Note::of(row, false))
             .collect();
         others.reverse();
-        Notes(titles.chain(others).collect())
+        Notes {
+            read: titles.chain(others).collect(),
+            skipped: Vec::new(),
+        }
     }
 
     /// Adds the rows of another sheet that pass a test.
@@ -98,26 +105,40 @@ impl Notes {
                     .collect();
             }
             for text in texts.iter().flat_map(|text| text.lines()) {
-                if self.0.len() >= ALL_NOTES_MAX {
+                if self.read.len() >= ALL_NOTES_MAX {
                     return;
                 }
                 let name = Some(table.name().to_owned());
-                self.0
+                self.read
                     .extend(Note::new(name, row.line(), text, false).sentences());
             }
         }
     }
 
+    pub(super) fn add_skipped_sheet(&mut self, table: &Table) {
+        let mut its = Notes::default();
+        its.add_sheet(table, |_| true);
+        its.read
+            .retain(|note| note.may_name_cents(true) || note.has_seconds_as_unit());
+        self.skipped.append(&mut its.read);
+        self.skipped.truncate(NOTES_MAX);
+    }
+
+    pub(super) fn skipped(&self) -> impl Iterator<Item = &Note> {
+        self.skipped.iter()
+    }
+
     pub(super) fn drop_ignored(&mut self, ignored: &mut Ignored<'_>, reading: &mut Reading) {
-        self.0.retain(|note| !ignored.has_note(note, reading));
+        self.read.retain(|note| !ignored.has_note(note, reading));
+        self.skipped.retain(|note| !ignored.has_note(note, reading));
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Note> {
-        self.0.iter()
+        self.read.iter()
     }
 
     pub(super) fn titles(&self) -> impl Iterator<Item = &str> {
-        self.0
+        self.read
             .iter()
             .filter(|note| note.is_title)
             .map(|note| note.text.as_str())
@@ -134,7 +155,7 @@ impl Notes {
                     || has("dates zone timezone effective")
                     || (has("all") && has("times")))
         };
-        self.0
+        self.read
             .iter()
             .filter(is_about_times)
             .map(|note| note.text.as_str())
@@ -182,7 +203,7 @@ impl Notes {
             }
         }
         let mut mentioned = self
-            .0
+            .read
             .iter()
             .filter(|note| note.is_title)
             .filter_map(|note| {
@@ -213,7 +234,7 @@ impl Notes {
                     .first()
                     .is_some_and(|word| is_in(CURRENCY_LABELS, word))
         };
-        self.0
+        self.read
             .iter()
             .filter(is_field)
             .find(|note| note.has_cents_as_unit())
@@ -223,7 +244,7 @@ impl Notes {
     /// The notes that have cents as a unit.
     pub(super) fn about_cents(&self) -> impl Iterator<Item = ConflictingNote> {
         let notes = self
-            .0
+            .read
             .iter()
             .filter(|note| note.has_cents_as_unit() && !note.is_about_invoices());
         notes.map(|note| note.conflict(format!("{} mentions cents", note.describe())))
@@ -231,35 +252,13 @@ impl Notes {
 
     /// The notes with words such as `prices are per second`.
     pub(super) fn about_seconds(&self) -> impl Iterator<Item = ConflictingNote> {
-        let has_phrase = |note: &&Note| {
-            // `Rate/second` may head a billing increment, but `EUR/second` is a unit.
-            let has_money = money::common_currency(&note.text).is_some();
-            let slash = if has_money { " per " } else { " " };
-            let spelled = cell::words(&note.text.replace('/', slash));
-            let words: Vec<&String> = spelled
-                .iter()
-                .filter(|word| !is_in("are is sind", word))
-                .collect();
-            words.windows(3).any(|three| {
-                let is_money =
-                    money::currency_word(three[0]).is_some() || money::is_cents(three[0]);
-                (is_money || is_in(PRICES, three[0]))
-                    && is_in("per pro par por", three[1])
-                    && is_in(unit::SECOND, three[2])
-            })
-        };
-        let notes = self.0.iter().filter(has_phrase);
-        notes.map(|note| {
-            note.conflict(format!(
-                "{} says that prices are for a second",
-                note.describe()
-            ))
-        })
+        let notes = self.iter().filter(|note| note.has_seconds_as_unit());
+        notes.map(Note::conflict_about_seconds)
     }
 
     /// The date in a title, behind words such as `effective` or `gültig ab`.
     pub(super) fn effective(&self, dates: &DateParser) -> Result<Option<WallTime>, ReadError> {
-        for note in self.0.iter().filter(|note| note.is_title) {
+        for note in self.read.iter().filter(|note| note.is_title) {
             if let Some(text) = note.start_date() {
                 let unclear = |why| ReadError::InvalidTitleDate {
                     title: quoted(&note.text),
@@ -312,7 +311,7 @@ impl Notes {
         now: WallTime,
         used: Option<WallTime>,
     ) -> Result<(), ReadError> {
-        for note in self.0.iter().filter(|note| !note.is_title) {
+        for note in self.read.iter().filter(|note| !note.is_title) {
             let Some(text) = note.start_date() else {
                 continue;
             };
@@ -357,6 +356,13 @@ impl Note {
         };
         note.row_key = note.key();
         note
+    }
+
+    pub(super) fn conflict_about_seconds(&self) -> ConflictingNote {
+        self.conflict(format!(
+            "{} says that prices are for a second",
+            self.describe()
+        ))
     }
 
     pub(super) fn sentences(&self) -> Vec<Note> {
@@ -727,7 +733,7 @@ const ZONES: &str =
     "CET CEST MEZ MESZ EET EEST BST MSK EST EDT CST CDT MST MDT PST PDT IST SGT HKT JST AEST";
 const PARTS_MAX: usize = 40;
 const CURRENCY_LABELS: &str = "currency wahrung waehrung valuta devise moneda divisa";
-const PRICES: &str =
+pub(super) const PRICES: &str =
     "price prices rate rates preis preise tarieven prijzen prix tarifs precios tarifas";
 const BILLING_STEMS: [&str; 9] = [
     "bill",

@@ -152,7 +152,7 @@ pub(super) fn sort(
     others.retain(|other| !ignored.has_sheet(other.name(), reading));
     let is_other_deck = |other: &Table| kind(other).is_none() && is_deck(other);
     let decks = others.iter().filter(|other| is_other_deck(other));
-    let subjects = Subjects::new(main.name(), decks.map(Table::name), is_chosen);
+    let subjects = Subjects::new(main.name(), decks.map(Table::name));
     others.retain(|other| {
         if is_other_deck(other) {
             let rows = other.rows().count();
@@ -178,6 +178,9 @@ pub(super) fn sort(
             )),
             Subject::Unknown | Subject::Same => {}
         }
+        if subject == Subject::Other {
+notes.add_skipped_sheet(other);
+}
         subject != Subject::Other
     });
     let mut sheets = Vec::new();

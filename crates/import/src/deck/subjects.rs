@@ -22,21 +22,14 @@ pub(super) struct Subjects {
     own: String,
     own_words: Vec<String>,
     others: Vec<String>,
-    /// Whether `--sheet` names the deck.
-    is_chosen: bool,
 }
 
 impl Subjects {
-    pub(super) fn new<'a>(
-        own: &str,
-        others: impl Iterator<Item = &'a str>,
-        is_chosen: bool,
-    ) -> Subjects {
+    pub(super) fn new<'a>(own: &str, others: impl Iterator<Item = &'a str>) -> Subjects {
         Subjects {
             own: own.to_owned(),
             own_words: words(own),
             others: others.map(str::to_owned).collect(),
-            is_chosen,
         }
     }
 
@@ -61,7 +54,16 @@ impl Subjects {
         }
         let is_own_inbound = self.own_words.iter().any(|word| is_in(INBOUND, word));
         let has_other_direction = has(if is_own_inbound { OUTBOUND } else { INBOUND });
-        if has_other_direction || has(OTHER_TOPICS) || self.names_other_deck(name, &further) {
+        // `Payment terms` and `Rate announcement` may have the terms of the rates.
+        let has_terms = words
+            .iter()
+            .any(|word| is_in(TERMS, word) || is_kind_of_terms(word));
+        if has_other_direction
+            || has(OTHER_TOPICS)
+            || (has(BUSINESS) && !has_terms)
+            || self.names_other_product(&further)
+            || self.names_other_deck(name, &further)
+        {
             return Subject::Other;
         }
         let special: Vec<&&String> = further.iter().filter(|word| !is_general(word)).collect();
@@ -71,17 +73,20 @@ impl Subjects {
         if special.len() == words.len() && words.iter().all(|word| is_in(NUMBERS, word)) {
             return Subject::Other;
         }
-        // Beside `Gold`, the first word of `Silver increments` is another product.
-        let is_product = self.own_words.iter().any(|word| !is_general(word));
-        let has_terms = words.iter().any(|word| is_kind_of_terms(word));
-        if is_product && (has(PRODUCTS) || (self.is_chosen && has_terms && !has_own_name)) {
-            return Subject::Other;
-        }
         if has_own_name {
             Subject::Same
         } else {
             Subject::Unknown
         }
+    }
+
+    /// Whether it names another product of the deck's own kind, as `Silver increments` does beside `Gold`.
+    fn names_other_product(&self, further: &[&String]) -> bool {
+        let has = |list: &str| further.iter().any(|word| is_in(list, word));
+        let is_own = |list: &str| self.own_words.iter().any(|word| is_in(list, word));
+        // `Premium numbers` are destinations, and `Standard increments` may be those of any product.
+        let has_grade = has(GRADES) && !(has("premium") && has("numbers codes"));
+        (has_grade && (is_own(GRADES) || is_own("standard"))) || (has(MARKETS) && is_own(MARKETS))
     }
 
     /// `further` are the words of the name that the deck's own lacks.
@@ -152,11 +157,16 @@ const FILLERS: &str = "sheet tabelle blad feuil hoja page table a z az t c s v a
     september october november december";
 const INBOUND: &str = "inbound incoming eingehend eingehende inkomend entrant entrants entrantes";
 const OUTBOUND: &str = "outbound outgoing termination ausgehend uitgaand";
-/// Other services, other times, and other business with the carrier.
+/// Other services and other times.
 const OTHER_TOPICS: &str = "sms mms messaging did dids ddi tollfree toll freephone itfs fax data roaming porting portability \
-    hardware internet broadband history historic historical historie archive archived archiv old previous former expired \
-    announcement announcements news newsletter ankundigungen mitteilungen bank banking payment payments invoice invoices \
-    invoicing contact contacts kontakt support escalation noc maintenance holidays promotion promotions";
+    hardware internet broadband history historic historical historie archive archived archiv old previous former expired";
+/// Other business with the carrier, unless the name also has a word of [`TERMS`].
+const BUSINESS: &str = "announcement announcements news newsletter ankundigungen mitteilungen bank banking payment payments \
+    contact contacts kontakt support escalation noc maintenance holidays promotion promotions";
+const TERMS: &str =
+    "terms conditions billing invoicing rate rates price prices pricing tariff tariffs";
 /// A name with only these words is that of a price list of telephone numbers.
 const NUMBERS: &str = "numbers virtual phone rufnummern nummers";
-const PRODUCTS: &str = "gold silver bronze platinum diamond premium basic economy budget wholesale retail business silber platin";
+const GRADES: &str =
+    "gold silver bronze platinum diamond premium basic economy budget silber platin";
+const MARKETS: &str = "wholesale retail business";

@@ -149,11 +149,16 @@ impl Units {
                 });
             }
         }
-        if !names_minutes(heading)
-            && !has_unit_column
-            && let Some(note) = notes.about_seconds().next()
-        {
-            return Err(ReadError::NoteSuggestsPerSecond { note: note.text });
+        if !names_minutes(heading) && !has_unit_column {
+            if let Some(note) = notes.about_seconds().next() {
+                return Err(ReadError::NoteSuggestsPerSecond { note: note.text });
+            }
+            if let Some(note) = notes.skipped().find(|note| note.has_seconds_as_unit())
+                && bare_prices::may_be_for_a_second(table, self, main)
+            {
+                let note = note.conflict_about_seconds().text;
+                return Err(ReadError::NoteSuggestsPerSecond { note });
+            }
         }
         if self.is_in_cents(main) {
             return Ok(());

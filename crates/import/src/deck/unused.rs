@@ -90,6 +90,11 @@ pub(super) fn may_be_a_further_price(table: &Table, at: usize) -> bool {
         && !column.has_word(DERIVED_PRICES)
 }
 
+/// Whether a column `Min` or `Max` has the lengths of telephone numbers.
+pub(super) fn bounds_digits(table: &Table, at: usize) -> bool {
+    Column::new(table, at).bounds_digits()
+}
+
 struct Column<'a> {
     table: &'a Table,
     at: usize,
@@ -248,6 +253,9 @@ impl<'a> Column<'a> {
 
     /// Whether its numbers or flags charge nothing: it describes the route, or repeats a price with tax or the like.
     fn is_for_information(&self) -> bool {
+        if self.bounds_digits() {
+            return true;
+        }
         let is_whole = self.distinct_values().all(cell::is_digits);
         // Only a minimum duration is charged, and `Max calls` with decimals could be a fee.
         let is_extent = self.has_word("max maximum simultaneous avg average total")
@@ -267,7 +275,8 @@ impl<'a> Column<'a> {
             let further: Vec<String> = self.words.iter().filter(is_further).cloned().collect();
             return !self.suggests_terms(&further) && !self.suggests_a_price(&further);
         }
-        if self.has_word(DERIVED_PRICES) {
+        // `Black list` has flags, and `List price` has none.
+        if self.has_word(DERIVED_PRICES) && !self.may_hold_states() {
             // The gross set-up fee is for information only beside the net one.
             let has_net_fee = self.has_word(SETUP_FEES) && self.table.column("setup").is_some();
             let mut further = self.words.clone();
@@ -280,6 +289,22 @@ impl<'a> Column<'a> {
             && !self.suggests_terms(&self.words)
             && !self.suggests_a_price(&self.words)
             && (self.is_too_large_for_prices() || (is_count && !self.has_both_flags()))
+    }
+
+    /// Whether it is a bare `Max` with the lengths of telephone numbers, or the `Min` beside that. Alone, `Min` may be seconds.
+    fn bounds_digits(&self) -> bool {
+        let has_lengths = |column: &Column<'_>, heading: &str, lowest: u8| {
+            let is_length = |text: &str| {
+                text.parse()
+                    .is_ok_and(|count: u8| (lowest..=15).contains(&count))
+            };
+            column.words == [heading]
+                && !column.values.is_empty()
+                && column.distinct_values().all(is_length)
+        };
+        let is_max = |at: usize| has_lengths(&Column::new(self.table, at), "max", 7);
+        has_lengths(self, "max", 7)
+            || (has_lengths(self, "min", 3) && self.table.unused().into_iter().any(is_max))
     }
 
     /// Whether it has several numbers with decimals, all far above the rows' prices, as statistics have.
@@ -638,8 +663,8 @@ const KINDS_OF_NUMBERS: &str = "wireless wireline landline line mobile fixed geo
     sms eu eea new";
 /// Words for a route's quality, capacity, traffic and features. `38` is that of `T.38`.
 const ROUTE_PROPERTIES: &str = "mos ner aloc quality score rating stars jitter latency delay loss uptime channels ports \
-    concurrent cps digit digits stellen count attempts volume traffic share offset timezone utc gmt 38 t38 dtmf srtp tls \
-    codec codecs mnp lnp cnam portability tested direct lines days";
+    concurrent cps digit digits stellen count attempts volume share offset timezone utc gmt 38 t38 dtmf srtp tls \
+    codec codecs mnp lnp cnam portability tested lines days";
 const ROUTE_QUALIFIERS: &str = "t fax max maximum min minimum simultaneous avg average call calls ms sec minutes support \
     supported enabled available";
 /// Words in the headings of whole numbers that classify a rate, as in `Rate class`.

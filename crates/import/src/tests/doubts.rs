@@ -409,12 +409,21 @@ fn an_unused_column_for_information_only_warns() {
         ("Open", ["yes", "no"], false),
         ("First", ["30", "60"], false),
         ("Quality", ["good", "blocked"], false),
+        ("Black list", ["yes", "no"], false),
+        ("List price", ["0.02", "0.03"], true),
+        ("Traffic", ["yes", "no"], false),
+        ("Direct", ["0.02", "0.03"], false),
+        ("Max", ["12", "15"], true),
+        ("Max", ["2", "5"], false),
+        ("Min,Max", ["10,12", "6,15"], true),
     ] {
         let file = format!("Prefix,Rate,{heading}\n31,0.01,{first}\n3712,0.02,{second}\n");
         for old in [None, Some(&old)] {
             assert_eq!(passes(old, &file, false), expected, "{heading}");
         }
     }
+    let seconds = "Prefix,Rate,Min,Inc,Max\n31,0.01,30,6,12\n";
+    assert_eq!(rates(seconds), "+31 0.01 30/6");
     let both_fees = "Prefix,Rate,Setup,Setup incl. VAT\n31,0.01,0.1,0.121\n";
     assert_eq!(rates(both_fees), "+31 0.01 setup 0.1");
 }
@@ -516,6 +525,28 @@ fn a_unit_that_is_named_once_is_not_lost_for_the_other_prices() {
             "",
         ),
         ("Code,Rate,Unit\n90,1.8,ct/min\n91,0.9,\n", ""),
+        // One small price does not show the unit of its column.
+        (
+            "Code,Peak (ct),Off-peak\n441,0.8,0.09\n449,150,120\n",
+            "during:peak=B,per_minute=C",
+        ),
+        (
+            "Code,Peak,Off-peak (ct)\n441,0.05,0.5\n447,3.5,2.5\n",
+            "during:peak=B,per_minute=C",
+        ),
+        (
+            "Code,Peak (ct),Off-peak\n441,1.2,0.2\n443,2,0.4\n",
+            "during:peak=B,per_minute=C",
+        ),
+        (
+            "Code,Peak (ct),Off-peak\n441,0.8,0.09\n",
+            "during:peak=B,per_minute=C",
+        ),
+        ("Code,Rate (ct),Setup\n49,1.2,0.05\n4915,8,5\n", ""),
+        ("Code,Rate,Setup (ct)\n90,0.09,1\n91,2.5,1\n", ""),
+        ("Code,Rate,Retail (ct)\n90,0.9,25\n", ""),
+        ("Prices c/min\nCode,Rate\n1,0.09\n90,0.55\n91,0.4\n", ""),
+        ("RATES (CT)\nCode,Rate\n90,0.55\n", ""),
         (
             "Code,Peak per second,Off-peak\n90,0.002,0.001\n",
             "during:peak=B,per_minute=C",
@@ -542,6 +573,25 @@ fn prices_that_are_too_small_for_cents_need_no_unit_beside_cents() {
         (
             "Code,Rate (EUR),Setup (ct)\n53,0.7,5\n",
             "+53 0.7 setup 0.05",
+        ),
+        (
+            "Code,Rate,Setup (ct)\n49,0.12,1\n53,0.65,1\n",
+            "+49 0.12 setup 0.01; +53 0.65 setup 0.01",
+        ),
+        (
+            "Code,Rate (EUR),Setup,Retail (ct)\n49,0.02,0.10,3\n",
+            "+49 0.02 setup 0.1",
+        ),
+        (
+            "Code,Rate,Setup,Old rate (ct)\n53,0.65,0.15,60\n",
+            "+53 0.65 setup 0.15",
+        ),
+        ("Acme Inc, Stamford (CT)\nCode,Rate\n53,0.7\n", "+53 0.7"),
+        ("Annex C per the agreement\nCode,Rate\n53,0.7\n", "+53 0.7"),
+        ("Rates in C zone\nCode,Rate\n53,0.7\n", "+53 0.7"),
+        (
+            "Voice rates EUR / second quarter 2027\nCode,Rate\n53,0.7\n",
+            "+53 0.7",
         ),
         ("(c) Acme\nCode,Rate\n53,0.7\n", "+53 0.7"),
         ("Rates in ppm\nCode,Rate\n53,0.7\n", "+53 0.7"),

@@ -217,5 +217,6 @@ fn an_unused_column_with_the_ends_of_ranges_stops_the_import() {
     assert_eq!(with("Number,Fax"), "+31205550100");
     let block = |header: &str| read(&format!("{header}\n+31205550100,+31205550199\n"), None);
     assert_eq!(block("Number,Old number"), "+31205550100");
+    assert_eq!(block("Number,Last used number"), "+31205550100");
     assert!(block("Number,Final number").contains("range_end=B"));
 }

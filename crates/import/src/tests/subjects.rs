@@ -36,7 +36,8 @@ fn a_sheet_whose_name_shows_another_subject_is_skipped_with_a_warning() {
         ("Gold", "Numbers", "Currency: USD\n"),
         ("Gold", "Silver", "Billing increments: 60/60\n"),
         ("Gold", "Silver increments", PERU_BY_THE_MINUTE),
-        ("Alpha rates", "Beta increments", PERU_BY_THE_MINUTE),
+        ("Standard", "Premium increments", PERU_BY_THE_MINUTE),
+        ("Retail", "Wholesale terms", PERU_BY_THE_MINUTE),
         ("Inbound", "Outbound increments", PERU_BY_THE_MINUTE),
         ("Rates", "History", "Code,Status\n436,Blocked\n"),
         ("Rates", "SMS terms", "Prices in cents\n"),
@@ -64,9 +65,58 @@ fn a_sheet_whose_name_shows_no_other_subject_applies() {
         ("Inbound", "Inbound increments", false),
         ("Gold", "Acme Telecom", true),
         ("Rates", "Acme increments", true),
+        ("Gold", "Country-specific increments", true),
+        ("Gold", "Non-standard increments", true),
+        ("Gold", "Call rounding policy", true),
+        ("Gold", "Wholesale terms", true),
+        ("Gold", "Premium numbers", true),
+        ("Rates", "Payment terms", true),
+        ("Rates", "Billing & Payment", true),
+        ("Rates", "Invoicing", true),
+        ("Rates", "Rate announcement", true),
+        ("Acme A-Z", "Business terms", true),
+        ("Acme A-Z", "Premium numbers", true),
     ] {
         let (rates, warnings) = beside(own, name, PERU_BY_THE_MINUTE);
         assert_eq!(rates, format!("{PLAIN} 60/60"), "{name}");
         assert_eq!(warnings.contains("--ignore"), has_warning, "{name}");
+    }
+}
+
+#[test]
+fn the_unit_on_a_skipped_sheet_stops_prices_that_may_have_it() {
+    let cents = "Currency: EUR cents\n";
+    let seconds = "Prices are per second\n";
+    for (deck, name, sheet, expected) in [
+        ("Code,Rate\n90,0.35\n", "Payment terms", cents, "+90 0.0035"),
+        (
+            "Code,Rate\n90,0.35\n",
+            "Announcements",
+            cents,
+            "--unit cents",
+        ),
+        (
+            "Code,Rate\n90,0.35\n",
+            "Contacts",
+            "Rates c/min\n",
+            "--unit cents",
+        ),
+        (
+            "Code,Rate\n90,0.002\n",
+            "News",
+            seconds,
+            "--unit per-second",
+        ),
+        ("Code,Rate\n90,0.12\n", "Inbound", seconds, "+90 0.12"),
+        ("Code,Rate\n90,0.12\n", "SMS", cents, "+90 0.12"),
+        (
+            "Code,Rate (EUR),Setup\n90,0.35,0.2\n",
+            "SMS",
+            cents,
+            "+90 0.35 setup 0.2",
+        ),
+    ] {
+        let outcome = rates(with_sheet(deck, name, sheet));
+        assert!(outcome.contains(expected), "{name}: {outcome}");
     }
 }
