@@ -69,8 +69,9 @@ pub trait Resolve: Send + Sync + 'static {
     /// Queries the records of a name.
     fn look_up(&self, question: Question) -> BoxFuture<'static, Answer>;
 
-    /// The same name servers, but a later one's records come before an earlier one's denial. `None` if there is only one.
-    fn past_denials(&self) -> Option<Arc<dyn Resolve>> {
+    /// The same name servers, but a later one's records come before an earlier one's denial if they arrive within `wait`.
+    /// `None` if there is only one server.
+    fn past_denials(&self, _wait: Duration) -> Option<Arc<dyn Resolve>> {
         None
     }
 }

@@ -1,7 +1,7 @@
 //! Carriers given by name, served by Debian's Knot: NAPTR, SRV and address records, and a node's behaviour when they
 //! change, when a host is down, and when the DNS server is down.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use tests::bot::EchoBot;
@@ -240,15 +240,7 @@ fn a_carrier_and_a_bot_are_reached_while_one_name_server_refuses_and_after_both_
 
 #[test]
 fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_address() {
-    let mut node = Node::new();
-    let [public, inside] =
-        [DNS, DNS + 1].map(|host| SocketAddr::from((node.loopback().address(host), 5353)));
-    let servers = format!("domain = \"banyan.test\"\ndns = [\"{public}\", \"{inside}\"]");
-    node.write_node_file(
-        &node
-            .default_node_file()
-            .replace("domain = \"banyan.test\"", &servers),
-    );
+    let (mut node, [public, inside]) = with_two_servers();
     let [right, wrong, _] = HOSTS.map(|host| peer(&node, host).ip());
     let office = peer(&node, CALLER).ip();
     let _public = NameServer::start(
@@ -281,14 +273,7 @@ fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_ad
                   [[trunk]]\nname = 'centre'\ndelivery.targets = ['stream:ws://private.carrier.test:8765/bot']\n\
                   [[number]]\ne164 = '+31201110000'\ntrunk = 'centre'\n";
     node.apply(&resources);
-    wait::until("the office's name admits it", || {
-        let peers = Peers::default();
-        let pbx = peers.at(peer(&node, CALLER)).to(node.sip());
-        let probe = pbx
-            .request("OPTIONS", "node")
-            .uri(&format!("sip:{}", node.sip()));
-        probe.send().first_status(Duration::from_millis(300)) == Some(200)
-    });
+    await_admission(&node);
     let mut carrier = Sipp::callee(node.dir(), "uas", (right, 5060).into(), Transport::Udp).start();
     for index in 0..names.len() {
         call(&node, 1, &format!("+49{index}0001"));
@@ -306,4 +291,66 @@ fn a_later_name_server_counts_only_for_names_that_the_first_leaves_without_an_ad
     let bot = EchoBot::start((right, 8765).into());
     call(&node, 1, "+31201110000");
     assert_eq!(bot.starts().len(), 1);
+}
+
+#[test]
+fn an_enum_denial_does_not_wait_for_a_dead_second_server() {
+    let (node, _first, _dead) = with_dead_second_server();
+    let carrier = peer(&node, HOSTS[0]);
+    node.apply(&format!(
+        "[[trunk]]\nname = 'office'\ndefault_caller_id = '+31201234567'\naccess.networks = ['{}/32']\n\
+         [[gateway]]\nname = 'carrier'\ntargets = ['sip:{carrier}']\nprefixes = ['+49']\nprobe.interval = '0s'\n\
+         portability = {{ enum_domain = 'e164.carrier.test', timeout = '800ms', on_failure = 'refuse' }}\n",
+        peer(&node, CALLER).ip()
+    ));
+    let mut carrier = Sipp::callee(node.dir(), "uas", carrier, Transport::Udp).start();
+    call(&node, 1, "+4930123456");
+    assert_eq!(carrier.stop().created, 1);
+}
+
+#[test]
+fn a_denied_name_and_a_dead_second_server_do_not_delay_the_admission_of_other_names() {
+    let (node, _first, _dead) = with_dead_second_server();
+    node.apply(
+        "[[trunk]]\nname = 'office'\naccess.hosts = ['office.carrier.test', 'gone.carrier.test']\n",
+    );
+    let applied = wait::now();
+    await_admission(&node);
+    // The dead server is given up after 2 s.
+    assert!(applied.elapsed() < Duration::from_millis(1_800));
+}
+
+/// A node that is not started yet, and the addresses of its name servers.
+fn with_two_servers() -> (Node, [SocketAddr; 2]) {
+    let node = Node::new();
+    let [first, second] =
+        [DNS, DNS + 1].map(|host| SocketAddr::from((node.loopback().address(host), 5353)));
+    let servers = format!("domain = \"banyan.test\"\ndns = [\"{first}\", \"{second}\"]");
+    node.write_node_file(
+        &node
+            .default_node_file()
+            .replace("domain = \"banyan.test\"", &servers),
+    );
+    (node, [first, second])
+}
+
+/// A running node whose first name server knows only `office`.
+fn with_dead_second_server() -> (Node, NameServer, UdpSocket) {
+    let (mut node, [first, second]) = with_two_servers();
+    let office = format!("office 60 A {}\n", peer(&node, CALLER).ip());
+    let first = NameServer::start(first, "carrier.test", &office);
+    let dead = UdpSocket::bind(second).expect("the address is free");
+    node.start();
+    (node, first, dead)
+}
+
+fn await_admission(node: &Node) {
+    wait::until("the office's name admits it", || {
+        let peers = Peers::default();
+        let pbx = peers.at(peer(node, CALLER)).to(node.sip());
+        let probe = pbx
+            .request("OPTIONS", "node")
+            .uri(&format!("sip:{}", node.sip()));
+        probe.send().first_status(Duration::from_millis(300)) == Some(200)
+    });
 }

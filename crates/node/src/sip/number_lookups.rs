@@ -117,10 +117,7 @@ impl NumberLookups {
             name,
             kind: RecordKind::Naptr,
         };
-        // A public name server that is listed first denies every name of a private tree.
-        let resolver = &self.site.world.resolver;
-        let resolver = resolver.past_denials().unwrap_or_else(|| resolver.clone());
-        match resolver.query_uncached(question).await {
+        match self.site.world.resolver.query_uncached(question).await {
             Answer::Resolved(records, ttl) => {
                 let listing = Listing::in_records(e164, &records.naptr);
                 Ok((

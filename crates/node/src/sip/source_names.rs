@@ -43,6 +43,21 @@ impl ResolvedNames {
     /// Stores the result of a refresh. Returns whether it has changed.
     fn end(&mut self, hosts: Hosts) -> bool {
         self.is_refreshing = false;
+        self.store(hosts)
+    }
+
+    /// Stores the addresses that a refresh has found so far. The `missing` names keep their last ones.
+    fn advance(&mut self, mut hosts: Hosts, missing: &BTreeSet<String>) -> bool {
+        for name in missing {
+            if let Some(last) = self.hosts.get(name) {
+                hosts.insert(name.clone(), last.clone());
+            }
+        }
+        self.store(hosts)
+    }
+
+    fn store(&mut self, mut hosts: Hosts) -> bool {
+        hosts.retain(|_, addresses| !addresses.is_empty());
         let has_changed = *self.hosts != hosts;
         if has_changed {
             self.hosts = Arc::new(hosts);
@@ -98,13 +113,26 @@ impl SourceNames {
     }
 
     async fn resolve(self: Arc<SourceNames>, names: BTreeSet<String>) {
-        let found = names.into_iter().map(|name| async {
-            let addresses = self.addresses_of(&name).await;
-            (name, addresses)
-        });
-        let mut hosts: Hosts = join_all(found).await.into_iter().collect();
+        let resolver = &self.site.world.resolver;
+        let mut hosts = hosts_by(resolver, names).await;
+        let missing: BTreeSet<String> = hosts
+            .iter()
+            .filter(|(_, addresses)| addresses.is_empty())
+            .map(|(name, _)| name.clone())
+            .collect();
+        if !missing.is_empty()
+            && let Some(resolver) = resolver.past_denials()
+        {
+            // The other names must not wait for a slow later server.
+            let mut early = hosts.clone();
+            early.retain(|name, _| !missing.contains(name));
+            self.add_registrars(&mut early);
+            if lock(&self.resolved).advance(early, &missing) {
+                self.publish();
+            }
+            hosts.extend(hosts_by(&resolver, missing).await);
+        }
         self.add_registrars(&mut hosts);
-        hosts.retain(|_, addresses| !addresses.is_empty());
         if lock(&self.resolved).end(hosts) {
             self.publish();
         }
@@ -194,6 +222,15 @@ impl SourceNames {
         *lock(&self.last_view) = Some((hosts.clone(), view.clone()));
         view
     }
+}
+
+/// The addresses of several names, by the answers of one resolver.
+async fn hosts_by(resolver: &Resolver, names: BTreeSet<String>) -> Hosts {
+    let found = names.into_iter().map(|name| async {
+        let addresses = addresses_by(resolver, &name).await;
+        (name, addresses)
+    });
+    join_all(found).await.into_iter().collect()
 }
 
 /// The addresses of a name and of its servers, by the answers of one resolver.

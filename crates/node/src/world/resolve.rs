@@ -67,20 +67,15 @@ impl Resolve for SystemResolve {
         let SystemResolve { servers, denial } = self.clone();
         Box::pin(async move {
             let Question { name, kind } = &question;
-            let answer = match kind {
-                RecordKind::Naptr => servers.first_answer(name, RecordType::NAPTR, denial).await,
-                RecordKind::Srv => servers.first_answer(name, RecordType::SRV, denial).await,
-                RecordKind::Address => {
-                    // A later server must not add a second address family to a host that an earlier one knows.
-                    let answer = servers.addresses(name, Denial::Decides).await;
-                    match denial {
-                        Denial::Decides => answer,
-                        Denial::Yields => servers.or_later_addresses(name, answer).await,
-                    }
+            let answer = match (kind, denial) {
+                (RecordKind::Naptr, _) => {
+                    servers.first_answer(name, RecordType::NAPTR, denial).await
                 }
-                RecordKind::Host => {
-                    let answer = servers.host(name).await;
-                    servers.or_later_addresses(name, answer).await
+                (RecordKind::Srv, _) => servers.first_answer(name, RecordType::SRV, denial).await,
+                (RecordKind::Address, Denial::Decides) => servers.addresses(name, denial).await,
+                (RecordKind::Host, Denial::Decides) => servers.host(name).await,
+                (RecordKind::Address | RecordKind::Host, Denial::Yields(_)) => {
+                    servers.addresses_past_denials(name, denial).await
                 }
             };
             let has_failed = match &answer {
@@ -98,13 +93,13 @@ impl Resolve for SystemResolve {
         })
     }
 
-    fn past_denials(&self) -> Option<Arc<dyn Resolve>> {
+    fn past_denials(&self, wait: Duration) -> Option<Arc<dyn Resolve>> {
         if self.servers.resolvers().len() < 2 {
             return None;
         }
         Some(Arc::new(SystemResolve {
             servers: self.servers.clone(),
-            denial: Denial::Yields,
+            denial: Denial::Yields(wait),
         }))
     }
 }
@@ -143,13 +138,14 @@ impl Servers {
         }
     }
 
-    /// `answer`, unless it has no address and a later server has addresses.
-    async fn or_later_addresses(&self, name: &str, answer: Answer) -> Answer {
-        let is_unanswered = answer == Answer::Failed;
-        if has_address(&answer) || is_unanswered || self.resolvers().len() < 2 {
+    /// The addresses of the first server that has any.
+    async fn addresses_past_denials(&self, name: &str, denial: Denial) -> Answer {
+        // A later server must not add a second address family to a host that an earlier one knows.
+        let answer = self.addresses(name, Denial::Decides).await;
+        if has_address(&answer) || answer == Answer::Failed {
             return answer;
         }
-        match (answer, self.addresses(name, Denial::Yields).await) {
+        match (answer, self.addresses(name, denial).await) {
             (_, later) if has_address(&later) => later,
             (Answer::Resolved(none, ttl), Answer::Resolved(_, other)) => {
                 Answer::Resolved(none, ttl.min(other))

@@ -26,8 +26,8 @@ pub(super) enum Denial {
     /// The servers after it do not count.
     #[default]
     Decides,
-    /// It counts only if no server has records.
-    Yields,
+    /// It counts only if no server sends records within this time.
+    Yields(Duration),
 }
 
 /// A query to one server.
@@ -77,7 +77,7 @@ pub(super) async fn answer_in_order(queries: Vec<Query>, denial: Denial) -> Answ
     loop {
         let best = match denial {
             Denial::Decides => choose(&servers),
-            Denial::Yields => choose_past_denials(&servers),
+            Denial::Yields(wait) => choose_past_denials(&servers, wait),
         };
         let next = match best {
             Some((answer, Duration::ZERO)) => return answer,
@@ -130,7 +130,7 @@ fn choose(servers: &[Progress]) -> Option<(Answer, Duration)> {
 }
 
 /// Like [`choose`], but a denial counts as a failure while any server has records, or may still send some.
-fn choose_past_denials(servers: &[Progress]) -> Option<(Answer, Duration)> {
+fn choose_past_denials(servers: &[Progress], denial_wait: Duration) -> Option<(Answer, Duration)> {
     let without_denials: Vec<Progress> = servers
         .iter()
         .map(|server| match server {
@@ -156,15 +156,13 @@ fn choose_past_denials(servers: &[Progress]) -> Option<(Answer, Duration)> {
             }
             Progress::Awaited => {
                 ttl = ttl.min(FALLBACK_TTL_MAX);
-                wait = DENIAL_WAIT;
+                wait = wait.max(denial_wait);
             }
         }
     }
     Some((Answer::Resolved(none, ttl), wait))
 }
 
-/// How long a denial that yields waits for the records of a later server.
-const DENIAL_WAIT: Duration = Duration::from_secs(1);
 /// How long the records of a later server wait for an earlier one.
 const RECORDS_WAIT: Duration = Duration::from_millis(500);
 /// How long any answer waits for a server that has been silent, which may be back.
@@ -241,7 +239,7 @@ mod tests {
                 servers[0].start(std::future::ready(first)),
                 servers[1].start(slow),
             ];
-            let answer = answer_in_order(queries, Denial::Yields).await;
+            let answer = answer_in_order(queries, Denial::Yields(Duration::from_secs(1))).await;
             assert_eq!(
                 (answer, began.elapsed().as_millis()),
                 (expected, expected_ms)
