@@ -53,15 +53,8 @@ fn t50_rows_that_the_owner_deletes_stay_deleted_and_a_restored_table_is_complete
     apply_sink(&node, "calls", &database.connection());
     calls(&node, 1);
     await_rows(&database, "calls", "1");
-    // This role has only the privileges that the sink's error messages ask for.
-    database.query(
-        "CREATE TABLE billing (LIKE calls INCLUDING ALL); CREATE USER clerk PASSWORD 'secret'; \
-         GRANT SELECT, INSERT ON billing TO clerk",
-    );
-    let clerk = database.connection().replace("user=banyan", "user=clerk");
-    let (address, _) = clerk.split_once("password=").expect("it has one");
-    let clerk = format!("{address}password=secret");
-    apply_sink(&node, "billing", &clerk);
+    database.query("CREATE TABLE billing (LIKE calls INCLUDING ALL)");
+    apply_sink(&node, "billing", &clerk(&database));
     calls(&node, 3);
     await_rows(&database, "billing", "1 2 3 4");
 
@@ -79,11 +72,84 @@ fn t50_rows_that_the_owner_deletes_stay_deleted_and_a_restored_table_is_complete
     database.query("TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 5");
     calls(&node, 1);
     await_rows(&database, "billing", "5 6 7 8");
+}
 
-    // A hardened server hides what tells its instances apart.
-    database.query("REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time FROM PUBLIC");
+#[test]
+fn t50_a_restored_partitioned_table_is_completed() {
+    let (node, database) = start();
+    apply_sink(&node, "calls", &database.connection());
     calls(&node, 1);
-    await_rows(&database, "billing", "5 6 7 8 9");
+    await_rows(&database, "calls", "1");
+    database.query(
+        "CREATE TABLE billing (LIKE calls, PRIMARY KEY (seq, ended_at)) PARTITION BY RANGE (ended_at); \
+         CREATE TABLE year PARTITION OF billing DEFAULT PARTITION BY RANGE (ended_at); \
+         CREATE TABLE month PARTITION OF year DEFAULT",
+    );
+    apply_sink(&node, "billing", &clerk(&database));
+    calls(&node, 2);
+    await_rows(&database, "billing", "1 2 3");
+    database.query("DELETE FROM billing WHERE seq = 3");
+    calls(&node, 1);
+    await_rows(&database, "billing", "1 2 4");
+    database.query("TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 1");
+    calls(&node, 1);
+    await_rows(&database, "billing", "1 2 3 4 5");
+}
+
+#[test]
+fn t50_a_server_that_hides_its_instance_gets_lost_rows_again_but_not_filtered_ones() {
+    let (node, database) = start();
+    apply_sink(&node, "calls", &database.connection());
+    calls(&node, 1);
+    await_rows(&database, "calls", "1");
+    database.query(
+        "CREATE TABLE billing (LIKE calls INCLUDING ALL); \
+         REVOKE EXECUTE ON FUNCTION pg_stat_get_bgwriter_stat_reset_time FROM PUBLIC",
+    );
+    apply_sink(&node, "billing", &clerk(&database));
+    calls(&node, 1);
+    await_rows(&database, "billing", "1 2");
+    let check = |change: &str, rows: &str| {
+        database.query(change);
+        calls(&node, 1);
+        await_rows(&database, "billing", rows);
+    };
+
+    // One function still tells instances apart.
+    check("DELETE FROM billing WHERE seq = 2", "1 3");
+    let restore = "TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 1";
+    check(restore, "1 2 3 4");
+
+    // Without both, a failover behind a pooler looks like a deletion.
+    let hide = "REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time FROM PUBLIC";
+    check(hide, "1 2 3 4 5");
+    check("DELETE FROM billing WHERE seq > 3", "1 2 3 4 5 6");
+
+    // One trigger skips 7, and another removes 9 after it is inserted. The sequence counts how often 7 is sent.
+    let filters = "CREATE SEQUENCE sent; GRANT USAGE ON sent TO clerk; \
+        CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM nextval(''sent''); RETURN NULL; END'; \
+        CREATE TRIGGER skip BEFORE INSERT ON billing FOR EACH ROW WHEN (NEW.seq = 7) EXECUTE FUNCTION skip(); \
+        CREATE FUNCTION remove() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS \
+        'BEGIN DELETE FROM billing WHERE seq = NEW.seq; RETURN NULL; END'; \
+        CREATE TRIGGER remove AFTER INSERT ON billing FOR EACH ROW WHEN (NEW.seq = 9) EXECUTE FUNCTION remove()";
+    database.query(filters);
+    for (skipped, rows) in [(7, "1 2 3 4 5 6 8"), (9, "1 2 3 4 5 6 8 10")] {
+        calls(&node, 1);
+        wait::until("the filtered row is delivered", || {
+            described(&node, "billing")["delivered_seq"] == skipped
+        });
+        calls(&node, 1);
+        await_rows(&database, "billing", rows);
+    }
+    assert_eq!(database.query("SELECT last_value FROM sent"), ["1"]);
+}
+
+/// The connection of a new role that has only the privileges on `billing` that the sink's error messages ask for.
+fn clerk(database: &Database) -> String {
+    database.query("CREATE USER clerk PASSWORD 'secret'; GRANT SELECT, INSERT ON billing TO clerk");
+    let clerk = database.connection().replace("user=banyan", "user=clerk");
+    let (address, _) = clerk.split_once("password=").expect("it has one");
+    format!("{address}password=secret")
 }
 
 fn start() -> (Node, Database) {

@@ -7,6 +7,7 @@
 
 mod connector;
 mod error;
+mod instance;
 mod stream;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use tokio_postgres::{Client, Error, Row};
 
 use self::connector::Connector;
 use self::error::{Fault, OpenError, TableError};
+use self::instance::Instance;
 use crate::batch::Batch;
 use crate::{BATCH_TIMEOUT, BlockingSink, SinkError};
 
@@ -38,10 +40,7 @@ struct Relation {
     name: String,
     /// The columns of its primary key: one of `PRIMARY_KEYS`.
     key: &'static str,
-    /// The expression for its instance: `INSTANCE`, or `NO_INSTANCE` if the server refuses that.
-    instance_sql: &'static str,
-    /// The instance that this connection has seen last.
-    instance: Option<String>,
+    instance: Instance,
     /// The highest `seq` of a new instance. A table that is missing or empty has none, and gets only what is new: it may have
     /// been emptied on purpose.
     newest: Option<u64>,
@@ -95,8 +94,7 @@ impl Table {
             relation: Relation {
                 name,
                 key: PRIMARY_KEYS[0],
-                instance_sql: INSTANCE,
-                instance: None,
+                instance: Instance::default(),
                 newest: None,
             },
         })
@@ -110,8 +108,7 @@ impl Table {
             let client = match existing {
                 Some(client) => client,
                 None => {
-                    self.relation.instance = None;
-                    self.relation.instance_sql = INSTANCE;
+                    self.relation.instance = Instance::default();
                     self.connector.connect().await.map_err(Fault::Connect)?
                 }
             };
@@ -181,14 +178,14 @@ impl Relation {
     /// Looks for a new instance. A proxy may send this query to a standby, whose lag is no loss.
     async fn probe(&mut self, client: &Client) -> Result<(), Error> {
         let mut result = self.query_instance(client).await;
-        if self.drops_instance(&result) {
+        while self.instance.falls_back(&result) {
             result = self.query_instance(client).await;
         }
         match result {
             Ok(rows) => rows.first().map_or(Ok(()), |row| self.note_instance(row)),
             // The insert will report any problem with the table.
             Err(error) if error.code().is_some_and(is_about_statement) => {
-                self.instance_sql = INSTANCE;
+                self.instance.forget_refusals();
                 Ok(())
             }
             Err(error) => Err(error),
@@ -196,14 +193,17 @@ impl Relation {
     }
 
     async fn query_instance(&self, client: &Client) -> Result<Vec<Row>, Error> {
-        let mut sql = self.found_sql();
-        if self.instance_sql == INSTANCE {
+        let mut sql = self.instance.query_sql(&self.name);
+        if !self.instance.is_hidden() {
             sql.push_str(" WHERE NOT pg_is_in_recovery()");
         }
         client
             .query_typed(
                 &sql,
-                &[(&self.name, Type::TEXT), (&self.instance, Type::TEXT)],
+                &[
+                    (&self.name, Type::TEXT),
+                    (&self.instance.last(), Type::TEXT),
+                ],
             )
             .await
     }
@@ -244,6 +244,8 @@ impl Relation {
         if let Some(newest) = self.newest.filter(|newest| newest + 1 < batch.first) {
             return Err(Fault::Gap(newest));
         }
+        self.instance
+            .note_inserted(row.try_get("last_inserted").map_err(Fault::Database)?);
         let inserted: i64 = row.try_get("inserted").map_err(Fault::Database)?;
         if inserted.unsigned_abs() == batch.len() {
             return Ok(());
@@ -273,43 +275,22 @@ impl Relation {
                     &self.insert_sql(),
                     &[
                         (&self.name, Type::TEXT),
-                        (&self.instance, Type::TEXT),
+                        (&self.instance.last(), Type::TEXT),
                         (&records, Type::TEXT),
                         (&first, Type::INT8),
                     ],
                 )
                 .await;
-            if !self.drops_instance(&result) {
+            if !self.instance.falls_back(&result) {
                 return result;
             }
         }
     }
 
-    /// Does without `INSTANCE` on this connection if the server may have refused its functions. Returns whether to try again.
-    fn drops_instance<T>(&mut self, result: &Result<T, Error>) -> bool {
-        let code = result.as_ref().err().and_then(Error::code);
-        let is_refused =
-            self.instance_sql == INSTANCE && code.is_some_and(|code| REFUSALS.contains(code));
-        if is_refused {
-            self.instance_sql = NO_INSTANCE;
-        }
-        is_refused
-    }
-
     fn note_instance(&mut self, found: &Row) -> Result<(), Error> {
         let newest: Option<i64> = found.try_get("newest")?;
         self.newest = newest.map(|seq| u64::try_from(seq).unwrap_or(0));
-        self.instance = Some(found.try_get("instance")?);
-        Ok(())
-    }
-
-    /// The instance of the table `$1`, and its highest `seq` unless that instance is `$2`.
-    fn found_sql(&self) -> String {
-        format!(
-            "SELECT instance, CASE WHEN instance IS DISTINCT FROM $2 THEN (SELECT max(seq)::bigint FROM {}) END AS newest \
-             FROM (SELECT {} AS instance) AS server",
-            self.name, self.instance_sql
-        )
+        self.instance.note(found)
     }
 
     /// Inserts the records `$3`, the first of which has the number `$4`, unless that would hide a gap. It is one statement
@@ -323,9 +304,10 @@ impl Relation {
             "WITH banyan_found AS ({}), banyan_inserted AS (\
              INSERT INTO {} ({names}, record) SELECT {values}, r FROM jsonb_array_elements($3::jsonb) r \
              WHERE NOT EXISTS (SELECT 1 FROM banyan_found WHERE newest < $4 - 1) \
-             ON CONFLICT ({}) DO NOTHING RETURNING 1) \
-             SELECT instance, newest, (SELECT count(*) FROM banyan_inserted) AS inserted FROM banyan_found",
-            self.found_sql(),
+             ON CONFLICT ({}) DO NOTHING RETURNING seq) \
+             SELECT *, (SELECT count(*) FROM banyan_inserted) AS inserted, \
+             (SELECT max(seq)::bigint FROM banyan_inserted) AS last_inserted FROM banyan_found",
+            self.instance.query_sql(&self.name),
             self.name,
             self.key
         )
@@ -403,18 +385,6 @@ fn without_nul(json: Vec<u8>) -> String {
 
 /// The primary keys that a table may have. That of a partitioned table must include the column that it is partitioned by.
 const PRIMARY_KEYS: [&str; 2] = ["seq", "seq, ended_at"];
-/// What tells one instance of the table `$1` from another: the server's start, its recovery from a crash, which resets the
-/// statistics, and the table's file. Every role may read these by default.
-const INSTANCE: &str = "concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), \
-    extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), $1::regclass::oid, pg_relation_filenode($1::regclass))";
-/// With this, only a new connection counts as a new instance.
-const NO_INSTANCE: &str = "$1::text";
-/// How a hardened or merely compatible server refuses a function.
-const REFUSALS: [SqlState; 3] = [
-    SqlState::INSUFFICIENT_PRIVILEGE,
-    SqlState::UNDEFINED_FUNCTION,
-    SqlState::FEATURE_NOT_SUPPORTED,
-];
 const IDLE_POLL: Duration = Duration::from_millis(1);
 
 #[cfg(test)]
