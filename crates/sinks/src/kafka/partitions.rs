@@ -145,7 +145,7 @@ impl Partitions {
     }
 }
 
-/// Each request has the next part of every partition. A part that is too large is halved.
+/// Each request has the next part of as many partitions as fit. A part that is too large is halved.
 async fn produce_to_leader(
     connection: &mut Connection,
     topic: &TopicName,
@@ -154,13 +154,13 @@ async fn produce_to_leader(
 ) -> Result<(), Fault> {
     let mut result = Ok(());
     while !queues.is_empty() && progress.pause().is_none() {
-        let response = connection
-            .request(&request_for(topic, &queues)?, PRODUCE)
-            .await?;
+        let request = request_for(topic, &queues)?;
+        let response = connection.request(&request, PRODUCE).await?;
         // A broker has stored the messages of a client that is over its quota, and only then names a pause (KIP-219).
         let pause_ms = u64::try_from(response.throttle_time_ms).unwrap_or(0);
         progress.pause_for(Duration::from_millis(pause_ms));
-        for (partition, queue) in &mut queues {
+        let sent = request.topic_data[0].partition_data.len();
+        for (partition, queue) in queues.iter_mut().take(sent) {
             let part = queue.pop_front().expect("empty queues are removed");
             match (error_of(&response, *partition), part) {
                 (None, _) => progress.acknowledge(part.iter().map(|message| message.number)),
@@ -188,14 +188,20 @@ async fn produce_to_leader(
     result
 }
 
+/// A request for the first partitions of `queues`: at least one.
 fn request_for(topic: &TopicName, queues: &Queues<'_>) -> Result<ProduceRequest, ConnectionError> {
     let mut data = TopicProduceData::default().with_name(topic.clone());
+    let mut bytes = 0;
     for (partition, queue) in queues {
-        let part = queue.front().expect("empty queues are removed");
+        let records = record_batch(queue.front().expect("empty queues are removed"))?;
+        bytes += records.len();
+        if bytes > REQUEST_BYTES_MAX && !data.partition_data.is_empty() {
+            break;
+        }
         data.partition_data.push(
             PartitionProduceData::default()
                 .with_index(*partition)
-                .with_records(Some(record_batch(part)?)),
+                .with_records(Some(records)),
         );
     }
     Ok(ProduceRequest::default()
@@ -278,9 +284,34 @@ const SIZE_ERRORS: [ResponseError; 2] = [
 ];
 /// The most messages for one partition in a request: far below a topic's default limit of one megabyte.
 const MESSAGES_MAX: usize = 200;
+/// No further partition is added beyond this size. Azure Event Hubs closes the connection at a request of more than
+/// 1,046,528 bytes.
+const REQUEST_BYTES_MAX: usize = 900_000;
 const ALL_IN_SYNC_REPLICAS: i16 = -1;
 /// How long a leader waits for its replicas. It is below the sink's timeout, so that the leader's error is seen.
 const REPLICATION_TIMEOUT_MS: i32 = 25_000;
 /// Kafka accepts one of these versions from 0.11 on.
 const PRODUCE: VersionRange = VersionRange { min: 3, max: 7 };
 const METADATA: VersionRange = VersionRange { min: 0, max: 4 };
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::protocol::Encodable as _;
+
+    use super::*;
+
+    #[test]
+    fn a_request_for_many_partitions_is_small_enough_for_event_hubs() {
+        let message = Message {
+            number: 1,
+            key: "call".into(),
+            value: vec![b'x'; 1_000].into(),
+            time: WallTime(0),
+        };
+        let part = [&message; 40];
+        let queues = (0..32).map(|number| (number, [&part[..]].into())).collect();
+        let request = request_for(&TopicName("calls".into()), &queues).expect("it is valid");
+        let bytes = request.compute_size(PRODUCE.max).expect("it is valid");
+        assert!((800_000..1_000_000).contains(&bytes), "{bytes}");
+    }
+}

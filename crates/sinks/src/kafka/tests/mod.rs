@@ -100,6 +100,23 @@ fn records_are_read_and_partitioned_as_by_other_clients() {
 }
 
 #[test]
+fn partitions_that_do_not_fit_into_a_request_follow_in_the_next() {
+    let cluster = Cluster::start();
+    // No two of the four partitions fit, and there are only two leaders.
+    let messages: Vec<Message> = (1..=100)
+        .map(|number| Message {
+            number,
+            key: format!("call-{number}").into(),
+            value: vec![b'x'; 25_000].into(),
+            time: NOW,
+        })
+        .collect();
+    let result = topic(&cluster.address).produce(&messages, true);
+    assert!(result.is_ok());
+    assert_eq!(cluster.read("%k\\n").len(), 100);
+}
+
+#[test]
 fn delivery_fails_while_a_new_topic_has_no_listed_partition() {
     let broker = Broker::start(|_, _| Behaviour::Respond(0));
     let mut topic = Topic::new(
