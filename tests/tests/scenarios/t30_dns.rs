@@ -308,18 +308,6 @@ fn an_enum_denial_does_not_wait_for_a_dead_second_server() {
     assert_eq!(carrier.stop().created, 1);
 }
 
-#[test]
-fn a_denied_name_and_a_dead_second_server_do_not_delay_the_admission_of_other_names() {
-    let (node, _first, _dead) = with_dead_second_server();
-    node.apply(
-        "[[trunk]]\nname = 'office'\naccess.hosts = ['office.carrier.test', 'gone.carrier.test']\n",
-    );
-    let applied = wait::now();
-    await_admission(&node);
-    // The dead server is given up after 2 s.
-    assert!(applied.elapsed() < Duration::from_millis(1_800));
-}
-
 /// A node that is not started yet, and the addresses of its name servers.
 fn with_two_servers() -> (Node, [SocketAddr; 2]) {
     let node = Node::new();
@@ -353,4 +341,20 @@ fn await_admission(node: &Node) {
             .uri(&format!("sip:{}", node.sip()));
         probe.send().first_status(Duration::from_millis(300)) == Some(200)
     });
+}
+
+mod timed {
+    use super::*;
+
+    #[test]
+    fn a_denied_name_and_a_dead_second_server_do_not_delay_the_admission_of_other_names() {
+        let (node, _first, _dead) = with_dead_second_server();
+        node.apply(
+        "[[trunk]]\nname = 'office'\naccess.hosts = ['office.carrier.test', 'gone.carrier.test']\n",
+    );
+        let applied = wait::now();
+        await_admission(&node);
+        // The dead server is given up after 2 s.
+        assert!(applied.elapsed() < Duration::from_millis(1_800));
+    }
 }
