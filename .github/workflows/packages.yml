@@ -33,7 +33,7 @@ jobs:
           tar --create --gzip --file release/banyan-linux-amd64.tar.gz LICENSE* --directory target/package/work banyan
           cd release
           sha256sum banyan* > SHA256SUMS
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages
           path: release
@@ -48,7 +48,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: packages
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "Read CHANGELOG.md before an upgrade." ./*

@@ -25,7 +25,7 @@ jobs:
         run: |
           first=$((GITHUB_RUN_NUMBER * 1000))
           target/ci/banyan-sim sweep --seeds "$first..$((first + 1000))" --keep-going --save failures
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: failure()
         with:
           name: plans
