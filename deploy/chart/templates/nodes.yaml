@@ -76,7 +76,8 @@ spec:
             runAsUser: 0
             capabilities:
               drop: [ALL]
-              add: [NET_ADMIN{{ if $file.home }}, NET_RAW, NET_BIND_SERVICE{{ end }}{{ if ne $kernel "off" }}, BPF{{ end }}]
+              # DAC_OVERRIDE opens the private files that the node wrote while it ran as user 10001.
+              add: [DAC_OVERRIDE, NET_ADMIN{{ if $file.home }}, NET_RAW, NET_BIND_SERVICE{{ end }}{{ if ne $kernel "off" }}, BPF{{ end }}]
             {{- else }}
             runAsNonRoot: true
             runAsUser: 10001
@@ -108,6 +109,8 @@ spec:
             httpGet: { host: {{ quote $host }}, port: {{ $port }}, scheme: {{ upper $scheme }}, path: /livez }
             periodSeconds: 5
             failureThreshold: 6
+            # A hung node can't drain, so the kubelet must not wait for the pod's grace period.
+            terminationGracePeriodSeconds: 10
           readinessProbe:
             httpGet: { host: {{ quote $host }}, port: {{ $port }}, scheme: {{ upper $scheme }}, path: /readyz }
             periodSeconds: 5

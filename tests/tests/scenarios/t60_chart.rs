@@ -40,7 +40,7 @@ fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
         let container = &pod["containers"][0];
         let version = env!("CARGO_PKG_VERSION");
         assert_eq!(container["image"], format!("banyan:{version}"));
-        // Addresses are set by root alone, and it may do nothing else.
+        // Only root may set addresses, and it must open the files that the node wrote as user 10001.
         let rights = &container["securityContext"];
         assert_eq!(
             (&rights["runAsUser"], &rights["readOnlyRootFilesystem"]),
@@ -48,7 +48,19 @@ fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
         );
         assert_eq!(
             rights["capabilities"]["add"],
-            serde_json::json!(["NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE", "BPF"])
+            serde_json::json!([
+                "DAC_OVERRIDE",
+                "NET_ADMIN",
+                "NET_RAW",
+                "NET_BIND_SERVICE",
+                "BPF"
+            ])
+        );
+        // A drain may take an hour, but the restart of a hung node must not.
+        assert_eq!(pod["terminationGracePeriodSeconds"], 3_600);
+        assert_eq!(
+            container["livenessProbe"]["terminationGracePeriodSeconds"],
+            10
         );
         assert_eq!(
             container["volumeMounts"][1]["subPath"],
