@@ -7,6 +7,8 @@
 
 set -eu
 
+CLOUD_INIT_ADVICE="remove it there, and keep cloud-init from adding it (docs/operate/clouds.md)"
+
 # Prepares this machine for the address.
 attach() { add_address; }
 
@@ -16,8 +18,12 @@ detach() { delete_address; }
 # Runs every five seconds while the server holds the address.
 keep() { :; }
 
-fail() {
+warn() {
     echo "${0##*/}: $*" >&2
+}
+
+fail() {
+    warn "$@"
     exit 1
 }
 
@@ -32,8 +38,22 @@ need_program() {
     command -v "$1" >/dev/null || fail "$1 is not installed, or not in PATH"
 }
 
+need_interface() {
+    ip link show dev "$INTERFACE" >/dev/null ||
+        fail "this machine has no interface $INTERFACE: correct INTERFACE in $CONFIG, or leave it out"
+}
+
+# A cloud image writes the secondary addresses of an instance into its network configuration, with their subnet's
+# prefix. Such an address stays when it has moved, and can be the source of packets that the cloud then drops.
+warn_if_configured() {
+    if ip -oneline address show to "$PREFIX" | grep -qv "/${PREFIX#*/} "; then
+        warn "$ADDRESS is also in this machine's network configuration: $CLOUD_INIT_ADVICE"
+    fi
+}
+
 # A preferred lifetime of 0 keeps an IPv6 address from being the source of other connections.
 add_address() {
+    need_interface
     case $ADDRESS in
     *:*) ip address replace "$PREFIX" dev "$INTERFACE" nodad preferred_lft 0 ;;
     *) ip address replace "$PREFIX" dev "$INTERFACE" ;;
@@ -41,8 +61,10 @@ add_address() {
 }
 
 delete_address() {
+    need_interface
     present=$(ip -oneline address show dev "$INTERFACE" to "$PREFIX")
-    [ -z "$present" ] || ip address delete "$PREFIX" dev "$INTERFACE"
+    # With another prefix, the address is not this hook's.
+    case $present in *"/${PREFIX#*/} "*) ip address delete "$PREFIX" dev "$INTERFACE" ;; esac
 }
 
 # Runs a command while no other process has the lock of this name.
@@ -126,6 +148,7 @@ main() {
     *) PREFIX=$ADDRESS/32 ;;
     esac
     read_settings
+    warn_if_configured
     if [ "$1" = del ]; then
         locked "$ADDRESS" release_unless_held
         return

@@ -120,6 +120,93 @@ fn t20_an_elastic_ip_is_translated_to_its_private_address_and_back() {
     );
 }
 
+/// An instance has an MTU of 9001, and the internet gateway 1500.
+#[test]
+fn t20_a_datagram_from_an_elastic_ip_crosses_a_link_with_a_smaller_mtu() {
+    let net = Net::build(&["a", "gateway", "peer"]);
+    net.join("a", "gateway");
+    let machine = Machine::new(&net, "a", &format!("{AWS}AWS_PRIVATE_IP=10.78.0.50"));
+    machine.client("aws", "echo eipalloc-7");
+    machine.sh(
+        "ip link set eth1 mtu 9001; ip address add 10.78.0.1/24 dev eth1
+         ip address flush dev eth0; ip route add default via 10.78.0.2",
+    );
+    Machine::new(&net, "gateway", "").sh(
+        "ip link set eth1 mtu 9001; ip address add 10.78.0.2/24 dev eth1
+         echo 1 > /proc/sys/net/ipv4/ip_forward",
+    );
+    Machine::new(&net, "peer", "").sh("ip route add 10.78.0.0/24 via 10.77.0.2");
+    assert_eq!(machine.hook("aws-elastic-ip", "add", ADDRESS), Ok(()));
+    let [home, peer] = [("a", "192.0.2.10:5060"), ("peer", "10.77.0.3:5060")].map(|(host, at)| {
+        let socket = net.on(host, || UdpSocket::bind(at)).expect("it is bound");
+        socket
+            .set_read_timeout(Some(wait::DEADLINE))
+            .expect("a time limit");
+        socket
+    });
+    let mut buffer = [7; 2_000];
+    home.send_to(&buffer, "10.77.0.3:5060").expect("sent");
+    let (length, from) = peer.recv_from(&mut buffer).expect("it arrives");
+    assert_eq!(
+        (length, from.to_string().as_str()),
+        (2_000, "10.78.0.50:5060")
+    );
+
+    // The machine's own address and its other routes keep their MTU.
+    for (to, from, is_limited) in [
+        ("10.77.0.3", ADDRESS, true),
+        ("10.77.0.3", "10.78.0.1", false),
+        ("10.78.0.2", ADDRESS, false),
+    ] {
+        let route = machine.sh(&format!("ip route get {to} from {from}"));
+        assert_eq!(route.contains("mtu lock 1500"), is_limited, "{route}");
+    }
+    for action in ["add", "del"] {
+        assert_eq!(machine.hook("aws-elastic-ip", action, ADDRESS), Ok(()));
+    }
+    let left = machine.sh("ip -4 rule show; ip -4 route show table all");
+    assert!(!left.contains(ADDRESS) && !left.contains("mtu"), "{left}");
+}
+
+#[test]
+fn t20_a_hook_names_a_wrong_interface_and_the_addresses_of_cloud_init() {
+    let net = Net::build(&["a"]);
+    let machine = Machine::new(&net, "a", &format!("{AWS}INTERFACE=ens5"));
+    machine.client("aws", "");
+    let error = machine
+        .hook("aws-private-ip", "add", ADDRESS)
+        .expect_err("the interface is eth0");
+    assert!(
+        error.contains("no interface ens5: correct INTERFACE in /"),
+        "{error}"
+    );
+
+    // The static address precedes that of DHCP, which has a lifetime.
+    machine.sh("ip address add 10.78.0.50/24 dev eth0
+         ip address add 10.78.0.11/24 dev eth0 valid_lft 3600 preferred_lft 3600");
+    machine.write(
+        "hooks.conf",
+        &format!("{AWS}INTERFACE=eth0\nAWS_PRIVATE_IP=10.78.0.50"),
+    );
+    let error = machine
+        .hook("aws-elastic-ip", "add", ADDRESS)
+        .expect_err("Linux takes it as the primary address");
+    assert!(error.contains("keep cloud-init from adding it"), "{error}");
+
+    // A virtual IP in the network configuration is only warned about, and stays.
+    let hook = shipped("aws-private-ip").display().to_string();
+    let run = |action: &str, address: &str| machine.sh(&format!("{hook} {action} {address} 2>&1"));
+    for action in ["del", "add", "del"] {
+        let warning = run(action, "10.78.0.50");
+        assert!(
+            warning.contains("keep cloud-init from adding it"),
+            "{action}: {warning}"
+        );
+        assert_eq!(run(action, ADDRESS), "");
+    }
+    assert!(machine.has("10.78.0.50"));
+}
+
 #[test]
 fn t20_google_cloud_retargets_each_rule_of_the_address() {
     let net = Net::build(&["a"]);
@@ -182,6 +269,33 @@ fn t20_azure_deletes_the_old_ip_configuration_unless_it_is_its_own() {
 }
 
 #[test]
+fn t20_azure_gives_the_ip_configuration_the_security_groups_of_its_interface() {
+    let net = Net::build(&["a"]);
+    let machine = Machine::new(&net, "a", "AZURE_RESOURCE_GROUP=g\nAZURE_NIC=nic-a");
+    machine.client("az", "[ $3 != list ] || cat ids");
+    let network = "/subscriptions/0/resourceGroups/g/providers/Microsoft.Network";
+    let nics = format!("{network}/networkInterfaces");
+    let groups = format!("{network}/applicationSecurityGroups");
+    machine.write(
+        "ids",
+        &format!(
+            "{nics}/nic-a2/ipConfigurations/old\n\
+             {nics}/NIC-A/ipConfigurations/first {groups}/sip {groups}/SSH\n\
+             {nics}/nic-a2/ipConfigurations/first {groups}/web\n"
+        ),
+    );
+    let delete = "az network nic ip-config delete --resource-group g --nic-name nic-a2 --name old --output none";
+    let create = format!(
+        "az network nic ip-config create --resource-group g --nic-name nic-a --name banyan-192.0.2.10 \
+         --private-ip-address 192.0.2.10 --application-security-groups {groups}/sip {groups}/SSH --output none"
+    );
+    assert_eq!(
+        cycle(&machine, "azure-private-ip", ADDRESS).split_off(1),
+        [delete, create.as_str()]
+    );
+}
+
+#[test]
 fn t20_hetzner_assigns_one_floating_ip_at_a_time() {
     let net = Net::build(&["a"]);
     let machine = Machine::new(&net, "a", "HETZNER_SERVER=node-1\nHCLOUD_TOKEN=secret");
@@ -200,6 +314,22 @@ fn t20_hetzner_assigns_one_floating_ip_at_a_time() {
         assert_eq!(machine.hook("hetzner-floating-ip", "add", ADDRESS), Ok(()));
         assert_eq!(other.join().expect("it ends"), Ok(()));
     });
+
+    // The client may have listed only its first page.
+    let error = machine
+        .hook("hetzner-floating-ip", "add", "192.0.2.51")
+        .expect_err("it is not listed");
+    assert!(error.contains("set HETZNER_FLOATING_IP"), "{error}");
+    machine.write(
+        "hooks.conf",
+        "HETZNER_SERVER=node-1\nHCLOUD_TOKEN=secret\nHETZNER_FLOATING_IP=51",
+    );
+    machine.calls();
+    assert_eq!(
+        machine.hook("hetzner-floating-ip", "add", "192.0.2.51"),
+        Ok(())
+    );
+    assert_eq!(machine.calls(), ["hcloud floating-ip assign 51 node-1"]);
 }
 
 /// Otherwise the call of a dead node could take the address from its successor.
