@@ -1,4 +1,4 @@
-//! A PostgreSQL sink sends again what a failover or a restore has lost, but not what the table's owner has deleted.
+//! A PostgreSQL sink sends again what a failover or a restore has lost, but not what the table's owner keeps deleting.
 
 use tests::node::Node;
 use tests::postgres::{Database, Pooler};
@@ -48,7 +48,7 @@ fn t50_a_standby_behind_a_pooler_gets_what_it_lacks_with_or_without_a_further_ca
 }
 
 #[test]
-fn t50_rows_that_the_owner_deletes_stay_deleted_and_a_restored_table_is_completed() {
+fn t50_a_restored_table_is_completed_and_rows_that_are_old_or_deleted_twice_stay_deleted() {
     let (node, database) = start();
     apply_sink(&node, "calls", &database.connection());
     calls(&node, 1);
@@ -60,18 +60,19 @@ fn t50_rows_that_the_owner_deletes_stay_deleted_and_a_restored_table_is_complete
 
     for (change, rows) in [
         ("DELETE FROM billing WHERE seq = 1", "2 3 4 5"),
-        ("DELETE FROM billing WHERE seq > 3", "2 3 6"),
-        ("TRUNCATE billing", "7"),
+        ("DELETE FROM billing WHERE seq > 3", "2 3 4 5 6"),
+        ("DELETE FROM billing WHERE seq > 3", "2 3 7"),
+        ("TRUNCATE billing", "8"),
     ] {
         database.query(change);
         calls(&node, 1);
         await_rows(&database, "billing", rows);
     }
-    assert_eq!(described(&node, "billing")["errors"], 0);
+    assert_eq!(described(&node, "billing")["errors"], 1);
 
     database.query("TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 5");
     calls(&node, 1);
-    await_rows(&database, "billing", "5 6 7 8");
+    await_rows(&database, "billing", "5 6 7 8 9");
 }
 
 #[test]
@@ -90,7 +91,7 @@ fn t50_a_restored_partitioned_table_is_completed() {
     await_rows(&database, "billing", "1 2 3");
     database.query("DELETE FROM billing WHERE seq = 3");
     calls(&node, 1);
-    await_rows(&database, "billing", "1 2 4");
+    await_rows(&database, "billing", "1 2 3 4");
     database.query("TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 1");
     calls(&node, 1);
     await_rows(&database, "billing", "1 2 3 4 5");
@@ -115,8 +116,8 @@ fn t50_a_server_that_hides_its_instance_gets_lost_rows_again_but_not_filtered_on
         await_rows(&database, "billing", rows);
     };
 
-    // One function still tells instances apart.
-    check("DELETE FROM billing WHERE seq = 2", "1 3");
+    // One function still tells instances apart, so these rows may be lost twice.
+    check("DELETE FROM billing WHERE seq = 2", "1 2 3");
     let restore = "TRUNCATE billing; INSERT INTO billing SELECT * FROM calls WHERE seq = 1";
     check(restore, "1 2 3 4");
 

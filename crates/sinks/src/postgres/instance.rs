@@ -1,7 +1,5 @@
 //! Tells one instance of a table from another: a failover, a crash or a restore makes a new one, which may lack rows.
 
-use std::cmp::Ordering;
-
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Error, Row};
 
@@ -12,12 +10,12 @@ pub(super) struct Instance {
     refusals: usize,
     /// The instance that was seen last.
     last: Option<String>,
-    /// The highest `seq` that the table is known to have had. If the instance is hidden, a lower one counts as a loss. The last
-    /// delivered one would not do, since a trigger may skip rows.
+    /// The highest `seq` that the table is known to have had, so a lower one shows a loss. The last delivered one would not do,
+    /// since a trigger may skip rows.
     stored: i64,
-    /// Rows were lost, and no later one has been seen since. A trigger may remove each row that is inserted, so an insert does
-    /// not raise `stored`: the same rows would be sent without end.
-    doubts_inserts: bool,
+    /// The last row that this instance has lost and got again. If such a row vanishes once more, a trigger or a job removes it
+    /// on purpose, and it would be sent without end.
+    repaired: i64,
 }
 
 impl Instance {
@@ -32,44 +30,40 @@ impl Instance {
     }
 
     /// A query for the `instance` of the table `$1`. `newest` is its highest `seq` if it may have lost rows: if the instance
-    /// is not `$2`, or is hidden and `highest` has fallen.
+    /// is not `$2`, or `highest` has fallen.
     pub(super) fn query_sql(&self, table: &str) -> String {
-        let max = format!("(SELECT max(seq)::bigint FROM {table})");
-        let columns = match SERVER_MARKS.get(self.refusals) {
-            Some(marks) => {
-                format!("concat_ws(' ', {marks}, {FILES}) AS instance, NULL::bigint AS highest")
-            }
-            None => format!("$1::text AS instance, {max} AS highest"),
+        let instance = match SERVER_MARKS.get(self.refusals) {
+            Some(marks) => format!("concat_ws(' ', {marks}, {FILES})"),
+            None => "$1::text".to_owned(),
         };
+        let Instance {
+            stored, repaired, ..
+        } = self;
         format!(
             "SELECT instance, highest, \
-             CASE WHEN instance IS DISTINCT FROM $2 THEN {max} WHEN highest < {} THEN highest END AS newest \
-             FROM (SELECT {columns}) AS server",
-            self.stored
+             CASE WHEN instance IS DISTINCT FROM $2 OR (highest < {stored} AND highest >= {repaired}) \
+             THEN highest END AS newest \
+             FROM (SELECT {instance} AS instance, (SELECT max(seq)::bigint FROM {table}) AS highest) AS server"
         )
     }
 
     /// Takes the result of [`Instance::query_sql`].
     pub(super) fn note(&mut self, found: &Row) -> Result<(), Error> {
-        self.last = Some(found.try_get("instance")?);
-        let Some(highest) = found.try_get::<_, Option<i64>>("highest")? else {
-            self.stored = 0;
-            return Ok(());
-        };
-        match highest.cmp(&self.stored) {
-            Ordering::Less => self.doubts_inserts = true,
-            Ordering::Equal => {}
-            Ordering::Greater => self.doubts_inserts = false,
+        let instance = Some(found.try_get("instance")?);
+        if instance != self.last {
+            self.repaired = 0;
+        } else if found.try_get::<_, Option<i64>>("newest")?.is_some() {
+            self.repaired = self.stored;
         }
-        self.stored = highest;
+        self.last = instance;
+        let highest: Option<i64> = found.try_get("highest")?;
+        self.stored = highest.unwrap_or(0);
         Ok(())
     }
 
     /// Takes the highest `seq` that a statement has inserted.
     pub(super) fn note_inserted(&mut self, seq: Option<i64>) {
-        if let Some(seq) = seq
-            && !self.doubts_inserts
-        {
+        if let Some(seq) = seq {
             self.stored = self.stored.max(seq);
         }
     }

@@ -2,8 +2,8 @@
 //! however often it is delivered.
 //!
 //! A promoted standby or a restored table may lack the last records. A connection pooler hides both, so each statement
-//! names the *instance* of the table that it has run on, and looks for the newest record if that is another than before.
-//! Rows that are missing from the same instance were deleted on purpose, and are not sent again.
+//! looks for the newest record, and names the *instance* of the table that it has run on. Rows that vanish twice from the
+//! same instance are deleted on purpose, and are not sent again.
 
 mod connector;
 mod error;
@@ -41,7 +41,7 @@ struct Relation {
     /// The columns of its primary key: one of `PRIMARY_KEYS`.
     key: &'static str,
     instance: Instance,
-    /// The highest `seq` of a new instance. A table that is missing or empty has none, and gets only what is new: it may have
+    /// The highest `seq` of a table that may have lost rows. A table that is missing or empty has none, and gets only what is new: it may have
     /// been emptied on purpose.
     newest: Option<u64>,
 }
