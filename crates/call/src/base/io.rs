@@ -281,8 +281,8 @@ pub enum Event {
     },
     /// Such a host has responded to an INVITE after all.
     ContactResponded(Hop),
-    /// A gateway has responded to an INVITE that was sent along this flow.
-    GatewayResponded(Flow),
+    /// A gateway has responded to an INVITE that was sent along this flow, with this status.
+    GatewayResponded(Flow, u16),
     /// A registered peer whose connection is lost has sent a request on another.
     Reconnected {
         /// The source of its lost connection.

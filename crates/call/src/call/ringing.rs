@@ -218,7 +218,7 @@ impl Call {
             self.cx.report(Event::ContactResponded(host));
         }
         if let Some(sent) = self.dialer.as_deref().and_then(Dialer::flow_to_gateway) {
-            self.cx.report(Event::GatewayResponded(sent));
+            self.cx.report(Event::GatewayResponded(sent, status));
         }
         match status {
             100 => {}

@@ -38,7 +38,7 @@ pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::ContactResponded(host) => {
             tracing::info!(call = %id, host = %host.address, "a recorder or a redirect's Contact responds again")
         }
-        Event::GatewayResponded(_) => {}
+        Event::GatewayResponded(..) => {}
         Event::Reconnected { from, to } => {
             tracing::debug!(call = %id, %from, to = %to.remote, "a registered peer has another connection");
         }

@@ -415,7 +415,9 @@ impl Calls {
                 self.common.silent_contacts.insert(host, is_probed)
             }
             Event::ContactResponded(host) => self.common.silent_contacts.remove(host),
-            Event::GatewayResponded(flow) => self.common.responding_gateways.note(flow),
+            Event::GatewayResponded(flow, status) => {
+                self.common.responding_gateways.note(flow, status)
+            }
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::RetryAfterReceived(host, seconds) => {
                 let pause = Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX);

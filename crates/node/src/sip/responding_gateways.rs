@@ -19,7 +19,11 @@ impl RespondingGateways {
     }
 
     /// Notes the response to a request that was sent along this flow.
-    pub(crate) fn note(&self, flow: Flow) {
+    pub(crate) fn note(&self, flow: Flow, status: u16) {
+        // A host may refuse an address in these ways, also after a 100, and later ignore it.
+        if matches!(status, 100 | 401 | 403 | 407) {
+            return;
+        }
         self.0.note((flow.local.ip(), flow.remote), REMEMBERED_FOR);
     }
 

@@ -437,10 +437,11 @@ impl Services {
         .options(party, &route);
         add(&self.site.metrics.probes);
         let response = self.requests.send(id, flow, request).await;
-        if response.is_some() && matches!(party, Some(Party::Gateway { .. })) {
-            self.responding_gateways.note(flow);
+        let status = response.and_then(|response| response.view().status());
+        if let (Some(status), Some(Party::Gateway { .. })) = (status, party) {
+            self.responding_gateways.note(flow, status);
         }
-        Ok(response.and_then(|response| response.view().status()))
+        Ok(status)
     }
 }
 

@@ -96,13 +96,17 @@ fn a_dead_carrier_is_tried_once_if_it_has_accepted_our_registration_at_that_addr
 
 #[test]
 fn the_second_try_precedes_a_dearer_carrier_unless_the_first_has_responded_at_the_virtual_ip() {
-    for evidence in ["none", "call", "probe"] {
+    for evidence in ["none", "refusal", "call", "probe"] {
         let ladder = Ladder::new(1, RESOURCES);
         let [desk, carrier] = [desk(&ladder), carrier(&ladder)];
         let dearer = dearer_carrier(&ladder);
         if evidence == "call" {
             let caller = desk.calls(FAR);
             caller.hangs_up_on(carrier.answers(caller));
+        } else if evidence == "refusal" {
+            let caller = desk.calls(FAR);
+            carrier.is_called().responds(100).responds(403);
+            caller.receives(403);
         } else if evidence == "probe" {
             ladder.set("gateway carrier", "probe.interval = '5s'");
             ladder.wait(seconds(6));
@@ -110,7 +114,7 @@ fn the_second_try_precedes_a_dearer_carrier_unless_the_first_has_responded_at_th
         let asked = place_call(&ladder);
         desk.is_called().responds(200).receives("ACK");
         assert_eq!(carrier.is_called().first().source().ip(), HOME);
-        if evidence == "none" {
+        if matches!(evidence, "none" | "refusal") {
             let second = carrier.within(5).is_called();
             assert_eq!(second.first().source().ip(), node_sip(asked));
             dearer.is_not_called();
