@@ -150,6 +150,16 @@ impl<'a> Prices<'a> {
         if let Some(note) = notes.iter().find(names_cents) {
             return found(note.place(), Scope::Rates);
         }
+        // `Rates in cents`, but not `Cent Telecom` or `Zone C`.
+        let mut words = cell::words(table.name());
+        words.retain(|word| word != "euro");
+        if words
+            .windows(2)
+            .any(|two| two[0] == "in" && money::is_cents(&two[1]))
+        {
+            let place = format!("the name {}", cell::quoted(table.name()));
+            return found(place, Scope::Rates);
+        }
         if let Some(at) = fees.into_iter().find(has_cents) {
             return found(table.describe(at), Scope::Fees);
         }

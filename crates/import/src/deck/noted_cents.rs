@@ -78,6 +78,7 @@ impl Note {
             || (previous == "in" && (!is_name || next.is_empty()))
             || (is_enclosed && (!is_name || is_in(PRICES, previous)))
             || money::currency_word(previous).is_some()
+            || (is_in("unit units einheit", previous) && next.is_empty() && word != "c")
             || self.words.iter().all(|other| other == word)
     }
 

@@ -286,7 +286,7 @@ pub(super) fn names_minutes(heading: &str) -> bool {
 pub(super) fn names_cents(heading: &str, currency: Option<&str>) -> bool {
     let lower = heading.to_lowercase();
     let is_cents = |word: &String| match word.as_str() {
-        "c" => ["(c", "[c", "c/", "c)", "in c"]
+        "c" => ["(c", "[c", "c/", "c)", "in c", "€c"]
             .iter()
             .any(|form| lower.contains(form)),
         "rp" => currency != Some("IDR"),

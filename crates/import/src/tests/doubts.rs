@@ -618,3 +618,12 @@ fn an_empty_price_of_a_band_gets_a_warning() {
     let warnings = reading(None, "Code,Peak,Off-peak\n43,n/a,0.01\n", &given).warnings;
     assert!(warnings[0].contains("column B is empty"), "{warnings:?}");
 }
+
+#[test]
+fn short_forms_of_cents_never_give_whole_units() {
+    assert_eq!(rates("Code,Rate €c\n49,1.2\n"), "+49 0.012");
+    for title in ["Unit: ct", "Einheit: ct"] {
+        let refusal = rates(format!("{title}\nCode,Rate\n49,1.2\n4915,8\n"));
+        assert!(refusal.contains("--unit"), "{title}: {refusal}");
+    }
+}

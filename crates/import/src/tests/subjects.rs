@@ -120,3 +120,19 @@ fn the_unit_on_a_skipped_sheet_stops_prices_that_may_have_it() {
         assert!(outcome.contains(expected), "{name}: {outcome}");
     }
 }
+
+#[test]
+fn cents_in_the_name_of_the_decks_sheet_raise_a_doubt() {
+    let deck = b"Code,Rate\n49,1.2\n4915,8\n";
+    let named = |name: &str| rates(zipped(&[(&format!("{name}.csv"), &deck[..])]));
+    for name in ["Rates in cents", "Preise in Euro Cent", "Gold in ct"] {
+        let refusal = named(name);
+        assert!(
+            refusal.contains(&format!("the name `{name}.csv`")) && refusal.contains("--unit"),
+            "{refusal}"
+        );
+    }
+    for name in ["Cent Telecom", "Zone C", "CT"] {
+        assert_eq!(named(name), rates(deck), "{name}");
+    }
+}
