@@ -23,6 +23,9 @@ homes: []
 #   address: 192.0.2.10/32
 #   interface: eth0
 
+# Set this when existing pods become root. It adds the capability DAC_OVERRIDE, so that they can open their earlier files.
+ranWithoutRoot: false
+
 # Settings of the hooks in /usr/lib/banyan/hooks, as /etc/banyan/hooks.conf: docs/operate/clouds.md. Put tokens into `env`, from a Secret.
 # The default image has no shell, so these hooks and any other script need an `image` from deploy/hooks.Containerfile.
 hooksConf: ""

@@ -76,8 +76,7 @@ spec:
             runAsUser: 0
             capabilities:
               drop: [ALL]
-              # DAC_OVERRIDE opens the private files that the node wrote while it ran as user 10001.
-              add: [DAC_OVERRIDE, NET_ADMIN{{ if $file.home }}, NET_RAW, NET_BIND_SERVICE{{ end }}{{ if ne $kernel "off" }}, BPF{{ end }}]
+              add: [{{ if $.Values.ranWithoutRoot }}DAC_OVERRIDE, {{ end }}NET_ADMIN{{ if $file.home }}, NET_RAW, NET_BIND_SERVICE{{ end }}{{ if ne $kernel "off" }}, BPF{{ end }}]
             {{- else }}
             runAsNonRoot: true
             runAsUser: 10001

@@ -40,7 +40,7 @@ fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
         let container = &pod["containers"][0];
         let version = env!("CARGO_PKG_VERSION");
         assert_eq!(container["image"], format!("banyan:{version}"));
-        // Only root may set addresses, and it must open the files that the node wrote as user 10001.
+        // Addresses are set by root alone, and it may do nothing else.
         let rights = &container["securityContext"];
         assert_eq!(
             (&rights["runAsUser"], &rights["readOnlyRootFilesystem"]),
@@ -48,13 +48,7 @@ fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
         );
         assert_eq!(
             rights["capabilities"]["add"],
-            serde_json::json!([
-                "DAC_OVERRIDE",
-                "NET_ADMIN",
-                "NET_RAW",
-                "NET_BIND_SERVICE",
-                "BPF"
-            ])
+            serde_json::json!(["NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE", "BPF"])
         );
         // A drain may take an hour, but the restart of a hung node must not.
         assert_eq!(pod["terminationGracePeriodSeconds"], 3_600);
@@ -82,6 +76,14 @@ fn t60_each_manifest_of_the_chart_matches_the_kubernetes_schemas() {
         texts[2]
     );
     accepted(&texts);
+}
+
+#[test]
+fn t60_a_pod_that_becomes_root_may_open_its_earlier_files() {
+    let example = "deploy/chart/example.yaml";
+    let manifests = rendered(&["--values", example, "--set", "ranWithoutRoot=true"]);
+    let first = "/spec/template/spec/containers/0/securityContext/capabilities/add/0";
+    assert_eq!(text(&manifests[3], first), "DAC_OVERRIDE");
 }
 
 #[test]
