@@ -61,6 +61,17 @@ pub(super) fn may_be_for_a_second(table: &Table, units: &Units, main: usize) -> 
     Prices::new(table, units, None, false).are_mostly_below(main, ONE / 100)
 }
 
+/// `Rates in cents` or `Rates (ct)`, but not `Cent Telecom`, `Zone C` or `Stamford (CT)`.
+fn sheet_names_cents(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    let mut words = cell::words(name);
+    words.retain(|word| word != "euro");
+    words.windows(2).any(|two| {
+        let is_enclosed = two[1].len() > 2 && lower.contains(&format!("({}", two[1]));
+        money::is_cents(&two[1]) && (two[0] == "in" || is_enclosed)
+    }) || name.contains("(ct)")
+}
+
 /// Where a file names cents.
 struct Cents {
     place: String,
@@ -150,13 +161,7 @@ impl<'a> Prices<'a> {
         if let Some(note) = notes.iter().find(names_cents) {
             return found(note.place(), Scope::Rates);
         }
-        // `Rates in cents`, but not `Cent Telecom` or `Zone C`.
-        let mut words = cell::words(table.name());
-        words.retain(|word| word != "euro");
-        if words
-            .windows(2)
-            .any(|two| two[0] == "in" && money::is_cents(&two[1]))
-        {
+        if sheet_names_cents(table.name()) {
             let place = format!("the name {}", cell::quoted(table.name()));
             return found(place, Scope::Rates);
         }
@@ -202,7 +207,7 @@ impl<'a> Prices<'a> {
         low * 2 >= all && below_one * 10 >= all * 9
     }
 
-    /// How many of a column's bare prices are below a bound, and how many it has.
+    /// Returns the number of a column's bare prices below a bound, and the number of all of them.
     fn count_below(&self, at: usize, bound: u64) -> (usize, usize) {
         let bare = self.written(at, Stated::Nothing).flatten();
         bare.fold((0, 0), |(below, all), price| {

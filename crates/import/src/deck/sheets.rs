@@ -179,8 +179,8 @@ pub(super) fn sort(
             Subject::Unknown | Subject::Same => {}
         }
         if subject == Subject::Other {
-notes.add_skipped_sheet(other);
-}
+            notes.add_skipped_sheet(other);
+        }
         subject != Subject::Other
     });
     let mut sheets = Vec::new();

@@ -159,10 +159,11 @@ const INBOUND: &str = "inbound incoming eingehend eingehende inkomend entrant en
 const OUTBOUND: &str = "outbound outgoing termination ausgehend uitgaand";
 /// Other services and other times.
 const OTHER_TOPICS: &str = "sms mms messaging did dids ddi tollfree toll freephone itfs fax data roaming porting portability \
-    hardware internet broadband history historic historical historie archive archived archiv old previous former expired";
+    hardware internet broadband support promotion promotions history historic historical historie archive archived archiv \
+    old previous former expired";
 /// Other business with the carrier, unless the name also has a word of [`TERMS`].
 const BUSINESS: &str = "announcement announcements news newsletter ankundigungen mitteilungen bank banking payment payments \
-    contact contacts kontakt support escalation noc maintenance holidays promotion promotions";
+    contact contacts kontakt escalation noc maintenance holidays invoices";
 const TERMS: &str =
     "terms conditions billing invoicing rate rates price prices pricing tariff tariffs";
 /// A name with only these words is that of a price list of telephone numbers.

@@ -302,6 +302,17 @@ impl<'a> Column<'a> {
                 && !column.values.is_empty()
                 && column.distinct_values().all(is_length)
         };
+        // Beside the next increment alone, `Min` may be the first one.
+        let first = self.table.column("first_increment");
+        let may_be_first = |at: usize| {
+            Column::new(self.table, at).words == ["min"] && first.is_none_or(|first| first == at)
+        };
+        if self.table.column("next_increment").is_some()
+            && (0..self.table.width())
+                .any(|at| may_be_first(at) && has_lengths(&Column::new(self.table, at), "min", 3))
+        {
+            return false;
+        }
         let is_max = |at: usize| has_lengths(&Column::new(self.table, at), "max", 7);
         has_lengths(self, "max", 7)
             || (has_lengths(self, "min", 3) && self.table.unused().into_iter().any(is_max))

@@ -424,6 +424,8 @@ fn an_unused_column_for_information_only_warns() {
     }
     let seconds = "Prefix,Rate,Min,Inc,Max\n31,0.01,30,6,12\n";
     assert_eq!(rates(seconds), "+31 0.01 30/6");
+    let seconds_or_digits = rates("Prefix,Rate,Min,Inc,Max\n31,0.01,6,1,12\n");
+    assert!(seconds_or_digits.contains("--column ignore=E"));
     let both_fees = "Prefix,Rate,Setup,Setup incl. VAT\n31,0.01,0.1,0.121\n";
     assert_eq!(rates(both_fees), "+31 0.01 setup 0.1");
 }

@@ -40,6 +40,9 @@ fn a_sheet_whose_name_shows_another_subject_is_skipped_with_a_warning() {
         ("Retail", "Wholesale terms", PERU_BY_THE_MINUTE),
         ("Inbound", "Outbound increments", PERU_BY_THE_MINUTE),
         ("Rates", "History", "Code,Status\n436,Blocked\n"),
+        ("Rates", "Promotion rates", "Billing increments: 60/60\n"),
+        ("Rates", "Support pricing", "Prices in cents\n"),
+        ("Rates", "Invoices", "Currency: USD\n"),
         ("Rates", "SMS terms", "Prices in cents\n"),
     ] {
         let (rates, warnings) = beside(own, name, sheet);
@@ -125,14 +128,20 @@ fn the_unit_on_a_skipped_sheet_stops_prices_that_may_have_it() {
 fn cents_in_the_name_of_the_decks_sheet_raise_a_doubt() {
     let deck = b"Code,Rate\n49,1.2\n4915,8\n";
     let named = |name: &str| rates(zipped(&[(&format!("{name}.csv"), &deck[..])]));
-    for name in ["Rates in cents", "Preise in Euro Cent", "Gold in ct"] {
+    for name in [
+        "Rates in cents",
+        "Preise in Euro Cent",
+        "Gold in ct",
+        "Rates (cents)",
+        "Gold (ct)",
+    ] {
         let refusal = named(name);
         assert!(
             refusal.contains(&format!("the name `{name}.csv`")) && refusal.contains("--unit"),
             "{refusal}"
         );
     }
-    for name in ["Cent Telecom", "Zone C", "CT"] {
+    for name in ["Cent Telecom", "Zone C", "CT", "Stamford (CT)"] {
         assert_eq!(named(name), rates(deck), "{name}");
     }
 }
