@@ -111,15 +111,22 @@ fn a_pbx_behind_nat_or_one_that_takes_a_reinvite_gets_the_contact_of_its_registr
 
 #[test]
 fn a_restarted_node_keeps_a_leg_at_the_registration_of_another_node() {
-    let ladder = Homes::Fixed.cluster();
-    let site = Site::new(&ladder, Homes::Fixed, Strict::Carrier);
-    let [caller, callee] = site.answered(site.elsewhere());
-    let node = ladder.node_at(site.elsewhere().ip());
-    ladder.kill(node);
-    ladder.restart(node);
-    accept_requests(&site, [caller, callee], 4);
-    caller.hangs_up_on(callee);
-    site.assert_flow(callee);
+    for node in 1..=3 {
+        let ladder = Homes::Fixed.cluster();
+        let site = Site::new(&ladder, Homes::Fixed, Strict::Carrier);
+        let registrar = ladder.node_at(site.registered.ip());
+        if node == registrar {
+            continue;
+        }
+        let [caller, callee] = site.answered((node_sip(node), 5060).into());
+        // Unless the registrar leads, its addresses come after the restarted node has its calls.
+        ladder.set_round_trip_between(&[node], &[registrar], Duration::from_millis(80));
+        ladder.kill(node);
+        ladder.restart(node);
+        accept_requests(&site, [caller, callee], 4);
+        caller.hangs_up_on(callee);
+        site.assert_flow(callee);
+    }
 }
 
 #[test]
