@@ -54,7 +54,8 @@ fn t20_a_refused_or_interrupted_join_loses_nothing() {
 
     let brief = join_line(&machines.sh(first, "banyan cluster invite --expires 1ms"));
     refused(third, &brief, "has expired");
-    let made = machines.sh(first, "banyan cluster invite -o json --token-file ../token");
+    let invite = "banyan cluster invite -o json --token-file ../token 2>/dev/null";
+    let made = machines.sh(first, invite);
     let made: serde_json::Value = serde_json::from_str(&made).unwrap();
     machines.sh(first, &format!("banyan cluster revoke {}", made["name"]));
     refused(

@@ -153,6 +153,11 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ),
     (
         "[sip]",
+        &["place_calls_here"],
+        "a_node_can_keep_the_calls_that_it_places_at_its_own_address",
+    ),
+    (
+        "[sip]",
         &["local_networks"],
         "t20_behind_nat_audio_is_back_long_before_a_slow_hook_ends",
     ),
