@@ -245,7 +245,7 @@ const STALE_AFTER: Duration = Duration::from_secs(1);
 const DENIAL_WAIT: Duration = Duration::from_secs(1);
 /// The same where a denial is expected, so that call after call would wait.
 const USUAL_DENIAL_WAIT: Duration = Duration::from_millis(50);
-/// How long a failed query is remembered at least: longer than a pass takes.
+/// The shortest time for which a failed query is cached. It is longer than one pass over the name servers.
 const UNANSWERED_LIFETIME: Duration = Duration::from_secs(15);
 const USED_MAX: usize = 256;
 

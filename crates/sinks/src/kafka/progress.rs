@@ -1,4 +1,4 @@
-//! What a Kafka sink remembers from one attempt to the next, also across connections.
+//! The state that a Kafka sink keeps between attempts and across connections.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

@@ -24,7 +24,7 @@ impl Instance {
         self.last.as_deref()
     }
 
-    /// Whether the server refuses everything that tells instances apart.
+    /// Whether the server has refused all of `SERVER_MARKS`.
     pub(super) fn is_hidden(&self) -> bool {
         self.refusals == SERVER_MARKS.len()
     }

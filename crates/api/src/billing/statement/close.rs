@@ -467,7 +467,7 @@ impl Terms {
         self.earlier.get(tenant, &self.month.label()).is_some()
     }
 
-    /// A warning of charges that are on no statement, unless somebody closes their earlier months too.
+    /// Warns of earlier months that have charges and are still open, since no statement has those charges.
     fn forgotten_months(&self, tenant: &TenantId) -> Option<String> {
         let months = self
             .earlier

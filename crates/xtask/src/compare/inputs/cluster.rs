@@ -140,7 +140,7 @@ fn sources(party: &Party, node: &Node) -> String {
     roles.join(", then ")
 }
 
-/// How a PBX responds to the virtual IP; `None` is silence.
+/// A PBX's responses to requests from the virtual IP. With `None`, it sends none.
 const RESPONSES: [Option<u16>; 8] = [
     Some(200),
     Some(401),
