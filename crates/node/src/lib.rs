@@ -33,6 +33,7 @@ pub mod world;
 
 pub use ::media::Capacity;
 pub use admission::refusals::Refused;
+pub use config::node::Spread;
 pub use members::{Load, MemberError};
 pub use messages::hooks::HookReport;
 pub use messages::keys::{CertificateExpiry, KeyReport, SecretReport};

@@ -24,6 +24,7 @@ pub fn configure(config: &mut NodeConfig, file: &NodeFile) -> Result {
             local_networks: home.advertised.local_networks.clone(),
             has_hook: home.hook.is_some(),
             has_interface: home.interface.is_some(),
+            spread: home.spread,
         };
         config.home_networks.insert(home.name.clone(), network);
     }

@@ -337,6 +337,9 @@ section! {
         nodes: Vec<u64> = Vec::new(), Any;
         /// Where it stands.
         region: Option<Name> = None, Any;
+        /// Which nodes carry the calls that come to this address. SIP stays at the address, but peers must admit media
+        /// from each of those nodes. See [Scale out](../operate/scale-out.md).
+        spread: Spread = Spread::Off, Any;
     }
 }
 
@@ -452,6 +455,20 @@ words! {
         Keep = "keep",
         /// So do floating homes on an interface, until another machine announces their address.
         KeepFloating = "keep-floating",
+    }
+}
+
+words! {
+    /// The nodes that carry the calls of a virtual IP.
+    #[derive(Default)]
+    Spread {
+        /// Only its holder.
+        #[default]
+        Off = "off",
+        /// All nodes, with media at their own addresses.
+        Nodes = "nodes",
+        /// The holders of all virtual IPs, with media at those.
+        Homes = "homes",
     }
 }
 

@@ -11,7 +11,7 @@ use trunk::{
 };
 
 use crate::node_file::node::{
-    HomePort, Inviters, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, UnknownSources,
+    HomePort, Inviters, KernelPath, Listen, LogFormat, OnQuorumLoss, Peer, Spread, UnknownSources,
 };
 use crate::schema::field::{Field, Reporter, clip};
 use crate::schema::suggestion;
@@ -168,6 +168,7 @@ keywords!(
     KernelPath,
     Inviters,
     OnQuorumLoss,
+    Spread,
     LogFormat,
     Start,
     BodyFormat,

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use call::Interface;
 use cluster::FloatingHome;
+use config::node::Spread;
 use ipnet::IpNet;
 use trunk::{Name, NameError, Transport};
 
@@ -90,6 +91,8 @@ pub struct HomeNetwork {
     pub has_hook: bool,
     /// Whether the guard adds its address to an interface, where it can be kept without a majority.
     pub has_interface: bool,
+    /// The nodes that carry the calls which come to it.
+    pub spread: Spread,
 }
 
 /// A home: its service addresses and the media that goes with them.
