@@ -93,6 +93,15 @@ impl Overload {
         }
     }
 
+    /// The further calls that the node would admit now, whatever ports its homes have.
+    pub(crate) fn room(&self) -> usize {
+        if !self.site.is_ready() || self.shed_reason().is_some() {
+            return 0;
+        }
+        let (calls, _) = self.calls.load();
+        self.site.config.overload.calls.saturating_sub(calls)
+    }
+
     fn load_reason(&self) -> Option<ShedReason> {
         let load = self.load();
         lock(&self.gate).shed_reason(self.site.now(), load)

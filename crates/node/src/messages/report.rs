@@ -38,6 +38,9 @@ pub struct Report {
     pub wall: Option<WallTime>,
     /// The cluster's elapsed time with outages, by its monotonic clock. `None` if it has not known that since its start.
     pub counted: Option<ClusterTime>,
+    /// The further calls that it could take now, at any of its homes: 0 while it sheds calls or is not ready. Releases up
+    /// to 0.6 do not report it.
+    pub room: Option<u64>,
 }
 
 /// The newest reports, and how long ago each came.
@@ -64,11 +67,14 @@ pub(super) fn write(report: &Report) -> Vec<u8> {
     let marks = marks.chain(std::iter::repeat(0)).take(2 * MARKS_MAX);
     let wall = report.wall.map(|wall| wall.0.cast_unsigned());
     let counted = wall.map(|_| report.counted.map_or(0, |time| time.0));
+    // A number's place is its meaning, so none is written after a missing one.
+    let room = counted.and(report.room);
     let numbers: Vec<u64> = numbers
         .into_iter()
         .chain(marks)
         .chain(wall)
         .chain(counted)
+        .chain(room)
         .collect();
     let mut out = vec![numbers.len() as u8];
     for number in &numbers {
@@ -120,8 +126,10 @@ pub(super) fn read(bytes: &[u8]) -> Option<Report> {
         .collect();
     let wall = numbers.next().map(|wall| WallTime(wall.cast_signed()));
     let counted = numbers.next().filter(|ms| *ms > 0).map(ClusterTime);
+    let room = numbers.next();
     Some(Report {
         counted,
+        room,
         up_s,
         ready,
         lease,
@@ -159,6 +167,7 @@ mod tests {
                 .collect(),
             wall: Some(WallTime(1_767_225_600_000)),
             counted: Some(ClusterTime(9_000)),
+            room: Some(120),
         }
     }
 
@@ -176,6 +185,7 @@ mod tests {
             Report {
                 wall: None,
                 counted: None,
+                room: None,
                 ..report()
             },
             Report {
@@ -192,10 +202,18 @@ mod tests {
     }
 
     #[test]
+    fn a_full_node_differs_from_one_that_reports_no_room() {
+        for room in [Some(0), None] {
+            let report = Report { room, ..report() };
+            assert_eq!(read(&write(&report)), Some(report));
+        }
+    }
+
+    #[test]
     fn extra_numbers_of_a_newer_release_are_ignored() {
         let mut bytes = write(&report());
         bytes[0] += 1;
-        let after_numbers = 1 + 19 * 8;
+        let after_numbers = 1 + 20 * 8;
         bytes.splice(after_numbers..after_numbers, [9; 8]);
         assert_eq!(read(&bytes), Some(report()));
     }

@@ -200,7 +200,18 @@ impl Reporter {
             marks: self.site.cluster.cluster().marks(),
             wall: Some(self.site.world.clock.wall()),
             counted: self.site.counted_time(),
+            room: Some(self.room() as u64),
         }
+    }
+
+    /// The further calls that this node could take now. The home with the fewest free ports counts, since an idle home
+    /// does not help the callers of a full one.
+    pub(crate) fn room(&self) -> usize {
+        let homes = self.home_controller.homes.all();
+        let by_ports = homes.iter().map(|home| home.ports.room()).min();
+        by_ports
+            .unwrap_or(0)
+            .min(self.home_controller.overload.room())
     }
 
     /// Compares another node's state with this one's at the indexes that both know. A node that differs from a majority

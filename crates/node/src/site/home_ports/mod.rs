@@ -159,6 +159,11 @@ impl HomePorts {
         (pool.free(now), pool.size())
     }
 
+    /// The further calls of one stream for which there are ports, without the reserve for emergency calls.
+    pub(crate) fn room(&self) -> usize {
+        lock(&self.pool).unreserved() / 2
+    }
+
     /// Frees the pairs that were reserved for calls from a shard, since no more will come.
     pub(crate) fn end_reservations(&self, now: Instant) {
         if lock(&self.pool).end_reservations(now) {
