@@ -231,6 +231,8 @@ gates! {
         separates_forks,
         /// Whether an admission records that a NAT changes the caller's ports.
         records_changed_ports,
+        /// Whether a node hands new calls to other nodes, and their admissions name the home that carries them.
+        spreads_calls,
         /// Whether `Change::Retry` can be proposed.
         records_retries,
         /// Whether a call's record and CDR have its takeovers.

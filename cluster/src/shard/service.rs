@@ -500,13 +500,19 @@ impl Shards {
         Some(ports.collect())
     }
 
-    /// The salt of a nonce. The first use of one for a call is lent to this node's shard.
-    pub fn salt(&self, drawn: u64, is_for_a_call: bool) -> u64 {
+    /// The salt of a nonce. The first use of one for a call is lent to the shard of the node that will admit the call.
+    pub fn salt(&self, drawn: u64, for_call_at: Option<NodeId>) -> u64 {
         let router = lock(&self.router);
-        self.main.replica.read(|state| match router.own(state) {
-            Some(own) if is_for_a_call => own.id.salt(drawn),
-            _ if state.shards().is_empty() => drawn,
-            _ => ShardId::MAIN.salt(drawn),
+        self.main.replica.read(|state| {
+            if state.shards().is_empty() {
+                return drawn;
+            }
+            let shard = match for_call_at {
+                Some(node) if node == self.main.config.node => router.own(state).map(|own| own.id),
+                Some(node) => state.shards().used_by(node),
+                None => None,
+            };
+            shard.unwrap_or(ShardId::MAIN).salt(drawn)
         })
     }
 

@@ -81,6 +81,12 @@ impl Invites {
         self.forks(key).map(|fork| fork.call)
     }
 
+    /// The call of the INVITE that has come by this key's path, even if it was refused.
+    pub(super) fn call_on_branch(&self, key: &InviteKey) -> Option<CallId> {
+        let fork = self.forks(key).find(|fork| fork.branch == key.branch)?;
+        Some(fork.call)
+    }
+
     fn forks(&self, key: &InviteKey) -> impl Iterator<Item = &Decided> {
         let [first, last] =
             [0, u32::MAX].map(|callee| Position::of(key.with_callee(callee).dialog));

@@ -429,6 +429,11 @@ impl State {
         }
     }
 
+    /// As [`call_of`](Self::call_of), but also a call that was refused or has ended without an answer.
+    pub fn decided_call(&self, key: &InviteKey) -> Option<CallId> {
+        self.invites.call_on_branch(key)
+    }
+
     /// The live calls whose INVITEs have the Call-ID, From tag and CSeq of this key.
     pub fn live_calls_of(&self, key: &InviteKey) -> impl Iterator<Item = CallId> {
         self.invites

@@ -34,7 +34,7 @@ frozen_enum! { Change = record::Change {
 frozen! { Admit = record::Admit {
     ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Facts,
     emergency: bool, ports: Option<Ports>, started_at: WallTime, proof: Option<auth::Use>
-} + placed_by, has_changed_ports }
+} + placed_by, has_changed_ports, carried_in }
 
 frozen! { Refuse = record::Refuse {
     key: InviteKey, party: Party, tenant: Option<Name>, facts: Facts, status: u16, reason: String, started_at: WallTime,

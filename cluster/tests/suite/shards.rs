@@ -357,7 +357,7 @@ fn a_nonce_counts_once_at_any_node() {
         calls(&nodes, &[1, 4], 0..2).await;
         let issue = |drawn, nc| auth::Use {
             issued: read(&nodes, State::time),
-            salt: nodes.node(1).shards().salt(drawn, true),
+            salt: nodes.node(1).shards().salt(drawn, Some(record::NodeId(1))),
             nc,
         };
         let show = async |node, number, proof| {

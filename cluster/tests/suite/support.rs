@@ -295,6 +295,7 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
         ingress: flow(),
         placed_by: None,
         has_changed_ports: None,
+        carried_in: None,
         invite: Bytes::from_static(b"INVITE sip:+31201234567@example.net SIP/2.0\r\n\r\n"),
         key: InviteKey {
             dialog: u128::from(n),

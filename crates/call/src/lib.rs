@@ -31,6 +31,7 @@ pub use setup::portability::number_queries;
 pub use setup::verification::{Claim, Inquiry};
 pub use transfer::{has_valid_replaces, replaced_call, takes_replaces};
 pub use wire::context::{Context, Secret};
+pub use wire::entry::Entry;
 pub use wire::home_status::{HomeStatus, LiveCalls, Standalone};
 pub use wire::interface::Interface;
 pub use wire::next_hop::PeerSource;

@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use transport::{Counters, Streams};
 
 use crate::admission::authenticator::Authenticator;
+use crate::admission::candidates::Candidates;
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
 use crate::admission::port_checks::PortChecks;
@@ -257,9 +258,15 @@ impl Base {
         tcp_failures: &Arc<ExpiringAddresses>,
         numbers: &Arc<NumberLookups>,
     ) -> Switch {
+        let candidates = Arc::new(Candidates::new(
+            self.site.clone(),
+            self.homes.clone(),
+            self.forwarding.sockets.clone(),
+        ));
         let authenticator = Arc::new(Authenticator::new(
             self.site.clone(),
             self.transport.streams.clone(),
+            candidates.clone(),
         ));
         let port_checks = Arc::new(PortChecks::new(self.site.clone(), self.requests.clone()));
         Switch {
@@ -286,6 +293,8 @@ impl Base {
                 )),
                 calls: self.calls.clone(),
                 homes: self.homes.clone(),
+                candidates,
+                handed: Mutex::default(),
             },
             registrations: Arc::new(AccountRegistrations::new(
                 self.site.clone(),
@@ -298,7 +307,6 @@ impl Base {
             authenticator,
             registered_addresses: RegisteredAddresses::new(self.site.clone()),
             tcp_failures: tcp_failures.clone(),
-            connection_calls: Mutex::default(),
             rules: Rules {
                 extensions: Rules::default().extensions.and(Extensions::TRANSFER),
                 ..Rules::default()

@@ -7,7 +7,7 @@ use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Caller, Name, Party, Plan};
 
 use crate::Fingerprint;
-use crate::{Facts, Flow, NodeId, Ports};
+use crate::{Facts, Flow, HomeId, NodeId, Ports};
 
 /// The admission of a call. Committed before the caller is sent 100.
 #[derive(Clone, Debug, PartialEq, SerializeIndexed, DeserializeIndexed)]
@@ -54,6 +54,10 @@ pub struct Admit {
     /// Set if the caller names its public address, and a NAT changes its ports. Since version 18.
     #[serde(index = 14, skip_serializing_if = "Option::is_none")]
     pub has_changed_ports: Option<bool>,
+    /// Set if the call was spread: the home that has its `ports`. The local address of `ingress` is then one of the
+    /// home that received the INVITE, whichever home carries the call. Since version 18.
+    #[serde(index = 15, skip_serializing_if = "Option::is_none")]
+    pub carried_in: Option<HomeId>,
 }
 
 impl Admit {

@@ -675,7 +675,10 @@ impl CallRecord {
 
     fn apply_rehome(&mut self, rehome: &Rehome) {
         let admit = Arc::make_mut(&mut self.admit);
-        admit.ingress.local = rehome.local;
+        match &mut admit.carried_in {
+            Some(home) => *home = self.home,
+            None => admit.ingress.local = rehome.local,
+        }
         admit.ports.clone_from(&rehome.ports);
     }
 

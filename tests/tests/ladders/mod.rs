@@ -50,6 +50,7 @@ mod second_invite;
 mod shares;
 mod slow_hook;
 mod slow_links;
+mod spread;
 mod stir;
 mod stop;
 mod suspension;

@@ -182,6 +182,11 @@ impl Call {
         self.cx.id()
     }
 
+    /// Its context, which has its entry if it was spread.
+    pub fn context(&self) -> &Arc<Context> {
+        self.cx.shared_context()
+    }
+
     /// Whether the next input or timer may lead to a new leg, so that the call needs the present resources.
     pub fn plans_legs(&self, input: Option<&Input>) -> bool {
         let may_transfer = match input {

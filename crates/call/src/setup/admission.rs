@@ -94,6 +94,13 @@ pub(crate) fn screen(
     if arrival.findings.has_changed_ports && context.features().records_changed_ports {
         admit.has_changed_ports = Some(true);
     }
+    if let Some(entry) = context.entry_address() {
+        admit.carried_in = Some(context.home);
+        if admit.ingress.is_internal() {
+            // A successor finds the entry by this address, and gives an internal leg one of its own in any case.
+            admit.ingress.local = entry;
+        }
+    }
     Screened::Admit(Arc::new(admit))
 }
 
@@ -169,6 +176,7 @@ fn admit(
     Admit {
         placed_by,
         has_changed_ports: None,
+        carried_in: None,
         ingress: arrival.flow,
         invite: arrival.invite.bytes().clone(),
         key,

@@ -294,6 +294,7 @@ mod tests {
             domain: "sbc.example".into(),
             addresses: Vec::new(),
             fallback: None,
+            entry: None,
             times: transaction::Times::default(),
             interfaces: vec![crate::Interface::plain("192.0.2.9".parse().unwrap())],
             keeps_regions: false,

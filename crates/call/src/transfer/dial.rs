@@ -505,6 +505,7 @@ fn write_invite(
         writer.named(b"Replaces", &[replaces]);
     }
     placing::push_placed_by(writer.buffer(), profile.placed_by());
+    profile.context().push_entry(writer.buffer());
     writer.buffer().extend_from_slice(&to.lines);
     if let Some((spec, is_restricted)) = &to.target {
         writer

@@ -13,6 +13,7 @@ use trunk::{
     Received, Registrations, Reject, Resources, Routing, TargetHealth, Transport, Trunk,
 };
 
+use crate::wire::entry::Entry;
 use crate::wire::home_status::{HomeStatus, LiveCalls};
 use crate::wire::interface::Interface;
 
@@ -49,6 +50,8 @@ pub struct Context {
     pub interfaces: Vec<Interface>,
     /// For a home that a hook moves: the node's own home, whose addresses serve calls meanwhile.
     pub fallback: Option<Arc<Context>>,
+    /// For a spread call: the home whose sockets it uses in the place of these.
+    pub entry: Option<Arc<Entry>>,
     /// The lengths of the SIP timers.
     pub times: transaction::Times,
 
@@ -58,8 +61,11 @@ pub struct Context {
 }
 
 impl Context {
-    /// Whether a call's INVITE came to another home.
+    /// Whether a call was admitted in another home, or has last recorded its ports there.
     pub(crate) fn is_from_another_home(&self, record: &record::CallRecord) -> bool {
+        if let Some(home) = record.admit.carried_in {
+            return home != self.home;
+        }
         let ingress = record.admit.ingress;
         if ingress.is_internal() {
             return self.addresses.iter().all(|(_, at)| *at != ingress.local);
@@ -99,10 +105,10 @@ impl Context {
 
     /// The source addresses of our SIP as peers see them: the bound addresses, and that of a NAT in front of them.
     pub fn published(&self) -> Vec<IpAddr> {
-        let bound = self.addresses.iter().map(|(_, at)| at.ip());
+        let bound = self.sip_addresses().iter().map(|(_, at)| at.ip());
         bound
             .chain(
-                self.interfaces
+                self.sip_interfaces()
                     .iter()
                     .filter_map(|interface| interface.advertise.as_ref()?.parse::<IpAddr>().ok()),
             )
@@ -111,7 +117,7 @@ impl Context {
 
     /// Whether a hop is a carrier's or our own, so that no call of `trunk` is delivered there.
     pub(crate) fn is_reserved(&self, trunk: &Trunk, hop: Hop) -> bool {
-        self.has_socket(hop.transport, hop.address)
+        self.is_ours(hop.transport, hop.address)
             || self
                 .resources
                 .gate()
@@ -136,9 +142,10 @@ impl Context {
                 .is_some_and(|advertised| advertised.parse() == Ok(ip))
         };
         let is_ours = |own: &SocketAddr| {
-            own.port() == at.port() && (own.ip() == ip || self.interfaces.iter().any(is_advertised))
+            own.port() == at.port()
+                && (own.ip() == ip || self.sip_interfaces().iter().any(is_advertised))
         };
-        if self.addresses.iter().any(|(_, own)| is_ours(own)) {
+        if self.sip_addresses().iter().any(|(_, own)| is_ours(own)) {
             return Err(Barred::Cluster);
         }
         self.ownership(party).check(at)

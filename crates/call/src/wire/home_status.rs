@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
-use record::{CallId, Connection, NodeId};
+use record::{CallId, Connection, HomeId, NodeId};
 use trunk::{Features, Name, PartyResource, TenantId, Transport};
 
 use crate::wire::context::Context;
+use crate::wire::entry::Entry;
 use crate::wire::interface::Interface;
 
 /// The state of a home at the node that holds it.
@@ -55,6 +56,16 @@ pub trait HomeStatus: Debug + Send + Sync {
 
     /// The home at the node's own address.
     fn own_home(&self) -> Option<Arc<Context>>;
+
+    /// The floating home that has a SIP socket at this address, held or not.
+    fn entry_at(&self, _local: SocketAddr) -> Option<Entry> {
+        None
+    }
+
+    /// Whether any node holds a home.
+    fn is_held(&self, _home: HomeId) -> bool {
+        false
+    }
 }
 
 /// What the replicated state knows about the calls of the whole cluster.

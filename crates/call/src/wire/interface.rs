@@ -100,17 +100,21 @@ impl Context {
                 .is_some_and(|fallback| fallback.has_socket(transport, local))
     }
 
+    /// Whether a local address is one of this home, or of the call's entry.
+    pub(crate) fn is_ours(&self, transport: Transport, local: SocketAddr) -> bool {
+        self.has_socket(transport, local) || self.is_entry(transport, local)
+    }
+
     /// Whether calls of this home can send from a local address: by its own socket, or through the holder of another home.
     pub(crate) fn can_send_from(&self, transport: Transport, local: SocketAddr) -> bool {
-        self.has_socket(transport, local)
-            || self.status.shared_interface(transport, local).is_some()
+        self.is_ours(transport, local) || self.status.shared_interface(transport, local).is_some()
     }
 
     /// Whether a party's host may be sent requests from a local address of any home. The party's `access.interface` and
     /// its region come before a registration.
     pub fn may_serve(&self, party: &Party, host: Hop, local: SocketAddr) -> bool {
         let shared;
-        let interface = if self.has_socket(host.transport, local) {
+        let interface = if self.is_ours(host.transport, local) {
             self.interface_at(local.ip())
         } else {
             shared = self.status.shared_interface(host.transport, local);
@@ -133,24 +137,28 @@ impl Context {
             .interfaces
             .iter()
             .find(|interface| interface.bound == local);
-        own.or_else(|| self.fallback.as_ref()?.interface_at(local))
+        own.or_else(|| self.entry_interface_at(local))
+            .or_else(|| self.fallback.as_ref()?.interface_at(local))
     }
 
-    fn sockets_for(
-        &self,
-        transport: Transport,
-        peer: SocketAddr,
-    ) -> impl Iterator<Item = SocketAddr> + Clone {
-        let fits = move |(over, at): &&(Transport, SocketAddr)| {
-            *over == transport && at.is_ipv4() == peer.is_ipv4()
-        };
-        self.addresses.iter().filter(fits).map(|(_, at)| *at)
+    fn entry_interface_at(&self, local: IpAddr) -> Option<&Interface> {
+        let interfaces = &self.entry.as_ref()?.interfaces;
+        interfaces.iter().find(|interface| interface.bound == local)
     }
 
-    /// The home's address that reaches a peer: that of an interface with the peer in its local networks, else the one
+    /// The address from which a new leg reaches a peer: that of an interface with the peer in its local networks, else the one
     /// in the network of the machine's route to it, else the first of its family.
     pub fn address(&self, transport: Transport, peer: SocketAddr) -> Option<SocketAddr> {
-        let sockets = self.sockets_for(transport, peer);
+        self.address_among(self.sip_addresses(), transport, peer)
+    }
+
+    fn address_among(
+        &self,
+        addresses: &[(Transport, SocketAddr)],
+        transport: Transport,
+        peer: SocketAddr,
+    ) -> Option<SocketAddr> {
+        let sockets = sockets_for(addresses, transport, peer);
         let first = sockets.clone().next()?;
         if sockets.clone().all(|at| at.ip() == first.ip()) {
             return Some(first);
@@ -175,7 +183,7 @@ impl Context {
         transport: Transport,
         peer: SocketAddr,
     ) -> Option<SocketAddr> {
-        let mut sockets = self.sockets_for(transport, peer);
+        let mut sockets = sockets_for(self.sip_addresses(), transport, peer);
         let named = settings(&self.resources, party)
             .and_then(|settings| settings.access.interface.as_ref())
             .and_then(|name| {
@@ -208,13 +216,16 @@ impl Context {
 
     /// The index of this home's interface that has the name and family of the one from which another home sends a flow.
     fn counterpart(&self, flow: Flow) -> Option<usize> {
-        let name = self
-            .status
-            .shared_interface(flow.transport, flow.local)?
-            .name?;
+        let name = match self.entry_interface_at(flow.local.ip()) {
+            // The first interface of the entry has no name, and stands for the first one here.
+            Some(interface) => interface.name.clone(),
+            None => {
+                let shared = self.status.shared_interface(flow.transport, flow.local)?;
+                Some(shared.name?)
+            }
+        };
         self.interfaces.iter().position(|interface| {
-            interface.name.as_ref() == Some(&name)
-                && interface.bound.is_ipv4() == flow.local.is_ipv4()
+            interface.name == name && interface.bound.is_ipv4() == flow.local.is_ipv4()
         })
     }
 
@@ -227,7 +238,7 @@ impl Context {
         };
         let index = at(flow.local)
             .or_else(|| self.counterpart(flow))
-            .or_else(|| at(self.address(flow.transport, flow.remote)?))
+            .or_else(|| at(self.address_among(&self.addresses, flow.transport, flow.remote)?))
             .unwrap_or(0);
         // The far end of an internal leg is a node of this cluster.
         let peer = |interface: &Interface| {
@@ -290,6 +301,18 @@ impl Context {
             .iter()
             .any(|interface| interface.media.is_ipv4() == peer.to_canonical().is_ipv4())
     }
+}
+
+/// The addresses that have a transport, and a peer's family.
+fn sockets_for(
+    addresses: &[(Transport, SocketAddr)],
+    transport: Transport,
+    peer: SocketAddr,
+) -> impl Iterator<Item = SocketAddr> + Clone {
+    let fits = move |(over, at): &&(Transport, SocketAddr)| {
+        *over == transport && at.is_ipv4() == peer.is_ipv4()
+    };
+    addresses.iter().filter(fits).map(|(_, at)| *at)
 }
 
 /// The number of leading bits that two addresses share, if that suggests one network. The source address of a route is

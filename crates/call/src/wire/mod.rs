@@ -7,6 +7,7 @@ pub(crate) mod challenge;
 pub mod client_request;
 pub(crate) mod context;
 pub(crate) mod description;
+pub(crate) mod entry;
 pub(crate) mod forwarding;
 pub(crate) mod header_filter;
 pub(crate) mod header_rules;

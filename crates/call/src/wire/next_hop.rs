@@ -52,7 +52,7 @@ impl PeerSource {
         let Some(Hop { transport, address }) = hop else {
             return self.flow;
         };
-        let ours = context.has_socket(transport, address);
+        let ours = context.is_ours(transport, address);
         // The transport finds an address in the request by itself once the connection is gone, but not the host of a name.
         let is_lost = || self.literal(uri).is_none() && self.has_lost_connection(context);
         if ours || self.is_behind_nat(address.ip()) || (self.has_connection(context) && !is_lost())

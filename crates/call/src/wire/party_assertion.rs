@@ -50,25 +50,7 @@ impl PartyAssertion {
         request: &Message<'_>,
         challenge: &[u8],
     ) -> Option<OwnedMessage> {
-        let (kind, account) = match &self.party {
-            Party::Trunk { account, .. } => ("trunk", account.unwrap_or(0)),
-            Party::Gateway { .. } => ("gateway", 0),
-        };
-        let (issued, salt, nc) = self
-            .proof
-            .map_or((0, 0, 0), |proof| (proof.issued.0, proof.salt, proof.nc));
-        let flags = [
-            self.shows_transferee,
-            self.names_call_only,
-            self.proof.is_some(),
-        ]
-        .map(u8::from);
-        let [transferee, call_only, has_proof] = flags;
-        let depth = self.depth;
-        let name = self.party.name();
-        let claim = format!(
-            "{kind} {account} {depth} {transferee} {call_only} {has_proof} {issued} {salt} {nc} {name}"
-        );
+        let claim = self.claim();
         let field = format!(": {:032x} {claim}\r\n", mac(secret, request, &claim)?);
         let bytes = request.bytes();
         let (start, rest) =
@@ -88,6 +70,34 @@ impl PartyAssertion {
         if u128::from_str_radix(received_mac, 16).ok()? != mac(secret, request, claim)? {
             return None;
         }
+        PartyAssertion::from_claim(claim)
+    }
+
+    /// Its text without a MAC, for a frame between nodes.
+    pub fn claim(&self) -> String {
+        let (kind, account) = match &self.party {
+            Party::Trunk { account, .. } => ("trunk", account.unwrap_or(0)),
+            Party::Gateway { .. } => ("gateway", 0),
+        };
+        let (issued, salt, nc) = self
+            .proof
+            .map_or((0, 0, 0), |proof| (proof.issued.0, proof.salt, proof.nc));
+        let flags = [
+            self.shows_transferee,
+            self.names_call_only,
+            self.proof.is_some(),
+        ]
+        .map(u8::from);
+        let [transferee, call_only, has_proof] = flags;
+        let depth = self.depth;
+        let name = self.party.name();
+        format!(
+            "{kind} {account} {depth} {transferee} {call_only} {has_proof} {issued} {salt} {nc} {name}"
+        )
+    }
+
+    /// Reads that text.
+    pub fn from_claim(claim: &str) -> Option<PartyAssertion> {
         let mut fields = claim.splitn(10, ' ');
         let kind = fields.next()?;
         let mut number = || fields.next()?.parse::<u64>().ok();

@@ -52,6 +52,7 @@ pub static PLANTS: &[Plant] = &[
     ),
     plant("copy-admitted", "a copy of an INVITE that was decided is admitted as another call", "I-13"),
     plant("copy-answered", "a copy of an INVITE hears 482 where another call has it", "I-13"),
+    plant("handed-again-before-the-fence", "an INVITE goes to another node while a shard may have admitted it", "I-13"),
     plant(
         "one-name-for-two-calls",
         "names of calls do not say which life of a node drew them",

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use auth::{AcceptedDigests, Algorithm, Checked, Claim, Nonce};
+use call::NodeId;
 use call::reject::{self, LocalResponse};
 use machine::museum::planted;
 use sip::{Credentials, Message, Method, Name, Writer};
@@ -13,6 +14,7 @@ use trunk::settings::{AuthMethod, DigestAlgorithm, Qop};
 use trunk::{Identified, Party, Reject, RequestOrigin, Resources, Trunk};
 
 use crate::admission::bans::{BAN, Bans};
+use crate::admission::candidates::{Candidates, Needs};
 use crate::admission::refusals;
 use crate::admission::replacing_invites::ReplacingInvites;
 use crate::lock;
@@ -65,11 +67,16 @@ pub(crate) struct Authenticator {
     pub(crate) replacing: ReplacingInvites,
     /// The connections, with the certificates of their peers.
     streams: transport::Streams,
+    candidates: Arc<Candidates>,
 }
 
 impl Authenticator {
     /// Creates an authenticator without history.
-    pub(crate) fn new(site: Arc<Site>, streams: transport::Streams) -> Authenticator {
+    pub(crate) fn new(
+        site: Arc<Site>,
+        streams: transport::Streams,
+        candidates: Arc<Candidates>,
+    ) -> Authenticator {
         let nonces = auth::NonceKey::new(site.secret.bytes());
         let proven = ExpiringAddresses::new(site.world.clock.clone());
         Authenticator {
@@ -79,6 +86,7 @@ impl Authenticator {
             proven,
             replacing: ReplacingInvites::default(),
             streams,
+            candidates,
         }
     }
 
@@ -392,6 +400,16 @@ impl Authenticator {
         Identification::Challenged(self.challenge_lines(incoming, offered, failed, stale))
     }
 
+    /// The node that will probably admit the call of an INVITE. It matters only for the choice of a shard.
+    fn admitting_node(&self, incoming: &Incoming<'_>) -> NodeId {
+        let cluster = &self.site.cluster;
+        if !incoming.home.spreads() || cluster.read(|state| state.shards().is_empty()) {
+            return cluster.node();
+        }
+        let chosen = self.candidates.choose(incoming, &Needs::default());
+        chosen.map_or(cluster.node(), |chosen| chosen.node)
+    }
+
     /// The header lines of a challenge, with a nonce of its own: one for each algorithm, in order (RFC 8760 §2.4).
     pub(crate) fn challenge_lines(
         &self,
@@ -404,7 +422,8 @@ impl Authenticator {
         let salt =
             self.site.random.number() & !SOURCE_BITS | self.source_bits(incoming.flow.remote.ip());
         let is_invite = incoming.message.method() == Some(Method::Invite);
-        let salt = self.site.cluster.cluster().shards().salt(salt, is_invite);
+        let node = is_invite.then(|| self.admitting_node(incoming));
+        let salt = self.site.cluster.cluster().shards().salt(salt, node);
         let nonce = self.nonces.write(&Nonce {
             issued,
             salt,

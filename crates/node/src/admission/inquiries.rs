@@ -16,7 +16,7 @@ use crate::admission::port_checks::{Doubt, PortChecks, Reached};
 use crate::admission::verifier::Verifier;
 use crate::calls::actor::call::Begin;
 use crate::sip::lookups::lookup_cache::{LookupCache, fetch, until};
-use crate::sip::lookups::number_lookups::NumberLookups;
+use crate::sip::lookups::number_lookups::{Asker, NumberLookups};
 use crate::site::Site;
 use crate::site::home::Home;
 
@@ -58,7 +58,11 @@ impl Inquiries {
         let doubt = Doubt::about(context, &arrival.party, &message, arrival.flow);
         let mut begin = self.about_caller(context, arrival);
         if !queries.is_empty() {
-            let numbers = self.numbers.start(home, queries);
+            let asker = Asker {
+                home: home.clone(),
+                context: context.clone(),
+            };
+            let numbers = self.numbers.start(&asker, queries);
             begin = before_admission(begin, numbers, |findings, numbers| {
                 findings.numbers = numbers;
             });

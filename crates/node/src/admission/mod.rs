@@ -2,6 +2,7 @@
 
 pub(crate) mod authenticator;
 pub(crate) mod bans;
+pub(crate) mod candidates;
 mod floods;
 pub(crate) mod gate;
 pub(crate) mod inquiries;

@@ -2,7 +2,7 @@
 //!
 //! A frame is `kind(1) transport(1) local(19) remote(19) message`, an address being `family(1) ip(16) port(2)`.
 
-use call::{CallId, Connection, Flow, Side};
+use call::{CallId, Connection, Epoch, Flow, HomeId, InviteKey, PartyAssertion, Side};
 use machine::WallTime;
 use trace::{ADDRESS, push_address, read_address};
 use trunk::{Transport, Word as _};
@@ -20,10 +20,63 @@ pub(crate) enum Forwarded<'a> {
     Unsent(Flow, &'a [u8]),
     /// A call of the sender does not take this second INVITE, which the receiver has passed to it. Since version 18.
     Declined(Flow, &'a [u8]),
+    /// The receiver is to carry the call of an INVITE that has come to the sender. Since version 18.
+    Begin(Flow, HandedCall<'a>),
+    /// The sender has no room for the call of this INVITE, and will never begin it. Since version 18.
+    Returned(InviteKey),
     /// The sender has lost a connection that a call of the receiver has used.
     Closed(Flow, CallId),
     /// A party of the receiver's call hung up at this time, while the sender kept the address.
     Ended(CallId, Side, WallTime),
+}
+
+/// An INVITE that its entry has authenticated, and the home that is to carry its call.
+///
+/// Its bytes are `home(4) epoch(8) resources(8) strip(2) length(2) party length(2) challenge invite`.
+#[derive(Debug, PartialEq)]
+pub(crate) struct HandedCall<'a> {
+    pub(crate) home: HomeId,
+    pub(crate) epoch: Epoch,
+    /// The version of the resources by which the caller was identified.
+    pub(crate) resources: u64,
+    /// The length of the caller's tech prefix.
+    pub(crate) strip: u16,
+    pub(crate) caller: PartyAssertion,
+    /// The challenge that the caller gets if its digest was used before.
+    pub(crate) challenge: &'a [u8],
+    pub(crate) invite: &'a [u8],
+}
+
+impl HandedCall<'_> {
+    fn push(&self, frame: &mut Vec<u8>) {
+        frame.extend(self.home.0.to_be_bytes());
+        frame.extend(self.epoch.0.to_be_bytes());
+        frame.extend(self.resources.to_be_bytes());
+        frame.extend(self.strip.to_be_bytes());
+        for part in [self.caller.claim().as_bytes(), self.challenge] {
+            let length = u16::try_from(part.len()).expect("a name and a few header lines");
+            frame.extend(length.to_be_bytes());
+            frame.extend_from_slice(part);
+        }
+        frame.extend_from_slice(self.invite);
+    }
+
+    fn read(mut bytes: &[u8]) -> Option<HandedCall<'_>> {
+        Some(HandedCall {
+            home: HomeId(u32::from_be_bytes(take(&mut bytes)?)),
+            epoch: Epoch(u64::from_be_bytes(take(&mut bytes)?)),
+            resources: u64::from_be_bytes(take(&mut bytes)?),
+            strip: u16::from_be_bytes(take(&mut bytes)?),
+            caller: PartyAssertion::from_claim(str::from_utf8(take_counted(&mut bytes)?).ok()?)?,
+            challenge: take_counted(&mut bytes)?,
+            invite: bytes,
+        })
+    }
+}
+
+fn take_counted<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = u16::from_be_bytes(take(bytes)?);
+    bytes.split_off(..usize::from(length))
 }
 
 impl Forwarded<'_> {
@@ -37,6 +90,16 @@ impl Forwarded<'_> {
             },
             Self::Unsent(flow, message) => with_flow(UNSENT, flow, message),
             Self::Declined(flow, message) => with_flow(DECLINED, flow, message),
+            Self::Begin(flow, call) => {
+                let mut frame = with_flow(BEGIN, flow, &[]);
+                call.push(&mut frame);
+                frame
+            }
+            Self::Returned(key) => frame(
+                RETURNED,
+                &key.dialog.to_be_bytes(),
+                &key.branch.to_be_bytes(),
+            ),
             Self::Closed(flow, call) => with_flow(CLOSED, flow, &call.0.to_be_bytes()),
             Self::Ended(call, side, at) => {
                 let side = u8::from(*side == Side::Egress);
@@ -49,7 +112,14 @@ impl Forwarded<'_> {
 
     /// `None` if the frame is malformed, or known only to a newer release.
     pub(crate) fn decode(mut frame: &[u8]) -> Option<Forwarded<'_>> {
-        let [kind, index] = take(&mut frame)?;
+        let [kind] = take(&mut frame)?;
+        if kind == RETURNED {
+            return Some(Forwarded::Returned(InviteKey {
+                dialog: u128::from_be_bytes(take(&mut frame)?),
+                branch: u64::from_be_bytes(frame.try_into().ok()?),
+            }));
+        }
+        let [index] = take(&mut frame)?;
         if kind == ENDED {
             let side = *Side::BOTH.get(usize::from(index))?;
             let at = WallTime(i64::from_be_bytes(take(&mut frame)?));
@@ -70,6 +140,7 @@ impl Forwarded<'_> {
             SEND | SEND_REUSING | SEND_INBOUND => Forwarded::Send(flow, frame),
             UNSENT => Forwarded::Unsent(flow, frame),
             DECLINED => Forwarded::Declined(flow, frame),
+            BEGIN => Forwarded::Begin(flow, HandedCall::read(frame)?),
             CLOSED => Forwarded::Closed(flow, CallId(u64::from_be_bytes(take(&mut frame)?))),
             _ => return None,
         })
@@ -95,6 +166,8 @@ const SEND_REUSING: u8 = 5;
 /// As `SEND`, to the source of a registration. Nothing listens there, so without its connection it fails at once.
 const SEND_INBOUND: u8 = 6;
 const DECLINED: u8 = 7;
+const BEGIN: u8 = 8;
+const RETURNED: u8 = 9;
 
 #[cfg(test)]
 mod tests {
@@ -145,10 +218,41 @@ mod tests {
     }
 
     #[test]
+    fn a_handed_call_and_its_return_have_the_documented_bytes() {
+        let party = trunk::Party::Gateway {
+            name: trunk::Name::new("g").unwrap(),
+        };
+        let call = HandedCall {
+            home: HomeId(3),
+            epoch: Epoch(4),
+            resources: 5,
+            strip: 6,
+            caller: PartyAssertion::new(party, None),
+            challenge: b"ch",
+            invite: b"SIP",
+        };
+        let begin = Forwarded::Begin(flow(Transport::Tcp, Connection::Any), call);
+        let numbers = b"\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\0\x06";
+        let texts = b"\0\x19gateway 0 0 0 0 0 0 0 0 g\0\x02chSIP";
+        let frame = [&[8, 1], LOCAL, REMOTE, numbers, texts].concat();
+        assert_eq!(begin.encode(), frame);
+        assert_eq!(Forwarded::decode(&frame), Some(begin));
+        assert!((0..frame.len() - 3).all(|len| Forwarded::decode(&frame[..len]).is_none()));
+
+        let returned = Forwarded::Returned(InviteKey {
+            dialog: 1,
+            branch: 2,
+        });
+        let frame = [&[9][..], &[0; 15], &[1], &[0; 7], &[2]].concat();
+        assert_eq!(returned.encode(), frame);
+        assert_eq!(Forwarded::decode(&frame), Some(returned));
+    }
+
+    #[test]
     fn truncated_and_unknown_frames_are_rejected() {
         let whole = Forwarded::Received(flow(Transport::Udp, Connection::Any), b"").encode();
         assert!((0..whole.len()).all(|len| Forwarded::decode(&whole[..len]).is_none()));
-        for (index, value) in [(0, 2), (0, 8), (1, 3), (2, 5)] {
+        for (index, value) in [(0, 2), (0, 10), (1, 3), (2, 5)] {
             let mut foreign = whole.clone();
             foreign[index] = value;
             assert_eq!(Forwarded::decode(&foreign), None);

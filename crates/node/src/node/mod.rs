@@ -25,6 +25,7 @@ use crate::observe::ended_calls::{EndedCalls, Subscription};
 use crate::observe::shed_reason::ShedReason;
 use crate::observe::trace_buffer::TraceBuffer;
 use crate::parts::Parts;
+use crate::sip::lookups::number_lookups::Asker;
 use crate::site::Site;
 use crate::site::drain_wait::DrainWait;
 use crate::site::home::Sockets;
@@ -524,7 +525,11 @@ impl NodeHandle {
             };
             trunk::NumberQuery::of_call(&context.resources, caller, called, routing)
         };
-        match self.parts.numbers.start(&home, queries) {
+        let asker = Asker {
+            context: home.context(),
+            home: home.clone(),
+        };
+        match self.parts.numbers.start(&asker, queries) {
             Either::Left(cached) => cached,
             Either::Right(pending) => pending.await,
         }

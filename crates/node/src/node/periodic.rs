@@ -64,6 +64,7 @@ async fn tick(parts: Arc<Parts>) {
         parts.overload.tick(due);
         parts.calls.tick();
         moved_sources.check(&parts.switch);
+        parts.switch.follow_handed_invites();
         parts.switch.repeat_stream_requests();
         parts
             .transport

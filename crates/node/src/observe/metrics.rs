@@ -73,6 +73,10 @@ pub struct Metrics {
     pub not_rehomed: AtomicU64,
     /// Messages forwarded to the node that holds their call.
     pub forwarded: AtomicU64,
+    /// New calls that were handed to another node.
+    pub spread: AtomicU64,
+    /// Those of them for which that node had no room.
+    pub spread_returned: AtomicU64,
     /// Nodes that were declared dead or left.
     pub evictions: AtomicU64,
     /// Homes that came to this node from another.
@@ -203,6 +207,10 @@ impl Metrics {
             counter rehome_failures_total = &self.not_rehomed;
             /// messages passed on to the node of their call
             counter messages_forwarded_total = &self.forwarded;
+            /// new calls that this node has handed to another
+            counter calls_spread_total = &self.spread;
+            /// those of them for which the other node had no room
+            counter calls_spread_returned_total = &self.spread_returned;
             /// nodes that were evicted or left, as seen by this node
             counter evictions_total = &self.evictions;
             /// homes that came to this node from another

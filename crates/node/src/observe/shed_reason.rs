@@ -47,6 +47,14 @@ impl ShedReason {
             .map_or("", |(_, label)| *label)
     }
 
+    /// Whether the node can still read an INVITE, and hand its call to another node.
+    pub(crate) const fn spares_signalling(self) -> bool {
+        !matches!(
+            self,
+            ShedReason::Busy | ShedReason::Late | ShedReason::NoQuorum
+        )
+    }
+
     /// A description of the exhausted system resource; `None` if the cause is only load.
     pub(crate) const fn exhausted_resource(self) -> Option<&'static str> {
         match self {

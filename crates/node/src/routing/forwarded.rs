@@ -1,12 +1,11 @@
 //! Routes what other nodes forward: messages for the calls of this node, and those to be sent from its addresses.
 
 use bytes::Bytes;
-use call::{CallId, Connection, Flow, Input, NodeId, SecondInvite, route};
+use call::{Connection, Flow, Input, NodeId, SecondInvite, route};
 use sip::{Framing, Message, Method};
 use transport::SourceStatus;
 
 use crate::calls::actor::call::Msg;
-use crate::lock;
 use crate::messages::forwarded::Forwarded;
 use crate::routing::switch::{Switch, sender_of};
 use crate::sip::incoming::Incoming;
@@ -36,6 +35,8 @@ impl Switch {
                 self.receive_forwarded(flow, bytes);
             }
             Some(Forwarded::Declined(flow, bytes)) => self.receive_declined(flow, bytes),
+            Some(Forwarded::Begin(flow, call)) => self.invites.carry(from, flow, call),
+            Some(Forwarded::Returned(key)) => self.take_back(from, &key),
             Some(Forwarded::Ended(call, side, at)) => {
                 self.calls.send(call, Msg::input(Input::HungUp(side, at)));
             }
@@ -87,25 +88,20 @@ impl Switch {
         if let Some(call) = sender_of(&message) {
             if flow.connection == Connection::Reused {
                 flow.connection = self
+                    .transport
                     .connection_used_by(call, flow)
                     .unwrap_or(Connection::Any);
             }
             self.forwarding.note_sender(call, node, flow, &message);
         }
-        if flow.is_reliable() && !message.is_request() {
-            self.forwarding.note_response(&message);
+        if !message.is_request() {
+            self.invites.note_response(&message);
+            if flow.is_reliable() {
+                self.forwarding.note_response(&message);
+            }
         }
         self.transport
             .send_forwarded(flow, &message, Bytes::copy_from_slice(bytes));
-    }
-
-    /// The open connection of a flow over which a call has sent before. Under TLS, the addresses alone prove nothing.
-    fn connection_used_by(&self, call: CallId, flow: Flow) -> Option<Connection> {
-        let open = self.transport.streams.between(flow.local, flow.remote);
-        let users = lock(&self.connection_calls);
-        open.into_iter()
-            .map(Connection::Numbered)
-            .find(|connection| users.contains(*connection, call))
     }
 
     /// Handles a message for a local call that another node received.
@@ -119,17 +115,15 @@ impl Switch {
         } else {
             route::response(&message)
         };
+        let key = || route::invite_key(&self.site.secret, &message);
         let second = SecondInvite::read(&self.site.secret, &message, flow);
         let call = named
             .or_else(|| Some(second.as_ref()?.call))
             .or_else(|| call::replaced_call(&message).filter(|call| self.calls.has(*call)))
-            .or_else(|| {
-                self.calls
-                    .by_key(&route::invite_key(&self.site.secret, &message)?)
-            })
-            // That call may be about to be restored.
-            .or_else(|| call::replaced_call(&message));
-        let Some(call) = call else { return };
+            .or_else(|| self.calls.by_key(&key()?))
+            // These calls may be about to be restored, or have ended.
+            .or_else(|| call::replaced_call(&message))
+            .or_else(|| self.site.cluster.decided_call(&key()?));
         let is_in_dialog = named.is_some() && message.is_request();
         let incoming = Incoming {
             message,
@@ -137,6 +131,13 @@ impl Switch {
             home: &home,
             context: &home.context(),
         };
+        if !incoming.message.is_request()
+            && let Some(request) = route::client_request(&self.site.secret, &incoming.message)
+        {
+            self.requests.answered(request, &incoming);
+            return;
+        }
+        let Some(call) = call else { return };
         if self.calls.has(call) {
             if !is_in_dialog || self.accepts_in_dialog(&incoming) {
                 incoming.deliver(&self.calls, call);
@@ -156,9 +157,13 @@ impl Switch {
                 self.transport.decline(flow, second.invite.bytes());
             }
             Place::Closing(_) | Place::Unrecorded => {
-                let is_ack = incoming.message.method() == Some(Method::Ack);
-                if is_in_dialog && !is_ack && !flow.is_internal() {
-                    // RFC 3261 §12.2.2: no such dialog.
+                let names_nothing = match incoming.message.method() {
+                    Some(Method::Ack) => false,
+                    Some(Method::Cancel) => true,
+                    _ => is_in_dialog,
+                };
+                if names_nothing && !flow.is_internal() {
+                    // RFC 3261 §12.2.2, §9.2: no such dialog or transaction.
                     self.responder.refuse_with_status(&incoming, 481);
                 }
             }
@@ -166,7 +171,7 @@ impl Switch {
     }
 }
 
-fn parse(flow: Flow, bytes: &[u8]) -> Option<Message<'_>> {
+pub(super) fn parse(flow: Flow, bytes: &[u8]) -> Option<Message<'_>> {
     let framing = if flow.is_reliable() {
         Framing::Stream
     } else {

@@ -1,9 +1,10 @@
 //! A new INVITE: the checks that it passes, in order, until it becomes a call with an actor.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use call::{
-    Arrival, CallId, Findings, Input, InviteKey, PartyAssertion, Proof, SecondInvite, route,
+    Arrival, CallId, CallRecord, Context, Entry, Findings, Input, InviteKey, PartyAssertion, Proof,
+    SecondInvite, route,
 };
 use machine::museum::planted;
 use sip::{Framing, Message};
@@ -11,6 +12,7 @@ use transport::SourceStatus;
 use trunk::{Name, Party, Transport, Trunk};
 
 use crate::admission::authenticator::{Admission, Authenticator, Identification, may_be_emergency};
+use crate::admission::candidates::{Candidates, is_callback};
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
 use crate::admission::responder::{Responder, rules_of};
@@ -20,7 +22,9 @@ use crate::calls::dispatcher::Dispatcher;
 use crate::calls::emergency::EmergencyCalls;
 use crate::observe::metrics::{Drop, add};
 use crate::observe::shed_reason::ShedReason;
+use crate::routing::spread::Start;
 use crate::sip::forwarding::Forwarding;
+use crate::sip::forwarding::handed_invites::HandedInvites;
 use crate::sip::incoming::Incoming;
 use crate::sip::sending::transport_layer::TransportLayer;
 use crate::site::Site;
@@ -42,6 +46,29 @@ pub(crate) struct Invites {
     pub(crate) inquiries: Arc<Inquiries>,
     pub(crate) calls: Arc<Dispatcher>,
     pub(crate) homes: Arc<Homes>,
+    pub(crate) candidates: Arc<Candidates>,
+    pub(crate) handed: Mutex<HandedInvites>,
+}
+
+/// What is known of an INVITE on its way through the checks. One that a call or another node returns passes them again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pass {
+    /// Whether the call of its caller's first INVITE has declined it.
+    pub(super) is_declined: bool,
+    /// The number of homes to which it has been handed.
+    pub(super) handed: u8,
+    /// Why this node refuses it, unless another takes it.
+    pub(super) shed: Option<ShedReason>,
+    /// Whether it is an emergency call that begins without a majority.
+    pub(super) without_quorum: bool,
+}
+
+/// An identified caller.
+pub(super) struct Caller {
+    pub(super) party: Party,
+    /// The length of its tech prefix.
+    pub(super) strip: usize,
+    pub(super) proof: Option<Proof>,
 }
 
 /// The classification of an INVITE that arrives without a majority.
@@ -65,19 +92,23 @@ impl Invites {
     /// 3. The majority check comes before overload: an overloaded node rejects under its lease, and without a majority
     ///    it has none.
     /// 4. Overload comes before authentication, because verifying a digest costs more than rejecting. Emergency numbers
-    ///    are exempt (I-27).
+    ///    are exempt (I-27), and so are calls that another node can carry.
     /// 5. Authentication comes before a tenant's share of the load and the trunk's rules, because it determines the trunk.
     /// 6. A caller's second INVITE goes to the call of its first, and needs no admission unless that call declines it.
     pub(crate) fn receive(&self, incoming: &Incoming<'_>) {
-        self.screen(incoming, true);
+        self.screen(incoming, Pass::default());
     }
 
     /// Handles a second INVITE that the call of the first has declined.
     pub(crate) fn receive_declined(&self, incoming: &Incoming<'_>) {
-        self.screen(incoming, false);
+        let pass = Pass {
+            is_declined: true,
+            ..Pass::default()
+        };
+        self.screen(incoming, pass);
     }
 
-    fn screen(&self, incoming: &Incoming<'_>, may_be_second: bool) {
+    pub(super) fn screen(&self, incoming: &Incoming<'_>, mut pass: Pass) {
         let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) else {
             return self.site.metrics.dropped(Drop::Malformed);
         };
@@ -85,10 +116,13 @@ impl Invites {
             return;
         }
         if incoming.flow.is_internal() {
-            return self.receive_internal(incoming, key);
+            return self.receive_internal(incoming, key, pass);
         }
         match self.emergency(incoming) {
-            Emergency::Call(admission) => return self.begin(incoming, key, admission, true),
+            Emergency::Call(admission) => {
+                pass.without_quorum = true;
+                return self.begin(incoming, key, admission, pass);
+            }
             Emergency::Challenged(challenges) => {
                 return self.challenge_unleased(incoming, &challenges);
             }
@@ -102,32 +136,36 @@ impl Invites {
             }
             return self.overload.refuse_unleased(incoming);
         }
-        let shed_reason = self.shed_reason(incoming, &key);
+        let shed_reason = self.shed_reason(incoming, &key).filter(|_| !was_passed_on);
+        let is_spread = shed_reason.is_some_and(|why| self.may_spread(incoming, &key, why));
         if let Some(why) = shed_reason
-            && !was_passed_on
+            && !is_spread
             && !self.has_room_for_emergency(incoming, &key)
         {
             return self.refuse(incoming, &key, why);
         }
         let caller = self.authenticator.identify(incoming);
-        if let Identification::Admitted(admission) = &caller
-            && let Some(why) = shed_reason.or_else(|| self.flood_reason(incoming, admission))
-            && !was_passed_on
-            && !is_emergency(incoming, admission)
-        {
-            return self.refuse(incoming, &key, why);
-        }
-        if let Identification::Admitted(admission) = &caller
-            && may_be_second
-            && self.pass_to_first(incoming, admission)
-        {
-            return;
+        if let Identification::Admitted(admission) = &caller {
+            let Admission { party, strip, .. } = admission;
+            let refusal = shed_reason
+                .filter(|_| !is_spread)
+                .or_else(|| self.flood_reason(incoming, party, *strip));
+            if let Some(why) = refusal
+                && !was_passed_on
+                && !is_emergency(incoming, admission)
+            {
+                return self.refuse(incoming, &key, why);
+            }
+            if !pass.is_declined && self.pass_to_first(incoming, admission) {
+                return;
+            }
+            pass.shed = shed_reason.filter(|_| !self.is_exempt(incoming, &key, admission));
         }
         match caller {
             Identification::Admitted(admission) if self.is_diverted(incoming, &key, &admission) => {
                 self.overload.divert(incoming)
             }
-            Identification::Admitted(admission) => self.begin(incoming, key, admission, false),
+            Identification::Admitted(admission) => self.begin(incoming, key, admission, pass),
             Identification::Challenged(challenges) => {
                 self.responder.send_challenge(incoming, &challenges)
             }
@@ -138,7 +176,7 @@ impl Invites {
     }
 
     /// The INVITE of a transfer: it replaces a leg of another call, or begins a call of the transferor.
-    fn receive_internal(&self, incoming: &Incoming<'_>, key: InviteKey) {
+    fn receive_internal(&self, incoming: &Incoming<'_>, key: InviteKey, mut pass: Pass) {
         let Some(PartyAssertion { party, .. }) =
             PartyAssertion::read(&incoming.context.secret, &incoming.message)
         else {
@@ -149,19 +187,29 @@ impl Invites {
             strip: 0,
             proof: None,
         };
-        let is_exempt =
-            || is_emergency(incoming, &admission) && self.has_room_for_emergency(incoming, &key);
-        let shed_reason = self.shed_reason(incoming, &key);
         if call::replaced_call(&incoming.message).is_some() {
             // It adds no call, so it is never shed.
-            self.replace(incoming, key);
-        } else if let Some(why) = shed_reason
-            && !is_exempt()
-        {
-            self.refuse(incoming, &key, why);
-        } else {
-            self.begin(incoming, key, admission, false);
+            return self.replace(incoming, key);
         }
+        pass.shed = self
+            .shed_reason(incoming, &key)
+            .filter(|_| !self.is_exempt(incoming, &key, &admission));
+        match pass.shed {
+            Some(why) if !(key.is_placed() && self.may_spread(incoming, &key, why)) => {
+                self.refuse(incoming, &key, why);
+            }
+            _ => self.begin(incoming, key, admission, pass),
+        }
+    }
+
+    /// Whether this node takes an emergency call that it would otherwise shed.
+    fn is_exempt(&self, incoming: &Incoming<'_>, key: &InviteKey, admission: &Admission) -> bool {
+        is_emergency(incoming, admission) && self.has_room_for_emergency(incoming, key)
+    }
+
+    /// Whether an INVITE that this node would shed is worth identifying, because another node may carry its call.
+    fn may_spread(&self, incoming: &Incoming<'_>, key: &InviteKey, why: ShedReason) -> bool {
+        why.spares_signalling() && self.has_room_elsewhere(incoming, key)
     }
 
     /// Hands an INVITE with Replaces to the call that it names (RFC 3891 §3).
@@ -242,10 +290,24 @@ impl Invites {
         calls.into_iter().find(|call| {
             // This node may lack the record of a shard's call.
             cluster.record(*call).is_none_or(|record| {
-                Message::parse(&record.admit.invite, Framing::Datagram)
-                    .is_ok_and(|first| call::called_number(&first, party, 0, resources) == called)
+                let first = Message::parse(&record.admit.invite, Framing::Datagram);
+                first.is_ok_and(|first| call::called_number(&first, party, 0, resources) == called)
+                    && !self.has_open_connection(&record)
             })
         })
+    }
+
+    /// Whether the caller of a spread call still has the connection of its INVITE to this node. The call can't know that.
+    fn has_open_connection(&self, record: &CallRecord) -> bool {
+        let flow = record
+            .retry_flow
+            .as_deref()
+            .unwrap_or(&record.admit.ingress);
+        record.admit.carried_in.is_some()
+            && self
+                .transport
+                .connection_used_by(record.id, *flow)
+                .is_some()
     }
 
     /// Whether this is a retransmission. If so, it has been handed to its call or answered from the cache, here or on
@@ -259,6 +321,7 @@ impl Invites {
         }
         let Some(call) = self.calls.by_key(key) else {
             return self.responder.replay(incoming) == SourceStatus::Known
+                || self.repeats_handed(key, incoming)
                 || self.forwarding.forward_retransmission(Some(*key), incoming);
         };
         let may_refuse =
@@ -318,7 +381,11 @@ impl Invites {
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
-    fn shed_reason(&self, incoming: &Incoming<'_>, key: &InviteKey) -> Option<ShedReason> {
+    pub(super) fn shed_reason(
+        &self,
+        incoming: &Incoming<'_>,
+        key: &InviteKey,
+    ) -> Option<ShedReason> {
         let reason = if incoming.flow.is_internal() && !key.is_placed() {
             self.overload.linked_shed_reason()
         } else {
@@ -335,20 +402,25 @@ impl Invites {
         }
         let cluster = &self.site.cluster;
         // A false claim to be an emergency service's callback (RFC 7090) only risks the caller's own call.
-        let priority = incoming.message.find(b"Priority").unwrap_or_default();
         !is_emergency(incoming, admission)
-            && !priority.eq_ignore_ascii_case(b"psap-callback")
+            && !is_callback(incoming)
             && incoming.message.find(b"Replaces").is_none()
             && cluster.call_of(key).is_none()
             && cluster.read(|state| has_other_home(state, cluster.node(), home))
     }
 
     /// The reason to shed this INVITE so that other tenants can still call.
-    fn flood_reason(&self, incoming: &Incoming<'_>, admission: &Admission) -> Option<ShedReason> {
+    pub(super) fn flood_reason(
+        &self,
+        incoming: &Incoming<'_>,
+        party: &Party,
+        strip: usize,
+    ) -> Option<ShedReason> {
         if !incoming.context.resources.has_shares() {
             return None;
         }
-        self.overload.flooded_by(|| tenant_of(incoming, admission))
+        self.overload
+            .flooded_by(|| tenant_of(incoming, party, strip))
     }
 
     /// Overload and resource limits leave a reserve for emergency calls. These still need a running node that can write
@@ -380,15 +452,8 @@ impl Invites {
         self.overload.refuse(incoming, why);
     }
 
-    /// Applies the last check, the rules of the identified caller's trunk, and begins the call. With `without_quorum` it needs
-    /// no majority.
-    fn begin(
-        &self,
-        incoming: &Incoming<'_>,
-        key: InviteKey,
-        admission: Admission,
-        without_quorum: bool,
-    ) {
+    /// Applies the last check, the rules of the identified caller's trunk, and chooses the call's home.
+    fn begin(&self, incoming: &Incoming<'_>, key: InviteKey, admission: Admission, pass: Pass) {
         if let Some(call) = self.site.cluster.call_of(&key)
             && !self.site.cluster.is_live(call)
         {
@@ -414,7 +479,7 @@ impl Invites {
                 return;
             }
         }
-        if !without_quorum
+        if !pass.without_quorum
             && !incoming.flow.is_internal()
             && call::takes_replaces(incoming.context, &party, &incoming.message)
         {
@@ -432,11 +497,52 @@ impl Invites {
             };
             return self.replace(&asserted, key);
         }
-        let home = if without_quorum {
-            incoming.home.clone()
-        } else {
-            self.home_of(incoming, &party, strip)
+        let caller = Caller {
+            party,
+            strip,
+            proof,
         };
+        if pass.without_quorum {
+            return self.start(incoming, key, caller, incoming.home.clone(), None, true);
+        }
+        let mut home = self.home_of(incoming, &caller.party, strip);
+        let mut entry = None;
+        if incoming.flow.is_internal() && !key.is_placed() {
+            // The call of a transfer stays with the call that it continues.
+            entry = Entry::named_in(&incoming.message);
+        } else if home.id == incoming.home.id {
+            match self.spread(incoming, key, &caller, pass) {
+                Start::Elsewhere => return,
+                Start::Here(chosen) if chosen.id == home.id => {}
+                Start::Here(chosen) => {
+                    home = chosen;
+                    entry = Some(incoming.flow.local);
+                }
+            }
+        }
+        if let Some(why) = pass.shed {
+            return self.refuse(incoming, &key, why);
+        }
+        let spread = entry.map(|entry| home.context().entered_at(entry));
+        self.start(incoming, key, caller, home, spread, false);
+    }
+
+    /// Gives a call its actor in a home. `spread` is its context, if it has an entry. With `without_quorum` it needs no
+    /// majority.
+    pub(super) fn start(
+        &self,
+        incoming: &Incoming<'_>,
+        key: InviteKey,
+        caller: Caller,
+        home: Arc<Home>,
+        spread: Option<Arc<Context>>,
+        without_quorum: bool,
+    ) {
+        let Caller {
+            party,
+            strip,
+            proof,
+        } = caller;
         let (id, seed) = self.site.random.call();
         if without_quorum && !self.emergencies.begin(id, incoming.home.id) {
             return self.overload.refuse_unleased(incoming);
@@ -459,12 +565,14 @@ impl Invites {
             has_details,
             findings,
         };
-        let begin = self.inquiries.begin(&home, incoming.context, arrival);
+        let received_in = spread.as_ref().unwrap_or(incoming.context);
+        let begin = self.inquiries.begin(&home, received_in, arrival);
+        let context = spread.unwrap_or_else(|| home.context());
         self.calls.begin(NewCall {
             id,
             key,
             party: party_name,
-            context: home.context(),
+            context,
             home,
             begin,
         });
@@ -503,17 +611,12 @@ fn is_emergency(incoming: &Incoming<'_>, admission: &Admission) -> bool {
 }
 
 /// The tenant of the calling trunk, or else of the called number.
-fn tenant_of<'a>(incoming: &'a Incoming<'_>, admission: &Admission) -> Option<&'a Name> {
+fn tenant_of<'a>(incoming: &'a Incoming<'_>, party: &Party, strip: usize) -> Option<&'a Name> {
     let resources = &incoming.context.resources;
-    let trunk = match &admission.party {
+    let trunk = match party {
         Party::Trunk { name, .. } => resources.trunks.get(name)?,
         Party::Gateway { name } => {
-            let called = call::called_number(
-                &incoming.message,
-                &admission.party,
-                admission.strip,
-                resources,
-            );
+            let called = call::called_number(&incoming.message, party, strip, resources);
             let called = resources.gateways.get(name)?.identity.number(&called);
             resources.trunk_of(resources.number(&called)?)?
         }

@@ -5,5 +5,6 @@ mod forwarded;
 pub(crate) mod invite;
 mod placed_calls;
 mod register_request;
+mod spread;
 pub(crate) mod stream_sink;
 pub(crate) mod switch;

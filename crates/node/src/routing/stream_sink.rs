@@ -125,7 +125,7 @@ impl Sink for StreamSink {
         let unsent = match by {
             ClosedBy::Peer(unsent) if switch.homes.at(peer.local).is_some() => unsent,
             ClosedBy::Peer(_) | ClosedBy::Us => {
-                lock(&switch.connection_calls).remove(flow.connection);
+                lock(&switch.transport.connection_calls).remove(flow.connection);
                 return;
             }
         };
@@ -139,7 +139,7 @@ impl Sink for StreamSink {
                 switch.unreachable(flow, request);
             }
         }
-        let calls = lock(&switch.connection_calls).remove(flow.connection);
+        let calls = lock(&switch.transport.connection_calls).remove(flow.connection);
         for call in calls {
             if switch.calls.has(call) {
                 switch
@@ -160,13 +160,13 @@ fn note_message(switch: &Switch, flow: Flow, bytes: &[u8]) {
     switch.transport.note_request(flow, &message);
     // A 100 has no tag.
     let call = sender_of(&message).or_else(|| {
-        switch
-            .calls
-            .by_key(&route::invite_key(&switch.site.secret, &message)?)
+        let key = route::invite_key(&switch.site.secret, &message)?;
+        let elsewhere = || switch.site.cluster.call_of(&key);
+        switch.calls.by_key(&key).or_else(elsewhere)
     });
     let is_live = |call| switch.calls.has(call) || switch.forwarding.node_of(call).is_some();
     if let Some(call) = call.filter(|call| is_live(*call)) {
-        lock(&switch.connection_calls).insert(flow, call, is_live);
+        lock(&switch.transport.connection_calls).insert(flow, call, is_live);
     }
 }
 

@@ -4,7 +4,7 @@
 //! and retransmissions of answered requests are found in tables. Any other request may begin a call.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use call::{CallId, Connection, Context, Flow, Input, route};
@@ -25,7 +25,6 @@ use crate::observe::refused_sources::{RequestSummary, Rule};
 use crate::routing::account_registration::AccountRegistrations;
 use crate::routing::invite::Invites;
 use crate::sip::client_request::{ClientRequests, RequestEvent};
-use crate::sip::connections::connection_calls::ConnectionCalls;
 use crate::sip::forwarding::Forwarding;
 use crate::sip::incoming::{Incoming, is_named};
 use crate::sip::peers::expiring_addresses::{ExpiringAddresses, TCP_FAILURE_TTL};
@@ -63,7 +62,6 @@ pub(crate) struct Switch {
     /// The addresses of registered accounts, for authorising OPTIONS.
     pub(crate) registered_addresses: RegisteredAddresses,
     pub(crate) tcp_failures: Arc<ExpiringAddresses>,
-    pub(crate) connection_calls: Mutex<ConnectionCalls>,
     /// The protocol rules for requests whose trunk is not known yet.
     pub(crate) rules: Rules,
 }
@@ -195,7 +193,8 @@ impl Switch {
         }
         self.transport.forget_request(&incoming.message);
         if let Some(request) = route::client_request(&incoming.context.secret, &incoming.message)
-            && self.requests.answered(request, incoming)
+            && (self.requests.answered(request, incoming)
+                || self.forwarding.forward_to_asker(request, incoming))
         {
             return SourceStatus::Known;
         }
@@ -373,12 +372,14 @@ impl Switch {
         SourceStatus::Unknown
     }
 
-    fn cancel(&self, incoming: &Incoming<'_>) {
+    pub(super) fn cancel(&self, incoming: &Incoming<'_>) {
         let key = route::invite_key(&incoming.context.secret, &incoming.message);
         match key.and_then(|key| self.calls.by_key(&key)) {
             Some(call) => incoming.deliver(&self.calls, call),
             None if self.responder.replay(incoming) == SourceStatus::Known => {}
+            None if self.invites.cancel_handed(key, incoming) => {}
             None if self.forwarding.forward_retransmission(key, incoming) => {}
+            None if self.forwarding.forward_late_cancel(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
             None => self.responder.refuse_with_status(incoming, 481),
         }

@@ -17,7 +17,7 @@ use machine::Instant;
 use trunk::{Name, Party, Resources, Transport};
 
 use crate::site::home_ports::HomePorts;
-use crate::{HomeConfig, StartError, World, lock};
+use crate::{HomeConfig, Spread, StartError, World, lock};
 
 /// The sockets of a home, bound but not read yet.
 pub(crate) struct Sockets {
@@ -91,6 +91,8 @@ pub(crate) struct Home {
     pub(crate) media: IpAddr,
     /// Whether a hook moves its addresses.
     pub(crate) has_hook: bool,
+    /// The nodes that carry the calls which come to it.
+    pub(crate) spread: Spread,
     /// The ports that RTP and RTCP use.
     pub(crate) media_ports: RangeInclusive<u16>,
     /// Which of them are in use.
@@ -131,6 +133,7 @@ impl Home {
                 .first()
                 .map_or(IpAddr::from([0; 4]), |interface| interface.media),
             has_hook: config.has_hook,
+            spread: config.spread,
             media_ports: config.media_ports.clone(),
             context: Mutex::new(Arc::new(context)),
             ports,
@@ -185,6 +188,11 @@ impl Home {
             .addresses
             .iter()
             .any(|(_, at)| *at == local)
+    }
+
+    /// Whether it hands new calls to other homes.
+    pub(crate) fn spreads(&self) -> bool {
+        self.spread != Spread::Off
     }
 
     /// Whether a hook is still moving its addresses to this machine.

@@ -108,6 +108,8 @@ pub struct HomeConfig {
     pub media_ports: RangeInclusive<u16>,
     /// Whether a hook moves its addresses.
     pub has_hook: bool,
+    /// The nodes that carry the calls which come to it.
+    pub spread: Spread,
 }
 
 /// A SIP socket of a home.
@@ -196,7 +198,6 @@ impl NodeConfig {
         name: Name,
         first: &InterfaceConfig,
         media_ports: RangeInclusive<u16>,
-        has_hook: bool,
     ) -> HomeConfig {
         let all = || {
             std::iter::once(first).chain(
@@ -208,12 +209,17 @@ impl NodeConfig {
         let listen = all()
             .flat_map(|interface| interface.listen.iter().copied())
             .collect();
+        let network = first
+            .home
+            .as_ref()
+            .and_then(|name| self.home_networks.get(name));
         HomeConfig {
             name,
             listen,
             interfaces: all().flat_map(InterfaceConfig::by_address).collect(),
             media_ports,
-            has_hook,
+            has_hook: network.is_some_and(|network| network.has_hook),
+            spread: network.map_or(Spread::Off, |network| network.spread),
         }
     }
 
@@ -231,12 +237,7 @@ impl NodeConfig {
             local_networks: self.local_networks.clone(),
             ..InterfaceConfig::default()
         };
-        let mut home = self.home(
-            Name::new(&self.name)?,
-            &first,
-            self.media_ports.clone(),
-            false,
-        );
+        let mut home = self.home(Name::new(&self.name)?, &first, self.media_ports.clone());
         if self.is_witness {
             // It has no address to publish, probe or watch.
             home.listen.clear();
@@ -252,7 +253,6 @@ impl NodeConfig {
             tls_name,
             media_advertise,
             local_networks,
-            has_hook,
             ..
         } = self
             .home_networks
@@ -278,7 +278,6 @@ impl NodeConfig {
             home.name.clone(),
             &first,
             home.media_ports.first..=home.media_ports.last,
-            has_hook,
         )
     }
 

@@ -264,6 +264,11 @@ impl Replica {
         self.cluster.read(|state| state.call_of(key))
     }
 
+    /// As [`call_of`](Self::call_of), but also a call that was refused or has ended without an answer.
+    pub(crate) fn decided_call(&self, key: &InviteKey) -> Option<CallId> {
+        self.cluster.read(|state| state.decided_call(key))
+    }
+
     /// Where a call is, if it has no actor on this node.
     pub(crate) fn locate(&self, call: CallId) -> Place {
         match self.read(|state| Place::of(call, self.node(), state)) {

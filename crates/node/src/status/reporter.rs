@@ -320,6 +320,8 @@ impl Reporter {
 
     pub(crate) fn receive_report(self: &Arc<Reporter>, from: NodeId, report: Report) {
         self.home_controller.note_report(from);
+        let candidates = &self.home_controller.switch.invites.candidates;
+        candidates.note_room(from, report.room.unwrap_or(0));
         self.compare(from, &report.marks);
         // A node that has just started waits for them. Its next reports make up for a lost frame.
         if report.up_s < 3 {

@@ -75,7 +75,8 @@ impl MovedSources {
 impl MovedHome {
     fn concerns(&self, state: &State, record: &CallRecord, side: Side) -> bool {
         // The calls of the home itself are restored, and check their peers then.
-        if record.home == self.id || self.has_socket(record.admit.ingress.local) {
+        let is_entry = self.has_socket(record.admit.ingress.local);
+        if record.home == self.id || (is_entry && record.admit.carried_in.is_none()) {
             return false;
         }
         match &record.phase {
@@ -86,6 +87,8 @@ impl MovedHome {
                 (self.has_socket(flow.local) && (flow.is_reliable() || self.is_lost))
                     || self.had_connection(state, flow.transport, flow.remote, is_registered)
             }
+            // Both legs of a spread call ring through its entry.
+            _ if is_entry => true,
             _ if side == Side::Ingress => record
                 .retry_flow
                 .as_ref()

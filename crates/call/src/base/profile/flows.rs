@@ -18,13 +18,13 @@ impl CallProfile {
         Some(Flow::new(Transport::Udp, local, Flow::INTERNAL))
     }
 
-    /// The flow to a peer from this home; unchanged if the home has its local address. `None` if no local address can
+    /// The flow to a peer from this home or the call's entry; unchanged if one of them has its local address. `None` if no local address can
     /// reach the peer.
     pub fn flow_here(&self, flow: Flow) -> Option<Flow> {
         if flow.is_internal() {
             return self.internal_flow();
         }
-        if self.context.has_socket(flow.transport, flow.local) {
+        if self.context.is_ours(flow.transport, flow.local) {
             return Some(flow);
         }
         let local = self.context.address(flow.transport, flow.remote)?;
@@ -127,7 +127,7 @@ impl CallProfile {
             && health.may_connect_by_tcp(flow.remote)
     }
 
-    /// Whether the caller's INVITE came to another home.
+    /// Whether the call was admitted in another home, or has last recorded its ports there.
     pub fn is_from_another_home(&self, record: &CallRecord) -> bool {
         self.context.is_from_another_home(record)
     }

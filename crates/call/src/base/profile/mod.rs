@@ -103,7 +103,7 @@ impl CallProfile {
     pub fn restore(context: Arc<Context>, record: &CallRecord) -> CallProfile {
         let admit = &record.admit;
         let mut profile = CallProfile::new(
-            context,
+            context.of_record(record),
             record.id,
             admit.seed,
             admit.party.clone(),
@@ -168,6 +168,10 @@ impl CallProfile {
     }
 
     pub fn context(&self) -> &Context {
+        &self.context
+    }
+
+    pub const fn shared_context(&self) -> &Arc<Context> {
         &self.context
     }
 

@@ -11,6 +11,7 @@ use crate::dialogs::attempt::failure_response::FailureResponse;
 use crate::flow::application::Application;
 use crate::flow::ivr::IvrEvent;
 use crate::media::restored_ports::RestoredPorts;
+use crate::setup::dialer::call_anew;
 use crate::wire::reject::LocalResponse;
 
 impl Call {
@@ -33,7 +34,7 @@ impl Call {
             // The INVITE may never have left, and must not leave now.
             self.dialogs.cancel_previous_invite(&mut self.cx, record);
             self.end_as_unavailable(suspension::REASON);
-        } else if self.cx.is_from_another_home(record) || ports != RestoredPorts::Recorded {
+        } else if self.has_lost_an_address(record) || ports != RestoredPorts::Recorded {
             // The INVITE is resent unchanged, so it needs the same address and ports.
             self.media.advance_versions(record, time);
             self.restore_with_next_target(record, cancelled, ports);
@@ -43,6 +44,15 @@ impl Call {
             self.media.advance_versions(record, time);
             self.keep_ringing(time, record);
         }
+    }
+
+    /// Whether the INVITE to the callee names a SIP or media address that the call no longer has.
+    fn has_lost_an_address(&self, record: &CallRecord) -> bool {
+        let has_moved = self.cx.is_from_another_home(record);
+        if record.admit.carried_in.is_none() {
+            return has_moved;
+        }
+        !self.cx.context().has_entry_of(record) || (has_moved && record.admit.ports.is_some())
     }
 
     fn resume_ringing(
@@ -88,6 +98,7 @@ impl Call {
     ///
     /// The callee's responses or media would go there. So the old INVITE is cancelled, and the next target rings, or the
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
+    /// A spread call has lost only its ports, and the callee accepts the CANCEL, so the same target rings again.
     fn restore_with_next_target(
         &mut self,
         record: &CallRecord,
@@ -116,29 +127,31 @@ impl Call {
         if ports == RestoredPorts::Unavailable {
             return self.end_as_unavailable(NO_PORTS);
         }
-        let target = record.target();
-        if target.is_some_and(|target| target.lookup().is_some()) {
-            cx.note(CdrEvent::LookupFailed);
-        }
-        // The member that a group has chosen has not been called yet.
-        let is_at_group = target.is_some_and(|target| target.group().is_some());
-        let next = record.attempts.last().and_then(|attempt| {
-            if is_at_group {
-                Some(attempt.target)
-            } else {
-                dialer.next_target(cx, attempt.target, 503, false)
-            }
-        });
-        let Some(next) = next else {
+        let (Some(target), Some(last)) = (record.target(), record.attempts.last()) else {
             return self.end_as_unavailable(NODE_LOST);
         };
-        // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
-        media.propose_ports(cx, local, Waiting::Lazy);
         let ended = AttemptEnd {
             status: 503,
             at: cx.wall(),
         };
-        dialer.propose(cx, Attempt::plain(cx.attempts(), next, ended));
+        let mut next = Attempt::plain(cx.attempts(), last.target, ended);
+        let has_entry = cx.context().has_entry_of(record);
+        if target.group().is_some() || (has_entry && target.is_application()) {
+            // No peer has been called yet, so this target simply begins again.
+        } else if has_entry {
+            call_anew(cx, target, &mut next);
+        } else {
+            if target.lookup().is_some() {
+                cx.note(CdrEvent::LookupFailed);
+            }
+            let Some(following) = dialer.next_target(cx, last.target, 503, false) else {
+                return self.end_as_unavailable(NODE_LOST);
+            };
+            next.from_target = following;
+        }
+        // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
+        media.propose_ports(cx, local, Waiting::Lazy);
+        dialer.propose(cx, next);
     }
 
     fn end_as_unavailable(&mut self, reason: &'static str) {

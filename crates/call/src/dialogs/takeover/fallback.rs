@@ -41,12 +41,21 @@ impl Dialogs {
             };
             let home = leg.flow;
             let own = cx.context().fallback.as_ref();
-            let local = own
-                .zip(cx.party_of(side))
-                .and_then(|(own, party)| own.address_towards(party, home.transport, home.remote));
+            // A spread call keeps its SIP at the entry, and only its media waits for this home's address.
+            let is_at_entry = cx.context().is_entry(home.transport, home.local);
+            let (local, is_waiting) = if is_at_entry {
+                let is_silent =
+                    media.is_anchored() && cx.context().status.awaits_address().is_some();
+                (own.map(|_| home.local), is_silent)
+            } else {
+                let local = own.zip(cx.party_of(side)).and_then(|(own, party)| {
+                    own.address_towards(party, home.transport, home.remote)
+                });
+                (local, cx.awaits_address(home))
+            };
             // A NAT drops packets from an address to which its client has not sent.
             let may_offer = cx.is_answered()
-                && cx.awaits_address(home)
+                && is_waiting
                 && cx.may_reinvite(side)
                 && leg.binding.is_none()
                 && !leg.is_behind_nat(cx, home);

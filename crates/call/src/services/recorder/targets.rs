@@ -99,7 +99,7 @@ pub(super) fn redirect(
                 .any(|known| known.uri == contact.uri);
         let is_ours = target
             .address()
-            .is_some_and(|at| profile.context().has_socket(contact.transport, at));
+            .is_some_and(|at| profile.context().is_ours(contact.transport, at));
         // Without TLS, the audio would not be encrypted either.
         let is_downgrade = flow.transport == Transport::Tls && contact.transport != Transport::Tls;
         if !is_known && !is_ours && !is_downgrade && contact.uri.len() <= URI_MAX {

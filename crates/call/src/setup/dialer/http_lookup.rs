@@ -143,7 +143,7 @@ impl Dialer {
     ) -> Option<Vec<Vec<Target>>> {
         let is_restricted = self.target()?.lookup()?.is_restricted;
         let is_ours = |target: &Target| {
-            target_address(target).is_some_and(|at| cx.context().has_socket(target.transport, at))
+            target_address(target).is_some_and(|at| cx.context().is_ours(target.transport, at))
         };
         let expand = |text: &String| {
             let targets = TargetSpec::parse(text).map(|spec| {

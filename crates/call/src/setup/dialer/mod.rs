@@ -41,6 +41,7 @@ use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::host_failover::HostFailover;
 use crate::setup::dialer::hunt::Hunt;
 use crate::setup::dialer::redial::Redial;
+pub(crate) use crate::setup::dialer::redial::call_anew;
 use crate::setup::lookup::Lookup;
 use crate::wire::challenge::AccountAt;
 use crate::wire::reject;

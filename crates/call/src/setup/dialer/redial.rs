@@ -1,6 +1,7 @@
 //! Calls a ringing target anew that no longer responds after the end of its connection.
 
 use record::Attempt;
+use trunk::Target;
 
 use crate::base::call_context::CallContext;
 use crate::setup::dialer::Dialer;
@@ -31,10 +32,14 @@ impl Dialer {
         if self.redial != Redial::After(number) {
             return false;
         }
-        // A copy of the target gets a new Call-ID.
-        next.from_target += 1;
-        next.onward = vec![target.clone()];
-        next.owners = cx.owners_of(&next.onward);
+        call_anew(cx, target, next);
         true
     }
+}
+
+/// Turns a further attempt at `target` into one at a copy of it, which gets a new Call-ID.
+pub(crate) fn call_anew(cx: &CallContext, target: &Target, next: &mut Attempt) {
+    next.from_target += 1;
+    next.onward = vec![target.clone()];
+    next.owners = cx.owners_of(&next.onward);
 }

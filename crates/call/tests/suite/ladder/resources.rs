@@ -115,6 +115,7 @@ pub(super) fn context(resources: Resources, transports: &[Transport]) -> Context
             )
             .collect(),
         fallback: None,
+        entry: None,
         times: transaction::Times::default(),
         interfaces: [call::Interface::plain("203.0.113.1".parse().unwrap())]
             .into_iter()

@@ -21,6 +21,7 @@ use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
 use crate::calls::ports::{self, PortsOf, UnadvertisedSides};
 use crate::calls::{Calls, tenant_shares};
+use crate::sip::lookups::number_lookups::Asker;
 use crate::site::Site;
 use crate::site::home::{Home, OpenEnd};
 use crate::site::home_ports::WaitingCaller;
@@ -606,7 +607,13 @@ impl CallActor {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
                 Output::Lookup(lookup) => self.send_lookup(me, &state.tasks, *lookup),
-                Output::LookUpNumbers(all) => self.look_up(me, &state.tasks, &state.home, all),
+                Output::LookUpNumbers(all) => {
+                    let asker = Asker {
+                        home: state.home.clone(),
+                        context: call.context().clone(),
+                    };
+                    self.look_up(me, &state.tasks, &asker, all);
+                }
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.handle_event(state.id, event),
                 Output::Ended(cached) => {
@@ -716,11 +723,11 @@ impl CallActor {
         &self,
         me: &ActorRef<Msg>,
         tasks: &Arc<()>,
-        home: &Arc<Home>,
+        asker: &Asker,
         queries: Vec<trunk::NumberQuery>,
     ) {
         let me = me.clone();
-        let started = self.calls.common.numbers.start(home, queries);
+        let started = self.calls.common.numbers.start(asker, queries);
         self.spawn_task("portability", tasks, async move {
             let numbers = match started {
                 Either::Left(cached) => cached,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use call::{Connection, Context, HomeId, HomeStatus, Interface, NodeId};
+use call::{Connection, Context, Entry, HomeId, HomeStatus, Interface, NodeId};
 use cluster::Cluster;
 use env::Clock;
 use machine::Instant;
@@ -138,6 +138,15 @@ impl HomeStatus for HeldHome {
             Some(id)
         })?;
         Some(self.homes.upgrade()?.get(id)?.context())
+    }
+
+    fn entry_at(&self, local: SocketAddr) -> Option<Entry> {
+        self.sockets.entry_at(local)
+    }
+
+    fn is_held(&self, home: HomeId) -> bool {
+        self.cluster
+            .read(|state| state.home(home).is_some_and(|home| home.holder.is_some()))
     }
 }
 

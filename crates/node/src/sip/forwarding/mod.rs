@@ -4,6 +4,7 @@
 //! Transactions and the transport layer retransmit a lost message, except a peer's request on a stream: that is
 //! forwarded again when its call moves (`stream_requests`).
 
+pub(crate) mod handed_invites;
 pub(crate) mod remote_calls;
 pub(crate) mod socket_directory;
 pub(crate) mod stream_requests;
@@ -154,21 +155,32 @@ impl Forwarding {
         if incoming.flow.is_reliable() || incoming.flow.is_internal() || cluster.is_live(call) {
             return false;
         }
-        let origin = cluster.read(|state| {
-            let (node, _) = state
-                .nodes()
-                .find(|(_, entry)| entry.alive && entry.incarnation == call.incarnation())?;
-            // A node without a home replies to nothing.
-            let has_home = state.homes().any(|(_, home)| home.holder == Some(node));
-            (has_home && state.version().shares_sockets()).then_some(node)
-        });
-        match origin {
-            Some(node) if node != cluster.node() => self.forward_to(node, incoming),
-            _ => false,
-        }
+        self.origin_of(call)
+            .is_some_and(|node| self.forward_to(node, incoming))
     }
 
-    fn forward_to(&self, node: NodeId, incoming: &Incoming<'_>) -> bool {
+    /// Forwards the response to a request that another node has sent from here for a spread call, such as a number look-up.
+    pub(crate) fn forward_to_asker(&self, request: CallId, incoming: &Incoming<'_>) -> bool {
+        incoming.home.spreads()
+            && self
+                .origin_of(request)
+                .is_some_and(|node| self.forward_to(node, incoming))
+    }
+
+    /// The other node whose present process has drawn an id.
+    fn origin_of(&self, id: CallId) -> Option<NodeId> {
+        let cluster = &self.site.cluster;
+        cluster.read(|state| {
+            let (node, _) = state
+                .nodes()
+                .find(|(_, entry)| entry.alive && entry.incarnation == id.incarnation())?;
+            // A node without a home replies to nothing.
+            let has_home = state.homes().any(|(_, home)| home.holder == Some(node));
+            (has_home && node != cluster.node() && state.version().shares_sockets()).then_some(node)
+        })
+    }
+
+    pub(crate) fn forward_to(&self, node: NodeId, incoming: &Incoming<'_>) -> bool {
         let message = Forwarded::Received(incoming.flow, incoming.message.bytes());
         let is_forwarded = self.send(node, &message);
         if is_forwarded {
@@ -227,6 +239,19 @@ impl Forwarding {
     ) -> bool {
         let call = key.and_then(|key| self.site.cluster.call_of(&key));
         call.is_some_and(|call| self.forward(call, self.site.cluster.locate(call), incoming))
+    }
+
+    /// Forwards the CANCEL of a spread call that has ended. Its node may have the 200 for a retransmission.
+    pub(crate) fn forward_late_cancel(
+        &self,
+        key: Option<InviteKey>,
+        incoming: &Incoming<'_>,
+    ) -> bool {
+        let cluster = &self.site.cluster;
+        let Some(call) = key.and_then(|key| cluster.decided_call(&key)) else {
+            return false;
+        };
+        incoming.home.spreads() && self.forward_late(call, cluster.locate(call), incoming)
     }
 
     /// The node that has the local address of a flow, and the flow as that node knows it.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use call::{Flow, HomeId, NodeId};
+use call::{Entry, Flow, HomeId, NodeId};
 use cluster::{FloatingHome, HomeKind};
 use trunk::Transport;
 
@@ -90,7 +90,29 @@ impl SocketDirectory {
         })
     }
 
-    /// The same, if the calls of one of this node's homes may use it now.
+    /// The floating home that has a socket at this address, held or not.
+    pub(crate) fn entry_at(&self, local: SocketAddr) -> Option<Entry> {
+        let (home, sockets) = self.site.cluster.read(|state| {
+            let floating = state.homes().filter(|(_, home)| home.floating().is_some());
+            floating
+                .map(|(id, home)| (id, self.of_home(id, &home.kind)))
+                .find(|(_, sockets)| sockets.iter().any(|socket| socket.bound == local))
+        })?;
+        let mut entry = Entry {
+            home,
+            addresses: Vec::new(),
+            interfaces: Vec::new(),
+        };
+        for socket in sockets.iter() {
+            entry.addresses.push((socket.transport, socket.bound));
+            if !entry.interfaces.contains(&socket.interface) {
+                entry.interfaces.push(socket.interface.clone());
+            }
+        }
+        Some(entry)
+    }
+
+    /// As [`find`](Self::find), if the calls of one of this node's homes may use it now.
     pub(crate) fn usable(
         &self,
         home: HomeId,

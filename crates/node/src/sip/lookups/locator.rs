@@ -85,19 +85,23 @@ impl Locator {
 
     /// The flows from a home to the hosts of a target.
     pub(crate) async fn flows_to(&self, home: &Home, target: &SipTarget) -> Vec<Flow> {
-        let context = home.context();
+        self.flows_from(&home.context(), target).await
+    }
+
+    /// The same for a call, which may send from its entry.
+    pub(crate) async fn flows_from(&self, context: &Context, target: &SipTarget) -> Vec<Flow> {
         let found = match (target.address(), target.wanted()) {
             (Some(address), _) => vec![Hop {
                 transport: target.transport(),
                 address,
             }],
             // A fixed order for each target, so that an index selects the same host again.
-            (None, Some(wanted)) => self.hosts(&context, wanted, 0).await,
+            (None, Some(wanted)) => self.hosts(context, wanted, 0).await,
             (None, None) => Vec::new(),
         };
         found
             .into_iter()
-            .filter_map(|hop| flow_to_hop(&context, hop))
+            .filter_map(|hop| flow_to_hop(context, hop))
             .collect()
     }
 }

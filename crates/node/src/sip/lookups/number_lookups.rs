@@ -31,6 +31,13 @@ pub(crate) struct NumberLookups {
     cache: Mutex<Listings>,
 }
 
+/// The home and the context of the call that needs a result.
+#[derive(Clone)]
+pub(crate) struct Asker {
+    pub(crate) home: Arc<Home>,
+    pub(crate) context: Arc<call::Context>,
+}
+
 /// Results that are all in the cache, or those to wait for.
 pub(crate) type Started = Either<Vec<LookedUp>, BoxFuture<'static, Vec<LookedUp>>>;
 
@@ -49,11 +56,11 @@ impl NumberLookups {
         }
     }
 
-    /// Starts the look-ups that are not cached, side by side. Redirect servers are asked from the home's address.
-    pub(crate) fn start(self: &Arc<Self>, home: &Arc<Home>, queries: Vec<NumberQuery>) -> Started {
+    /// Starts the look-ups that are not cached, side by side. Redirect servers are asked from the call's address.
+    pub(crate) fn start(self: &Arc<Self>, asker: &Asker, queries: Vec<NumberQuery>) -> Started {
         let all: Vec<(Pending, NumberQuery)> = queries
             .into_iter()
-            .map(|query| (self.cached_or_start(home, &query), query))
+            .map(|query| (self.cached_or_start(asker, &query), query))
             .collect();
         let cached = all
             .iter()
@@ -69,7 +76,7 @@ impl NumberLookups {
         }
     }
 
-    fn cached_or_start(self: &Arc<Self>, home: &Arc<Home>, query: &NumberQuery) -> Pending {
+    fn cached_or_start(self: &Arc<Self>, asker: &Asker, query: &NumberQuery) -> Pending {
         let servers = query
             .service
             .servers
@@ -82,7 +89,7 @@ impl NumberLookups {
         cache.get(&key, self.site.now()).unwrap_or_else(|| {
             let lookup = self
                 .clone()
-                .look_up(home.clone(), query.clone())
+                .look_up(asker.clone(), query.clone())
                 .boxed()
                 .shared();
             cache.insert(key.into(), lookup.clone());
@@ -92,14 +99,14 @@ impl NumberLookups {
         })
     }
 
-    async fn look_up(self: Arc<Self>, home: Arc<Home>, query: NumberQuery) -> Outcome {
+    async fn look_up(self: Arc<Self>, asker: Asker, query: NumberQuery) -> Outcome {
         add(&self.site.metrics.number_lookups);
         let end = self.site.now() + query.service.timeout;
         let cache = query.service.cache;
         let found = match query.enum_name() {
             Some(name) => until(&self.site, end, self.query_enum(name, &query.e164)).await,
             None => self
-                .query_servers(&home, &query, end)
+                .query_servers(&asker, &query, end)
                 .await
                 .map(|listing| (listing, cache)),
         };
@@ -131,7 +138,7 @@ impl NumberLookups {
 
     async fn query_servers(
         self: &Arc<Self>,
-        home: &Arc<Home>,
+        asker: &Asker,
         query: &NumberQuery,
         end: Instant,
     ) -> Result<Listing, Arc<str>> {
@@ -140,7 +147,7 @@ impl NumberLookups {
         for (index, server) in servers.iter().enumerate() {
             let now = self.site.now();
             let end = now + end.since(now) / (servers.len() - index) as u32;
-            result = until(&self.site, end, self.query_hosts(home, server, query, end)).await;
+            result = until(&self.site, end, self.query_hosts(asker, server, query, end)).await;
             if result.is_ok() {
                 break;
             }
@@ -151,13 +158,13 @@ impl NumberLookups {
     /// Asks the hosts of a server in turn (RFC 3263 §4.3). A query may have a price, so each gets its share of the time first.
     async fn query_hosts(
         self: &Arc<Self>,
-        home: &Arc<Home>,
+        asker: &Asker,
         server: &SipTarget,
         query: &NumberQuery,
         end: Instant,
     ) -> Result<Listing, Arc<str>> {
         const UNREACHABLE: &str = "the server can't be reached";
-        let flows = self.locator.flows_to(home, server).await;
+        let flows = self.locator.flows_from(&asker.context, server).await;
         let share = end.since(self.site.now()) / flows.len().clamp(1, 3) as u32;
         let mut attempts = Vec::new();
         for flow in flows {
@@ -166,7 +173,7 @@ impl NumberLookups {
                 self.site.spawn(
                     "number query",
                     self.clone().query_server(
-                        home.clone(),
+                        asker.clone(),
                         server.clone(),
                         flow,
                         query.clone(),
@@ -186,14 +193,14 @@ impl NumberLookups {
     /// Runs one INVITE transaction, which outlasts the wait for its result.
     async fn query_server(
         self: Arc<Self>,
-        home: Arc<Home>,
+        asker: Asker,
         server: SipTarget,
         flow: call::Flow,
         query: NumberQuery,
         end: Instant,
         sender: oneshot::Sender<Result<Listing, Arc<str>>>,
     ) {
-        let context = home.context();
+        let Asker { home, context } = asker;
         let user = query.user();
         let series = self.site.random.unique_id();
         let requests = |id, cseq| {

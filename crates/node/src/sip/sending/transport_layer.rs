@@ -13,6 +13,7 @@ use trunk::Transport;
 use trunk::settings::Nat;
 
 use crate::lock;
+use crate::sip::connections::connection_calls::ConnectionCalls;
 use crate::sip::connections::dialog_connections::{DialogConnections, DialogEnds};
 use crate::sip::connections::used_bindings::UsedBindings;
 use crate::sip::forwarding::Forwarding;
@@ -44,6 +45,7 @@ pub(crate) struct TransportLayer {
     /// Messages for streams that wait for a lease or for their address.
     held: Mutex<HeldSends>,
     unanswered: Mutex<Unanswered>,
+    pub(crate) connection_calls: Mutex<ConnectionCalls>,
     dialog_connections: Mutex<DialogConnections>,
     used_bindings: Mutex<UsedBindings>,
     /// Whether a home's address comes to this machine only after its calls.
@@ -91,6 +93,7 @@ impl TransportLayer {
             site: site.clone(),
             held: Mutex::default(),
             unanswered: Mutex::default(),
+            connection_calls: Mutex::default(),
             dialog_connections: Mutex::default(),
             used_bindings: Mutex::default(),
             loopback: OnceLock::new(),
@@ -401,6 +404,15 @@ impl TransportLayer {
         open.first().copied().map(Connection::Numbered)
     }
 
+    /// The open connection of a flow over which a call has sent before. Under TLS, the addresses alone prove nothing.
+    pub(crate) fn connection_used_by(&self, call: CallId, flow: Flow) -> Option<Connection> {
+        let open = self.streams.between(flow.local, flow.remote);
+        let users = lock(&self.connection_calls);
+        open.into_iter()
+            .map(Connection::Numbered)
+            .find(|connection| users.contains(*connection, call))
+    }
+
     /// Forgets the requests whose transactions have timed out.
     pub(crate) fn expire(&self) {
         lock(&self.unanswered).expire(self.site.now());
@@ -458,7 +470,31 @@ impl TransportLayer {
         Some((node, registered))
     }
 
+    /// The connection for a message of a call that knows it by no number, because the call has come from another node.
+    fn inherited_flow(&self, flow: Flow, bytes: &[u8]) -> Option<Flow> {
+        let is_response = bytes.starts_with(b"SIP/");
+        // Over TCP the addresses find the connection.
+        let lacks_number = match flow.connection {
+            Connection::Reused => true,
+            Connection::Any => is_response && flow.transport == Transport::Tls,
+            _ => false,
+        };
+        if !lacks_number {
+            return None;
+        }
+        let message = Message::parse(bytes, Framing::Stream).ok()?;
+        let call = if is_response {
+            let key = || route::invite_key(&self.site.secret, &message);
+            // A 100 has no tag.
+            route::request(&message).or_else(|| self.site.cluster.call_of(&key()?))?
+        } else {
+            route::response(&message)?
+        };
+        Some(flow.on(self.connection_used_by(call, flow)?))
+    }
+
     fn send_over_stream(&self, flow: Flow, bytes: Bytes) {
+        let flow = self.inherited_flow(flow, &bytes).unwrap_or(flow);
         let flow = self.newer_flow(flow, &bytes).unwrap_or(flow);
         if let Some((node, registered)) = self.connection_elsewhere(flow, &bytes) {
             if node == self.site.cluster.node() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use call::HomeId;
+use call::{CallId, HomeId};
 use machine::Instant;
 use machine::museum::planted;
 
@@ -120,10 +120,19 @@ impl HomeController {
         if self.has_open_reinvite(&home) {
             return true;
         }
-        let connections = lock(&self.switch.connection_calls);
+        let connections = lock(&self.switch.transport.connection_calls);
         connections
             .at(|local| home.listens_at(local))
-            .any(|call| self.calls.is_in_setup(call))
+            .any(|call| self.calls.is_in_setup(call) || (home.spreads() && self.is_ringing(call)))
+    }
+
+    /// Whether a call of any node is unanswered.
+    fn is_ringing(&self, call: CallId) -> bool {
+        self.site.cluster.read(|state| {
+            state
+                .live_call(call)
+                .is_some_and(|live| live.answered_at().is_none())
+        })
     }
 
     /// Whether this node keeps its own address for a re-INVITE on its connections.
@@ -141,7 +150,7 @@ impl HomeController {
         if self.site.is_impaired() {
             return false;
         }
-        let calls: Vec<_> = lock(&self.switch.connection_calls)
+        let calls: Vec<_> = lock(&self.switch.transport.connection_calls)
             .at(|local| home.listens_at(local))
             .collect();
         calls

@@ -369,6 +369,7 @@ impl HomeController {
             addresses: sockets.addresses.clone(),
             interfaces: config.interfaces.clone(),
             fallback,
+            entry: None,
             times: self.site.config.times,
             keeps_regions: self.site.config.region.is_some(),
         }
