@@ -1,4 +1,4 @@
-//! Call flows, and the plans that cut them: the holder of the calls fails after one of their messages or commits.
+//! Call flows, and the plans that cut them: a node of the calls fails after one of their messages or commits.
 
 mod moments;
 mod variant;
@@ -30,7 +30,7 @@ pub struct CallFlow {
     pub cut_after: Option<Moment>,
 }
 
-/// The faults with which each moment is tried: the holder is killed, drained, and cut off from the other nodes.
+/// The faults with which each moment is tried: a node is killed, drained, and cut off from the other nodes.
 pub(crate) const FAULTS: [Kind; 3] = [Kind::Crash, Kind::DrainAndResume, Kind::Isolation];
 
 /// The clause of a run that has not tested what its plan claims.
@@ -42,8 +42,14 @@ pub(crate) fn cut_after(plan: &Plan) -> Option<Moment> {
     plan.call_flow.as_ref()?.cut_after
 }
 
+/// The nodes that fail in turn: the holder of the floating home, and the node that carries its calls if that is another.
+pub(crate) fn victims(plan: &Plan) -> Vec<Who> {
+    let carrying = plan.carrying_node.map(Who::Node);
+    std::iter::once(Who::Holder).chain(carrying).collect()
+}
+
 /// The plan in which a fault follows one of the moments that a run of `uncut` has passed.
-pub(crate) fn cut(uncut: &Plan, kind: Kind, passed: &Passed) -> Plan {
+pub(crate) fn cut(uncut: &Plan, kind: Kind, who: Who, passed: &Passed) -> Plan {
     // Parties wait while a fault lasts, so it must not begin for them before they have sent that message.
     let from = passed.at + Duration::from_micros(1);
     let until = passed.at + FAULT_LASTS;
@@ -52,7 +58,7 @@ pub(crate) fn cut(uncut: &Plan, kind: Kind, passed: &Passed) -> Plan {
         kind,
         from,
         until,
-        who: Who::Holder,
+        who,
         amount: 0,
     }];
     plan.calm = plan.calm.max(until);

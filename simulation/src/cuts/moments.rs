@@ -1,4 +1,4 @@
-//! Counts the messages and commits of a world's calls, and stops their holder exactly after one of them.
+//! Counts the messages and commits of a world's calls, and stops one of their nodes exactly after one of them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -22,7 +22,7 @@ use crate::sip_text::{SipText, Start};
 pub enum Moment {
     /// A node or a peer has sent this SIP message.
     Message(usize),
-    /// The holder has applied this change of its calls, and has sent nothing since.
+    /// The node that carries the calls has applied this change of them, and has sent nothing since.
     Commit(usize),
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct MomentCounter {
 
 #[derive(Default)]
 struct State {
-    /// `None` after the cut.
+    /// The node that carries the calls; `None` after the cut.
     holder: Option<NodeHandle>,
     messages: usize,
     commits: usize,
@@ -108,6 +108,7 @@ struct Calls {
 }
 
 impl MomentCounter {
+    /// Counts the commits at `holder`. `process` is that of the fault's node.
     pub(crate) fn new(plan: &Plan, holder: NodeHandle, process: Arc<Process>) -> MomentCounter {
         let fault = plan.faults.first();
         let is_killed = fault.is_some_and(|fault| fault.kind.kills());

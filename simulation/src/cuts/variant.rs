@@ -1,4 +1,4 @@
-//! The worlds in which each call flow is played: over UDP or TCP, with or without shards.
+//! The worlds in which each call flow is played: over UDP or TCP, with or without shards, and spread or not.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,23 +8,29 @@ use peer::Mix;
 use trunk::{Transport, Word as _};
 
 use crate::conversations::{Feature, Features, Script, Step};
-use crate::plan::{self, Placed, Plan};
+use crate::plan::{self, Placed, Plan, Spread};
 
-/// The transport of all parties, and the cluster's shards.
+/// The transport of all parties, the cluster's shards, and whether another node than the holder carries the calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Variant {
     pub transport: Transport,
     pub shard_size: u8,
+    pub spread: Spread,
 }
 
 impl Variant {
-    pub fn all() -> impl Iterator<Item = Variant> {
-        [0, 3].into_iter().flat_map(|shard_size| {
-            [Transport::Udp, Transport::Tcp].map(|transport| Variant {
-                transport,
-                shard_size,
-            })
-        })
+    pub fn all() -> Vec<Variant> {
+        let mut all = Vec::new();
+        for spread in [Spread::Off, Spread::Nodes] {
+            for shard_size in [0, 3] {
+                all.extend([Transport::Udp, Transport::Tcp].map(|transport| Variant {
+                    transport,
+                    shard_size,
+                    spread,
+                }));
+            }
+        }
+        all
     }
 
     /// The plan of a call flow in this variant. The flow itself is written for UDP without shards.
@@ -39,6 +45,10 @@ impl Variant {
             // A smaller cluster founds no shards.
             plan.nodes = 2 * u64::from(self.shard_size);
         }
+        if self.spread != Spread::Off {
+            plan.spread = self.spread;
+            plan.carrying_node = Some(plan.nodes);
+        }
         plan
     }
 }
@@ -46,7 +56,8 @@ impl Variant {
 impl fmt::Display for Variant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shards = if self.shard_size > 0 { "-shards" } else { "" };
-        write!(f, "{}{shards}", self.transport.word())
+        let spread = if self.spread.is_off() { "" } else { "-spread" };
+        write!(f, "{}{shards}{spread}", self.transport.word())
     }
 }
 

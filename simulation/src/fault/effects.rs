@@ -58,6 +58,8 @@ struct State {
     unavailable: BTreeMap<u64, Vec<(Instant, Instant)>>,
     /// Calls whose home was lost and that another home adopted.
     adopted: BTreeMap<u32, Adoption>,
+    /// Spread calls that were adopted while they rang.
+    redials: BTreeMap<u32, Redials>,
     /// The exceptions that checks have made, by call.
     exceptions: BTreeMap<u32, BTreeSet<Exception>>,
 }
@@ -68,6 +70,13 @@ struct Loss {
     at: Instant,
     method: String,
     cause: Exception,
+}
+
+/// The further INVITEs of a spread call: each adoption while it rings lets it call its target once more.
+#[derive(Debug, Default)]
+struct Redials {
+    allowed: usize,
+    call_ids: BTreeSet<String>,
 }
 
 /// The adoption of a call by another home.
@@ -474,6 +483,23 @@ impl Effects {
                 ..adoption
             },
         );
+    }
+
+    /// Records that a spread call was adopted while it rang.
+    pub fn allow_redial(&self, number: u32) {
+        self.lock().redials.entry(number).or_default().allowed += 1;
+    }
+
+    /// Whether an INVITE with this Call-ID may repeat an earlier attempt. It uses up one such adoption.
+    pub fn takes_redial(&self, number: u32, call_id: &str) -> bool {
+        let mut state = self.lock();
+        let Some(redials) = state.redials.get_mut(&number) else {
+            return false;
+        };
+        if redials.call_ids.len() < redials.allowed {
+            redials.call_ids.insert(call_id.to_owned());
+        }
+        redials.call_ids.contains(call_id)
     }
 
     /// The last adoption of a call.

@@ -53,7 +53,12 @@ fn count_moments(injector: &mut Injector<'_>) {
     let Some(node) = members.alive().first().and_then(holder) else {
         return;
     };
-    let (Some(handle), Some(process)) = (members.handle(node), members.process(node)) else {
+    let carrying = injector.plan.carrying_node.unwrap_or(node);
+    let victim = match injector.plan.faults.first().map(|fault| fault.who) {
+        Some(Who::Node(id)) => id,
+        _ => node,
+    };
+    let (Some(handle), Some(process)) = (members.handle(carrying), members.process(victim)) else {
         return;
     };
     let new = || {

@@ -27,6 +27,8 @@ pub struct OneFinal {
     /// The Call-IDs under which each callee was invited, by call; a gateway's target that others send calls to as well is
     /// invited once for each (I-25).
     invited_as: BTreeMap<(u32, IpAddr, String), Vec<String>>,
+    /// The id of the call that has sent the first INVITE for each number.
+    first_calls: BTreeMap<u32, String>,
     /// The Call-IDs under which each callee has challenged: it is invited once more, with credentials.
     challenged: BTreeMap<(u32, IpAddr), BTreeSet<String>>,
     /// The source of each call's first INVITE to the registered PBX.
@@ -50,6 +52,7 @@ impl OneFinal {
             finals: BTreeMap::new(),
             ended: BTreeSet::new(),
             invited_as: BTreeMap::new(),
+            first_calls: BTreeMap::new(),
             challenged: BTreeMap::new(),
             first_sources: BTreeMap::new(),
             tried_again: BTreeSet::new(),
@@ -150,7 +153,21 @@ impl OneFinal {
         message: &SipText<'_>,
     ) -> Option<String> {
         let invited_as = self.invited_as.entry((number, callee, target)).or_default();
-        if !invited_as.iter().any(|known| known == message.call_id) {
+        // Only the same call may repeat its attempt. Our tags begin with its id.
+        let call = message.from_tag.get(..16).unwrap_or_default();
+        let first_call = self
+            .first_calls
+            .entry(number)
+            .or_insert_with(|| call.to_owned());
+        let is_new = !invited_as.iter().any(|known| known == message.call_id);
+        if is_new
+            && !invited_as.is_empty()
+            && first_call == call
+            && self.effects.takes_redial(number, message.call_id)
+        {
+            return None;
+        }
+        if is_new {
             invited_as.push(message.call_id.to_owned());
         }
         let challenged = self
@@ -294,6 +311,29 @@ mod tests {
                 )
                 .is_some()
         );
+    }
+
+    #[test]
+    fn i13_an_adoption_allows_the_same_call_one_further_invite() {
+        let is_allowed = |later: &[(&str, &str)]| {
+            let effects = Arc::<Effects>::default();
+            effects.allow_redial(1);
+            let mut finals = OneFinal::new(effects, Variety::plain());
+            let mut all = [("a", "0000000000000001e1")].iter().chain(later);
+            all.all(|&(call_id, from_tag)| {
+                let invite = SipText {
+                    call_id,
+                    from_tag,
+                    ..message("")
+                };
+                let callee = IpAddr::from([10, 0, 2, 1]);
+                finals.invited(1, callee, String::new(), &invite).is_none()
+            })
+        };
+        let again = ("b", "0000000000000001e2");
+        assert!(is_allowed(&[again, again]));
+        assert!(!is_allowed(&[again, ("c", "0000000000000001e3")]));
+        assert!(!is_allowed(&[("b", "0000000000000002e1")]), "another call");
     }
 
     #[test]

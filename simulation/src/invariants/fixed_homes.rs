@@ -13,10 +13,9 @@ use node::NodeHandle;
 
 use super::{Exception, Invariant, Sent, View, number_of};
 use crate::fault::{Adoption, Effects};
-use crate::plan::{Plan, is_callee, is_caller, node_at};
+use crate::plan::{Plan, Spread, is_callee, is_caller, node_at};
 use crate::sip_text::{SipText, Start};
 use crate::time::TRANSACTION_TIMEOUT;
-use crate::variety::Homes;
 
 /// Checks the use of a node's own address, and the adoption of its calls when it is lost.
 #[derive(Debug)]
@@ -31,6 +30,8 @@ pub struct Rehomed {
     forbid: [bool; 2],
     /// Whether there are calls that can lose their home.
     has_fixed_homes: bool,
+    /// Whether some of them are spread.
+    is_spread: bool,
     /// Which home each live call had when it was last seen, whose own address that is, and the call's number.
     homes: BTreeMap<CallId, (HomeId, Option<NodeId>, Option<u32>)>,
     /// The node whose own address the peers of an adopted call use until they get a re-INVITE.
@@ -66,7 +67,7 @@ impl Rehomed {
             .collect();
         let forbid = [variety.trunk_forbids, variety.gateways_forbid];
         let homes = BTreeMap::new();
-        let has_fixed_homes = variety.homes != Homes::Floating;
+        let has_fixed_homes = plan.has_calls_at_nodes();
         Rehomed {
             known: BTreeMap::new(),
             returned: BTreeSet::new(),
@@ -76,6 +77,7 @@ impl Rehomed {
             newest: 0,
             forbid,
             has_fixed_homes,
+            is_spread: plan.spread == Spread::Nodes,
             homes,
             called,
             answered: BTreeSet::new(),
@@ -84,6 +86,23 @@ impl Rehomed {
             open_at_loss: BTreeMap::new(),
             lost_contacts: BTreeMap::new(),
         }
+    }
+
+    /// Finds the adoptions in the newest of these replicas, and returns it, unless it has been checked.
+    fn inspect_newest<'a>(
+        &mut self,
+        at: Instant,
+        nodes: &'a [NodeHandle],
+    ) -> Option<&'a NodeHandle> {
+        // A lagging replica would show calls in their former homes.
+        let applied = |node: &&NodeHandle| node.cluster().applied();
+        let newest = nodes
+            .iter()
+            .max_by_key(applied)
+            .filter(|node| applied(node) > self.newest)?;
+        self.newest = applied(&newest);
+        newest.cluster().read(|state| self.find_adopted(at, state));
+        Some(newest)
     }
 
     /// Finds calls whose home changed since the last check. A node that was forgotten while it was down has a new home
@@ -107,6 +126,14 @@ impl Rehomed {
                 }
                 let answered = matches!(record.phase, Phase::Answered { .. });
                 self.effects.adopt(number, Adoption { at, answered });
+                if !answered && record.admit.carried_in.is_some() {
+                    self.effects.allow_redial(number);
+                    // Its attempt and early dialogs end, whatever the callee has sent to the lost node meanwhile.
+                    for method in ["INVITE", "UPDATE", "PRACK"] {
+                        self.effects
+                            .lose(at, number, method, Exception::FixedHomeLost);
+                    }
+                }
             }
         }
     }
@@ -245,6 +272,11 @@ impl Invariant for Rehomed {
         }
         let message = sent.message?;
         let number = message.number?;
+        if self.is_spread && message.start == Start::Request("INVITE") && message.to_tag.is_empty()
+        {
+            // The INVITE of an adopted call can leave before the next inspection.
+            self.inspect_newest(sent.at, sent.nodes);
+        }
         if is_caller(sent.to.ip())
             && message
                 .is_final_to_invite()
@@ -332,18 +364,10 @@ impl Invariant for Rehomed {
         if !self.has_fixed_homes {
             return None;
         }
-        // A lagging replica would show calls in their former homes.
-        let applied = |node: &&NodeHandle| node.cluster().applied();
-        let newest = view
-            .changed
-            .iter()
-            .max_by_key(applied)
-            .filter(|node| applied(node) > self.newest)?;
-        self.newest = applied(&newest);
-        newest.cluster().read(|state| {
-            self.find_adopted(view.at, state);
-            self.missing_reinvite(view.at, state)
-        })
+        let newest = self.inspect_newest(view.at, view.changed)?;
+        newest
+            .cluster()
+            .read(|state| self.missing_reinvite(view.at, state))
     }
 }
 

@@ -58,6 +58,7 @@ mod sequence;
 mod shard_handover;
 mod shards;
 mod slots;
+mod spread;
 mod stalled_shards;
 mod takeovers;
 mod tenant_limit;
@@ -367,6 +368,8 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
             commit_before_send,
         )),
         Box::new(Sequence::new(effects.clone(), keeps)),
+        // Before the checks that need to know of adoptions.
+        Box::new(Rehomed::new(plan, effects.clone())),
         Box::new(OneFinal::new(effects.clone(), plan.variety)),
         Box::new(Acknowledged::new(&plan.faults, effects.clone())),
         Box::new(OneOffer::new(effects.clone())),
@@ -374,7 +377,7 @@ pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invarian
         Box::new(NoNegativeBill),
         Box::new(NewFlow::new(effects.clone())),
         Box::new(CdrsWritten),
-        Box::new(Rehomed::new(plan, effects.clone())),
+        Box::new(spread::OneSipAddress::new(plan, effects.clone())),
         Box::new(EqualStates),
         Box::new(NothingLost::default()),
         Box::new(NodesAreAvailable::default()),

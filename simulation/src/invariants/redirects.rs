@@ -408,6 +408,15 @@ impl Redirected {
                 at: sent.to,
                 sender_knows_ringing,
             };
+            if let Some(last) = chain.attempts.last_mut()
+                && last.call_id != invite.call_id
+                && (&*last.uri, &*last.to_uri, last.at) == (uri, to_uri, sent.to)
+                && self.effects.takes_redial(number, invite.call_id)
+            {
+                // It takes the place of the attempt that was lost with its node.
+                invite.call_id.clone_into(&mut last.call_id);
+                return None;
+            }
             let is_forwarded =
                 self.forwards && uri == to_uri && chain.forwarders_of(uri).next().is_some();
             // A forward has queued its number at each gateway, and such a target keeps its place.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use machine::{Instant, Rng};
 use peer::Mix;
 
-use super::{CALM, Cut, FIRST, Placed, Plan, SALT, WorldKind};
+use super::{CALM, Cut, FIRST, Placed, Plan, SALT, Spread, WorldKind};
 use crate::conversations;
 use crate::deployment::Deployment;
 use crate::fault::{self, Kind};
@@ -72,8 +72,8 @@ impl Plan {
         };
         plan.apply_manners(cut.manner);
         let any = |what: fn(Kind) -> bool| plan.faults.iter().any(|fault| what(fault.kind));
-        let named = any(Kind::needs_names);
-        let guarded = any(Kind::needs_guards);
+        plan.named = any(Kind::needs_names);
+        plan.guarded = any(Kind::needs_guards);
         // An older program knows no shards, and so many nodes are seldom all upgraded in time.
         let old = any(|kind| kind == Kind::RollingUpgrade)
             && (plan.shard_size == 0 || options.below(13) == 0);
@@ -81,8 +81,6 @@ impl Plan {
         if has_old_program && cut.only.is_none() && Rng::from_u64(seed ^ RELEASE).below(2) == 0 {
             plan.old_version = LAST_RELEASE;
         }
-        plan.named = named;
-        plan.guarded = guarded;
         plan.old = old;
         if old {
             plan.deployment = plan.deployment.for_old_program();
@@ -107,6 +105,7 @@ impl Plan {
         if cut.only.is_none() {
             plan.keep_floating(&mut options);
             plan.crowd_ports(&mut options);
+            plan.spread = Spread::of(&plan);
         }
         plan.end_fault_phase(is_service);
         // An older program has none of these settings.

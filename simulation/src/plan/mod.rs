@@ -4,6 +4,7 @@ mod addresses;
 mod draw;
 mod node_config;
 mod resources;
+mod spread;
 mod world_kind;
 
 use std::collections::BTreeSet;
@@ -23,13 +24,14 @@ use crate::limits::Limits;
 use crate::manners::Choice;
 use crate::names;
 use crate::prepaid::Prepaid;
-use crate::variety::Variety;
+use crate::variety::{Homes, Variety};
 
 pub use addresses::{
     callee, caller, home, is_callee, is_caller, is_peer, is_stranger, nobody, node, node_at,
     other_stranger, sip_of, stranger,
 };
 pub(crate) use node_config::config;
+pub use spread::Spread;
 pub use world_kind::WorldKind;
 
 /// The plan of a run.
@@ -53,7 +55,13 @@ pub struct Plan {
     pub zones: Option<bool>,
     /// The number of floating homes.
     pub homes: u8,
-    /// The number of calls that each of them has media ports for.
+    /// The nodes that carry the calls which come to them.
+    #[serde(skip_serializing_if = "Spread::is_off")]
+    pub spread: Spread,
+    /// A node that holds none of them, and whose weight gives it nearly all calls that are spread.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub carrying_node: Option<u64>,
+    /// The number of calls that each floating home has media ports for.
     pub port_calls: u16,
     /// Whether some parties keep sending RTP after their calls, as if they had missed the BYE.
     pub stray_rtp: bool,
@@ -145,6 +153,8 @@ pub struct Cut {
     pub nodes: Option<u64>,
     /// The number of nodes that replicate a call, overriding the seed; 0: all.
     pub shard_size: Option<u8>,
+    /// The nodes that carry the calls, overriding the seed.
+    pub spread: Option<Spread>,
     /// Whether the seed's call rate is multiplied.
     pub busy: bool,
 }
@@ -163,6 +173,7 @@ impl Plan {
             Some((_, stored)) => stored.retimed(seed),
             None => Plan::draw(seed, cut),
         };
+        plan.spread = cut.spread.unwrap_or(plan.spread);
         plan.cut(cut);
         plan
     }
@@ -257,6 +268,12 @@ impl Plan {
 
     /// The zone and the weight of a node, in large worlds and some of the others. The first five would be in two zones.
     pub fn placement(&self, id: u64) -> cluster::NodePlacement {
+        if self.carrying_node == Some(id) {
+            return cluster::NodePlacement {
+                zone: None,
+                weight: std::num::NonZeroU32::MIN.saturating_add(999),
+            };
+        }
         if self.nodes <= 5 && !self.zones.unwrap_or(self.seed.is_multiple_of(4)) {
             return cluster::NodePlacement::default();
         }
@@ -291,6 +308,11 @@ impl Plan {
     /// A node's configuration.
     pub fn config(&self, id: u64) -> node::NodeConfig {
         config(self, id, node(id))
+    }
+
+    /// Whether some calls have their media at a node's own address, so that other nodes may have to adopt them.
+    pub fn has_calls_at_nodes(&self) -> bool {
+        self.variety.homes != Homes::Floating || self.spread == Spread::Nodes
     }
 
     /// Whether hooks move the floating addresses.
@@ -374,6 +396,8 @@ impl Default for Plan {
             outages: Vec::new(),
             neighbours: None,
             centre: None,
+            spread: Spread::Off,
+            carrying_node: None,
             call_flow: None,
         }
     }

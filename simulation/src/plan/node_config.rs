@@ -33,7 +33,7 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
             first: 20_000,
             last: plan.port_calls.saturating_mul(4).saturating_add(19_999),
         },
-        nodes: Vec::new(),
+        nodes: holders(plan),
         region: None,
     };
     let mut config = NodeConfig {
@@ -69,11 +69,19 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         ..NodeConfig::new(NodeId(id), &format!("n{id}"), listen)
     };
     plan.deployment.configure(&mut config);
-    if plan.has_hooks() {
-        for home in &config.floating {
-            let network = config.home_networks.entry(home.name.clone()).or_default();
-            network.has_hook = true;
-        }
+    for home in &config.floating {
+        let network = config.home_networks.entry(home.name.clone()).or_default();
+        network.has_hook = plan.has_hooks();
+        network.spread = plan.spread.setting();
     }
     config
+}
+
+/// The nodes that may hold a floating home. None named: all.
+fn holders(plan: &Plan) -> Vec<NodeId> {
+    let Some(carrying) = plan.carrying_node else {
+        return Vec::new();
+    };
+    let others = (1..=plan.nodes).filter(|id| *id != carrying);
+    others.map(NodeId).collect()
 }

@@ -16,7 +16,6 @@ use crate::invariants::{live_number, media};
 use crate::liveness::{Progress, closing_call, find_problem, has_call_in_shard, leaked_call};
 use crate::peers::{Instruction, PeerState};
 use crate::plan;
-use crate::variety::Homes;
 
 /// Injects the faults, awaits recovery, probes the surviving calls, ends them, and judges what remains.
 pub(super) async fn run_phases(
@@ -41,7 +40,7 @@ pub(super) async fn run_phases(
     if let Err(problem) = healed {
         injector.oracle.found(clock.now(), LIVENESS, problem);
     }
-    if injector.plan.variety.homes != Homes::Floating {
+    if injector.plan.has_calls_at_nodes() {
         injector.run_until(injector.plan.calm + SETTLE).await;
     }
     if let Some(accounts) = &injector.plan.variety.accounts {

@@ -10,6 +10,7 @@ use trunk::{Transport, Word as _};
 use super::cuts::Share;
 use crate::fault::Kind;
 use crate::manners::Choice;
+use crate::plan::Spread;
 use crate::plan::WorldKind;
 use crate::stored::{Stored, StoredError};
 use crate::{Cut, Plan};
@@ -120,6 +121,8 @@ struct Line {
     nodes: Option<u64>,
     #[arg(long, value_parser = known(read_shard_size))]
     shard_size: Option<u8>,
+    #[arg(long, value_parser = known(Spread::named))]
+    spread: Option<Spread>,
     #[arg(long)]
     busy: bool,
 }
@@ -142,6 +145,7 @@ impl Arguments {
                 manner: line.manner,
                 nodes: line.nodes,
                 shard_size: line.shard_size,
+                spread: line.spread,
                 busy: line.busy,
             },
             ..line.arguments
@@ -246,6 +250,10 @@ pub fn cut_options(cut: &Cut) -> Vec<String> {
         option("--parts", cut.parts.as_ref().map(write_indexes)),
         option("--nodes", cut.nodes.map(|nodes| nodes.to_string())),
         option("--shard-size", cut.shard_size.map(|size| size.to_string())),
+        option(
+            "--spread",
+            cut.spread.map(|spread| spread.name().to_owned()),
+        ),
         cut.busy.then(|| vec!["--busy".to_owned()]),
         option("--calls", cut.calls.map(|calls| calls.to_string())),
         option("--plant", machine::museum::chosen().map(str::to_owned)),

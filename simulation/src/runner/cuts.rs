@@ -11,6 +11,7 @@ use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::{groups, report};
 use crate::cuts::{self, FAULTS, Passed, Variant};
+use crate::fault::Who;
 use crate::stored::Stored;
 use crate::{Cut, Plan};
 
@@ -150,14 +151,22 @@ impl<'a> Search<'a> {
             .only
             .map_or(FAULTS.to_vec(), |kind| vec![kind]);
         let mut files = Vec::new();
-        for kind in kinds {
+        let victims = cuts::victims(plan);
+        for (kind, who) in kinds
+            .into_iter()
+            .flat_map(|kind| victims.iter().map(move |who| (kind, *who)))
+        {
+            let fault = match who {
+                Who::Holder => kind.to_string(),
+                _ => format!("{kind} of the carrying node"),
+            };
             for passed in moments {
                 row.points += 1;
                 self.points += 1;
                 if self.arguments.share.has(self.points) {
-                    let name = format!("{world}-{kind}-{}", passed.moment).replace(' ', "-");
-                    let about = format!("Call flow {world}, with {kind} after {passed}.");
-                    files.push(self.write(&name, about, cuts::cut(plan, kind, passed))?);
+                    let name = format!("{world}-{fault}-{}", passed.moment).replace(' ', "-");
+                    let about = format!("Call flow {world}, with {fault} after {passed}.");
+                    files.push(self.write(&name, about, cuts::cut(plan, kind, who, passed))?);
                 }
             }
         }
@@ -249,17 +258,21 @@ impl Row {
 /// The flows that the command line names, or else all. Refuses options that would select no point.
 fn select_flows(arguments: &Arguments) -> Result<Vec<(String, Stored)>, ExitCode> {
     let Cut {
-        only, shard_size, ..
+        only,
+        shard_size,
+        spread,
+        ..
     } = arguments.cut;
     if arguments.cut
         != (Cut {
             only,
             shard_size,
+            spread,
             ..Cut::default()
         })
     {
         return Err(refuse(
-            "select points by names of flows, --transport, --shard-size, --only and --share",
+            "select points by names of flows, --transport, --shard-size, --spread, --only and --share",
         ));
     }
     if only.is_some_and(|kind| !FAULTS.contains(&kind)) {
@@ -268,7 +281,7 @@ fn select_flows(arguments: &Arguments) -> Result<Vec<(String, Stored)>, ExitCode
     }
     if variants(arguments).is_empty() {
         return Err(refuse(
-            "with cuts, --transport is udp or tcp, and --shard-size 0 or 3",
+            "with cuts, --transport is udp or tcp, --shard-size 0 or 3, and --spread off or nodes",
         ));
     }
     let mut flows = Stored::call_flows().map_err(|error| refuse(&error.to_string()))?;
@@ -288,12 +301,15 @@ fn select_flows(arguments: &Arguments) -> Result<Vec<(String, Stored)>, ExitCode
 }
 
 fn variants(arguments: &Arguments) -> Vec<Variant> {
-    let mut variants: Vec<Variant> = Variant::all().collect();
+    let mut variants = Variant::all();
     if let Some(transport) = arguments.transport {
         variants.retain(|variant| variant.transport == transport);
     }
     if let Some(size) = arguments.cut.shard_size {
         variants.retain(|variant| variant.shard_size == size);
+    }
+    if let Some(spread) = arguments.cut.spread {
+        variants.retain(|variant| variant.spread == spread);
     }
     variants
 }

@@ -35,7 +35,8 @@ pub use ladder::Ladder;
 
 const USAGE: &str = "\
 usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faults 0,2] [--calls N] [--trace FILE] [--digest]
-                      [--shard-size 0|3|5] [--busy] [--conversations] [--parts 0,2] [--svg FILE [--call N]] [--log FILTER]
+                      [--shard-size 0|3|5] [--spread off|nodes|homes] [--busy] [--conversations] [--parts 0,2]
+                      [--svg FILE [--call N]] [--log FILTER]
                                        runs one seed; prints the violations and the ladder of the affected call. --log info (or
                                        cluster=debug, …) writes the nodes' logs to stderr
        banyan-sim replay --seed N …    the same
@@ -59,8 +60,8 @@ usage: banyan-sim run --seed N [--only KIND] [--manner NAME] [--nodes 9] [--faul
        banyan-sim shrink --seed N [--jobs N] [--keep TEXT] [--save FILE]
                                        fewer faults, calls and features with the same failure, or with one whose report has TEXT
        banyan-sim cuts [FLOW …] [--transport udp|tcp] [--shard-size 0|3] [--only crash|drain-resume|isolation]
-                      [--share K/N] [--seed N] [--save FOLDER] [--jobs N]
-                                       fails the holder after each message and each commit of each call flow in turn;
+                      [--spread off|nodes] [--share K/N] [--seed N] [--save FOLDER] [--jobs N]
+                                       fails each node of a call after each message and each commit of each call flow in turn;
                                        --share runs every Nth point from the Kth on
        banyan-sim faults               lists the kinds of fault
        banyan-sim features             the features of conversations, each with its place in a plan

@@ -73,7 +73,9 @@ pub enum FaultError {
     #[error("name `node N`, `holder` or `leader`; `power-cut` ends all nodes")]
     NoVictim,
     /// A call flow is cut by several faults, or at another node.
-    #[error("`call_flow.cut_after` needs exactly one fault, of the `holder`")]
+    #[error(
+        "`call_flow.cut_after` needs exactly one fault, of the `holder` or the `carrying_node`"
+    )]
     NotACut,
 }
 
@@ -164,7 +166,7 @@ fn check_nodes(plan: &Plan) -> Result<(), StoredError> {
             (Kind::Crash | Kind::CrashAtSync, Who::All | Who::Peer(_)) => FaultError::NoVictim,
             (_, who)
                 if crate::cuts::cut_after(plan).is_some()
-                    && (who != Who::Holder || plan.faults.len() > 1) =>
+                    && (!crate::cuts::victims(plan).contains(&who) || plan.faults.len() > 1) =>
             {
                 FaultError::NotACut
             }

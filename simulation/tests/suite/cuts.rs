@@ -9,21 +9,25 @@ fn cuts(options: &str) -> (String, bool) {
     sim(&words)
 }
 
-/// Finding the moments of a world costs as much as a point, so each flow is played in only one of its four worlds.
+/// Finding the moments of a world costs as much as a point, so each flow is played in only one of its eight worlds.
 #[test]
 fn a_share_of_each_call_flow_breaks_no_invariant() {
     let flows = Stored::call_flows().expect("the flows can be read");
     let worlds = [
-        ("udp", 0, 19),
-        ("tcp", 0, 19),
-        ("udp", 3, 59),
-        ("tcp", 3, 59),
+        ("udp", 0, "off", 19),
+        ("tcp", 0, "off", 19),
+        ("udp", 3, "off", 59),
+        ("tcp", 3, "off", 59),
+        ("udp", 0, "nodes", 37),
+        ("tcp", 0, "nodes", 37),
+        ("udp", 3, "nodes", 113),
+        ("tcp", 3, "nodes", 113),
     ];
-    for (index, (transport, size, step)) in worlds.into_iter().enumerate() {
+    for (index, (transport, size, spread, step)) in worlds.into_iter().enumerate() {
         let chosen = flows.iter().skip(index).step_by(worlds.len());
         let names: Vec<&str> = chosen.map(|(name, _)| name.as_str()).collect();
         let (stdout, good) = cuts(&format!(
-            "{} --transport {transport} --shard-size {size} --share 9/{step}",
+            "{} --transport {transport} --shard-size {size} --spread {spread} --share 9/{step}",
             names.join(" ")
         ));
         assert!(good, "{stdout}");
@@ -36,7 +40,7 @@ fn a_share_of_each_call_flow_breaks_no_invariant() {
 fn a_planted_bug_is_caught_between_a_commit_and_its_message() {
     let point = |moment: u32, more: &str| {
         cuts(&format!(
-            "caller-hangs-up --transport udp --shard-size 0 --only crash --share {moment}/99{more}"
+            "caller-hangs-up --transport udp --shard-size 0 --spread off --only crash --share {moment}/99{more}"
         ))
     };
     let bug = " --plant answer-not-repeated";
@@ -61,6 +65,7 @@ fn options_that_select_no_point_are_refused() {
         "--only loss",
         "--transport tls",
         "--shard-size 5",
+        "--spread homes",
         "--nodes 9",
     ] {
         assert_eq!(cuts(options), (String::new(), false), "{options}");

@@ -85,6 +85,9 @@ impl Switch {
         let Some(message) = parse(flow, bytes) else {
             return;
         };
+        if self.is_invite_of_dead_node(node, flow, &message) {
+            return;
+        }
         if let Some(call) = sender_of(&message) {
             if flow.connection == Connection::Reused {
                 flow.connection = self
@@ -102,6 +105,15 @@ impl Switch {
         }
         self.transport
             .send_forwarded(flow, &message, Bytes::copy_from_slice(bytes));
+    }
+
+    /// Whether the first INVITE of a spread call's leg has outlasted its node. The call's successor has cancelled it.
+    fn is_invite_of_dead_node(&self, node: NodeId, flow: Flow, message: &Message<'_>) -> bool {
+        let is_dead = |state: &cluster::State| state.node(node).is_none_or(|node| !node.alive);
+        message.method() == Some(Method::Invite)
+            && message.to_tag().is_ok_and(|tag| tag.is_none())
+            && self.homes.at(flow.local).is_some_and(|home| home.spreads())
+            && self.site.cluster.read(is_dead)
     }
 
     /// Handles a message for a local call that another node received.

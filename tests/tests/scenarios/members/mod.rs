@@ -10,4 +10,5 @@ mod nine_nodes;
 mod node_sizes;
 mod production;
 mod shards;
+mod spread;
 mod upgrade;

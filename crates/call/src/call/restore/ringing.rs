@@ -37,7 +37,12 @@ impl Call {
         } else if self.has_lost_an_address(record) || ports != RestoredPorts::Recorded {
             // The INVITE is resent unchanged, so it needs the same address and ports.
             self.media.advance_versions(record, time);
-            self.restore_with_next_target(record, cancelled, ports);
+            let goes_on = !cancelled && ports != RestoredPorts::Unavailable;
+            if goes_on && self.cx.context().has_entry_of(record) {
+                self.restore_with_same_target(time, record);
+            } else {
+                self.restore_with_next_target(record, cancelled, ports);
+            }
         } else {
             self.resume_ringing(time, record, early, cancelled);
             // Only now, because the versions depend on the early sessions that were just restored.
@@ -94,11 +99,52 @@ impl Call {
         self.check_restored_ringing(is_ringing);
     }
 
+    /// Continues a spread call that has lost only its ports. The callee's media would go there, so its INVITE is
+    /// cancelled, and it is called again. A flow keeps its step, and the caller its place in a queue.
+    fn restore_with_same_target(&mut self, time: ClusterTime, record: &CallRecord) {
+        self.application = Application::restore(&self.cx, record, time).map(Box::new);
+        let Call {
+            cx,
+            media,
+            dialogs,
+            application,
+            invitation: Some(invitation),
+            dialer: Some(dialer),
+            ..
+        } = self
+        else {
+            return;
+        };
+        let (Some(target), Some(last)) = (record.target(), record.attempts.last()) else {
+            return self.end_as_unavailable(NODE_LOST);
+        };
+        let local = cx.home_address(invitation.flow());
+        if let Some(application) = application {
+            if !application.is_connecting() {
+                media.propose_ports(cx, local, Waiting::Lazy);
+                return self.run(|runner| runner.receive(IvrEvent::Begun));
+            }
+            application.configure(dialer);
+        }
+        dialogs.cancel_previous_invite(cx, record);
+        let ended = AttemptEnd {
+            status: 503,
+            at: cx.wall(),
+        };
+        let mut next = Attempt::plain(cx.attempts(), last.target, ended);
+        // A flow, a group or a look-up has sent no INVITE, and simply begins again.
+        if !target.is_application() {
+            call_anew(cx, target, &mut next);
+        }
+        // In one batch with the attempt, as for the next target.
+        media.propose_ports(cx, local, Waiting::Lazy);
+        dialer.propose(cx, next);
+    }
+
     /// Continues a ringing call that has lost its address or its ports with the next target, or ends it.
     ///
     /// The callee's responses or media would go there. So the old INVITE is cancelled, and the next target rings, or the
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
-    /// A spread call has lost only its ports, and the callee accepts the CANCEL, so the same target rings again.
     fn restore_with_next_target(
         &mut self,
         record: &CallRecord,
@@ -127,31 +173,29 @@ impl Call {
         if ports == RestoredPorts::Unavailable {
             return self.end_as_unavailable(NO_PORTS);
         }
-        let (Some(target), Some(last)) = (record.target(), record.attempts.last()) else {
+        let target = record.target();
+        if target.is_some_and(|target| target.lookup().is_some()) {
+            cx.note(CdrEvent::LookupFailed);
+        }
+        // The member that a group has chosen has not been called yet.
+        let is_at_group = target.is_some_and(|target| target.group().is_some());
+        let next = record.attempts.last().and_then(|attempt| {
+            if is_at_group {
+                Some(attempt.target)
+            } else {
+                dialer.next_target(cx, attempt.target, 503, false)
+            }
+        });
+        let Some(next) = next else {
             return self.end_as_unavailable(NODE_LOST);
         };
+        // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
+        media.propose_ports(cx, local, Waiting::Lazy);
         let ended = AttemptEnd {
             status: 503,
             at: cx.wall(),
         };
-        let mut next = Attempt::plain(cx.attempts(), last.target, ended);
-        let has_entry = cx.context().has_entry_of(record);
-        if target.group().is_some() || (has_entry && target.is_application()) {
-            // No peer has been called yet, so this target simply begins again.
-        } else if has_entry {
-            call_anew(cx, target, &mut next);
-        } else {
-            if target.lookup().is_some() {
-                cx.note(CdrEvent::LookupFailed);
-            }
-            let Some(following) = dialer.next_target(cx, last.target, 503, false) else {
-                return self.end_as_unavailable(NODE_LOST);
-            };
-            next.from_target = following;
-        }
-        // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
-        media.propose_ports(cx, local, Waiting::Lazy);
-        dialer.propose(cx, next);
+        dialer.propose(cx, Attempt::plain(cx.attempts(), next, ended));
     }
 
     fn end_as_unavailable(&mut self, reason: &'static str) {

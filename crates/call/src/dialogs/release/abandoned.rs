@@ -1,6 +1,8 @@
 //! Abandoned outgoing INVITEs: refused targets, cancelled attempts and losing forks (RFC 3261 §9.1, §13.2.2.4). A late
 //! 2xx gets ACK and BYE.
 
+use std::net::SocketAddr;
+
 use crate::wire::context::settings;
 use crate::wire::next_hop::routes;
 use bytes::Bytes;
@@ -17,6 +19,7 @@ use crate::dialogs::in_dialog::exchange::Response;
 use crate::dialogs::reachability::lost_connection::is_lost;
 use crate::dialogs::release::dismissals::Dismissals;
 use crate::wire::challenge::AccountAt;
+use crate::wire::next_hop::target_address;
 
 /// An outgoing INVITE whose result is not needed.
 #[derive(Debug)]
@@ -158,10 +161,18 @@ impl Abandoned {
         let past = (0..)
             .zip(&self.past)
             .find(|(number, _)| cx.attempt_branch(*number) == branch);
-        let Some((_, PastAttempt { uri, routes, .. })) = past else {
+        let Some((_, past)) = past else {
             return;
         };
-        let flow = cx.flow_back(flow).unwrap_or(flow);
+        let PastAttempt { uri, routes, .. } = past;
+        let mut flow = cx.flow_back(flow).unwrap_or(flow);
+        // The ACK goes where its INVITE went (RFC 3261 §17.1.1.3), and a callee may respond from another port.
+        if let Some(sent_to) = past.sent_to
+            && sent_to.ip() == flow.remote.ip()
+            && !flow.is_reliable()
+        {
+            flow.remote = sent_to;
+        }
         let mut out = Vec::with_capacity(320);
         let mut writer = Writer::request(&mut out, Method::Ack, uri.as_bytes());
         writer
@@ -208,6 +219,8 @@ impl Abandoned {
 struct PastAttempt {
     uri: String,
     routes: Vec<String>,
+    /// The address of its target, if the record has that.
+    sent_to: Option<SocketAddr>,
     account: AccountAt,
 }
 
@@ -231,6 +244,7 @@ impl PastAttempt {
                 PastAttempt {
                     uri: tried.uri.clone(),
                     routes,
+                    sent_to: target.and_then(target_address),
                     account,
                 }
             });
