@@ -55,7 +55,30 @@ groups:
         for: 3m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} rejects new calls ({{ $labels.reason }}): add a node, or see [overload] in its node file"
+          summary: "{{ $labels.instance }} rejects new calls ({{ $labels.reason }}): spread its calls over more nodes, or see [overload] in its node file"
+      - alert: BanyanRelayIsFull
+        expr: increase(banyan_invites_shed_total{reason="media"}[5m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} rejects new calls, because its media relay is full: give it more CPU, or spread its calls over more nodes"
+      - alert: BanyanRelayIsNearlyFull
+        expr: avg_over_time(banyan_relay_load_percent[5m]) >= 75
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: the load of its {{ $labels.threads }} threads is above 75 %: give it more CPU, or spread its calls over more nodes"
+      - alert: BanyanMediaPortsAreUsedUp
+        # A call takes two pairs.
+        expr: min_over_time(banyan_home_port_pairs_free[5m]) < 2
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }}: home {{ $labels.home }} has no ports for new calls: widen its media_ports, or media.ports for a node's own address"
+      - alert: BanyanMediaPortsRunLow
+        expr: banyan_home_port_pairs_free / banyan_home_port_pairs < 0.2
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }}: 80 % of the ports of home {{ $labels.home }} are in use: widen its media_ports, or media.ports for a node's own address"
       - alert: BanyanRunsLow
         expr: banyan_supply_level >= 1
         for: 1m

@@ -347,7 +347,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a, reason: late }
             exp_annotations:
-              summary: "a rejects new calls (late): add a node, or see [overload] in its node file"
+              summary: "a rejects new calls (late): spread its calls over more nodes, or see [overload] in its node file"
 
   # The storage of `one` fails from the third minute on, and its spool is full in the fifth. That of `two` fails for a minute.
   - interval: 1m
@@ -438,3 +438,42 @@ tests:
           - exp_labels: { severity: page, instance: one, reason: media.transcoded_calls }
             exp_annotations:
               summary: "one refuses calls that need G.722 or Opus: raise media.transcoded_calls, or add a node"
+
+  # Node a refuses calls from minute 12 on, and its virtual IP has no ports then. Node b has one peak of load.
+  - interval: 1m
+    input_series:
+      - { series: 'banyan_invites_shed_total{reason="media",instance="a"}', values: '0x11 5+5x9' }
+      - { series: 'banyan_invites_shed_total{reason="media",instance="b"}', values: '0x20' }
+      - { series: 'banyan_relay_load_percent{threads="rtp",instance="a"}', values: '80x20' }
+      - { series: 'banyan_relay_load_percent{threads="rtp",instance="b"}', values: '40x8 100 40x11' }
+      - { series: 'banyan_home_port_pairs{home="sip",instance="a"}', values: '5000x20' }
+      - { series: 'banyan_home_port_pairs_free{home="sip",instance="a"}', values: '900x11 1x9' }
+      - { series: 'banyan_home_port_pairs{home="a",instance="a"}', values: '5000x20' }
+      - { series: 'banyan_home_port_pairs_free{home="a",instance="a"}', values: '4900x20' }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: BanyanRelayIsFull, exp_alerts: [] }
+      - { eval_time: 10m, alertname: BanyanMediaPortsAreUsedUp, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: BanyanRelayIsNearlyFull
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, threads: rtp }
+            exp_annotations:
+              summary: "a: the load of its rtp threads is above 75 %: give it more CPU, or spread its calls over more nodes"
+      - eval_time: 10m
+        alertname: BanyanMediaPortsRunLow
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, home: sip }
+            exp_annotations:
+              summary: "a: 80 % of the ports of home sip are in use: widen its media_ports, or media.ports for a node's own address"
+      - eval_time: 13m
+        alertname: BanyanRelayIsFull
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, reason: media }
+            exp_annotations:
+              summary: "a rejects new calls, because its media relay is full: give it more CPU, or spread its calls over more nodes"
+      - eval_time: 13m
+        alertname: BanyanMediaPortsAreUsedUp
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, home: sip }
+            exp_annotations:
+              summary: "a: home sip has no ports for new calls: widen its media_ports, or media.ports for a node's own address"

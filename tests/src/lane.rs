@@ -43,11 +43,11 @@ impl Lane {
     }
 }
 
-/// The `[overload]` table of a node file. In the shared lane no delay makes a node reject calls.
+/// The `[overload]` table of a node file. In the shared lane no delay or load makes a node reject calls.
 pub fn overload_table() -> &'static str {
     match Lane::current() {
         Lane::Shared => {
-            "[overload]\nqueue_delay = \"1h\"\nscheduling_delay = \"1h\"\ncommit_delay = \"1h\"\n\n"
+            "[overload]\nqueue_delay = \"1h\"\nscheduling_delay = \"1h\"\ncommit_delay = \"1h\"\nrelay_percent = 0\n\n"
         }
         Lane::Timed | Lane::Bench => "",
     }

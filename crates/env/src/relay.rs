@@ -308,7 +308,7 @@ pub struct RelayFigures {
     pub egress: SideFigures,
 }
 
-/// A relay's current load, beside plain streams.
+/// A relay's current load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RelayUsage {
     /// The streams that [`Audio::is_costly`].
@@ -323,6 +323,17 @@ pub struct RelayUsage {
     pub listeners: usize,
     /// The sockets that are open for later calls.
     pub idle_sockets: usize,
+    /// The share of the last second in which the busiest thread of plain streams had no time to spare.
+    pub rtp_percent: u8,
+    /// The same for the threads that decode, encode and record.
+    pub codec_percent: u8,
+}
+
+impl RelayUsage {
+    /// The load of the busiest thread.
+    pub fn percent(&self) -> u8 {
+        self.rtp_percent.max(self.codec_percent)
+    }
 }
 
 /// A node's media relay. No method waits for media.

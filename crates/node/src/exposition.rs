@@ -2,6 +2,7 @@
 
 use cluster::log::{SYNC_BOUNDS_US, SyncSample};
 use cluster::{Demand, State};
+use env::RelayUsage;
 use trunk::{Name, Scope};
 
 use crate::lock;
@@ -41,6 +42,7 @@ impl Parts {
             gauge media_kernel_rules = self.site.world.relay.kernel_rules().unwrap_or(0);
         }
         let usage = self.site.world.relay.usage();
+        self.write_room(&mut out, usage);
         lock(&self.site.metrics.services).write(&mut out, usage);
         encode! { out;
             /// accounts that this node has registered
@@ -59,6 +61,28 @@ impl Parts {
         self.reporter.health.write_metrics(&mut out);
         self.reporter.keys.write_metrics(&mut out);
         out.finish()
+    }
+
+    fn write_room(&self, out: &mut Encoder, usage: RelayUsage) {
+        encode! { out;
+            /// further calls that this node could take now
+            gauge room_calls = self.reporter.room();
+        }
+        let help = "load of the busiest relay thread in the last second: rtp or codec";
+        let mut family = out.gauge("relay_load_percent", help);
+        family.sample(&[("threads", &"rtp")], u64::from(usage.rtp_percent));
+        family.sample(&[("threads", &"codec")], u64::from(usage.codec_percent));
+        let homes = self.homes.all();
+        let help = "port pairs of a home that calls other than emergency calls may still take";
+        let mut family = out.gauge("home_port_pairs_free", help);
+        for home in &homes {
+            family.sample(&[("home", &home.name)], home.ports.unreserved());
+        }
+        let mut family = out.gauge("home_port_pairs", "port pairs of a home in all");
+        for home in &homes {
+            let (_, size) = home.ports.free(self.site.now());
+            family.sample(&[("home", &home.name)], size);
+        }
     }
 
     fn write_groups(&self, out: &mut Encoder) {

@@ -65,6 +65,35 @@ fn the_only_customer_may_use_all_ports_but_those_for_emergency_calls() {
 }
 
 #[test]
+fn a_home_without_ports_shows_no_room_although_its_node_has_other_ports() {
+    let ladder = cluster();
+    let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+    let holder = ladder.holder();
+    let reported = || {
+        ladder.wait(std::time::Duration::from_secs(2));
+        let reports = ladder.at(ladder.idle_node(), node::NodeHandle::reports);
+        let (_, (report, _)) = reports.into_iter().find(|(id, _)| id.0 == holder).unwrap();
+        (report.room, report.ports_room.into_values().min())
+    };
+    assert_eq!(reported(), (Some(16), Some(16)));
+    fill(carrier, SHOP);
+    assert_eq!(reported(), (Some(0), Some(0)));
+    pbx.calls(NUMBER)
+        .receives(503)
+        .with("media_ports of its home");
+
+    let (home, metrics) = ladder.at(holder, |node| {
+        (node.config().floating[0].name.clone(), node.metrics())
+    });
+    for line in [
+        format!("banyan_home_port_pairs_free{{home=\"{home}\"}} 0\n"),
+        format!("banyan_home_port_pairs{{home=\"{home}\"}} 36\n"),
+    ] {
+        assert!(metrics.contains(&line), "{line} in {metrics}");
+    }
+}
+
+#[test]
 fn the_video_of_an_emergency_call_takes_no_reserved_ports() {
     const OFFER: &str = "m=audio PORT RTP/AVP 8\nm=video 5000 RTP/AVP 31";
     const ANSWER: &str = "m=audio PORT RTP/AVP 8\nm=video 0 RTP/AVP 31";

@@ -1,5 +1,6 @@
 //! The homes: the addresses that peers see, and the nodes that hold them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use axum::extract::{Path, State};
@@ -11,6 +12,7 @@ use utoipa::ToSchema;
 
 use crate::http::{Paging, Query};
 use crate::nodes::hooks::{HookRow, Hooks};
+use crate::nodes::status::is_reporting;
 use crate::problem::Problem;
 
 /// An address that peers see, and who holds it.
@@ -30,6 +32,8 @@ pub struct HomeRow {
     pub hook: Option<HookRow>,
     /// Runs of its hook on other nodes that have not ended or have failed
     pub hooks_elsewhere: Vec<HookRow>,
+    /// The further calls for which it has media ports, as its holder has last reported
+    pub ports_room: Option<u32>,
 }
 
 /// All homes.
@@ -65,6 +69,12 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
     let listening = node.addresses();
     let hooks = Hooks::of(node);
     let own = node.config().id;
+    let all_reports = node.reports();
+    let ports_room: BTreeMap<_, _> = all_reports
+        .iter()
+        .filter(|(id, _)| **id == own || is_reporting(node, &all_reports, **id))
+        .map(|(id, (report, _))| (*id, &report.ports_room))
+        .collect();
     node.cluster().read(|state| {
         let floats = |ip: IpAddr| {
             let mut floating = state.homes().filter_map(|(_, home)| home.floating());
@@ -90,6 +100,9 @@ fn all_homes(node: &NodeHandle) -> Vec<HomeRow> {
                 addresses,
                 hook,
                 hooks_elsewhere,
+                ports_room: home
+                    .holder
+                    .and_then(|holder| ports_room.get(&holder)?.get(&id).copied()),
             }
         };
         state.homes().map(row).collect()

@@ -65,6 +65,10 @@ pub struct NodeRow {
     pub url: Option<String>,
     /// Whether it only votes, and carries no calls
     pub witness: bool,
+    /// The further calls that it could take now, by its ports, its relay and `[overload]`
+    pub room: Option<u64>,
+    /// The load of its media relay's busiest thread
+    pub relay_percent: Option<u8>,
 }
 
 /// Something that is wrong with a node.
@@ -332,7 +336,7 @@ fn moves(state: &cluster::State) -> Vec<Move> {
     state.pending_moves().into_iter().filter_map(row).collect()
 }
 
-fn is_reporting(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
+pub(super) fn is_reporting(node: &NodeHandle, reports: &Reports, id: NodeId) -> bool {
     reports
         .get(&id)
         .is_some_and(|(_, age)| *age < REPORT_AGE_MAX)
@@ -422,6 +426,8 @@ fn rows(node: &NodeHandle) -> Vec<NodeRow> {
                     .count()
             }),
             calls: load.calls,
+            room: report.and_then(|report| report.room),
+            relay_percent: report.and_then(|report| report.relay_percent),
             incarnation: entry.map(|entry| entry.incarnation.0),
             cdrs_durable: entry.map(|entry| entry.cdrs_durable),
             zone: entry.and_then(|entry| Some(entry.seat.zone.as_ref()?.to_string())),

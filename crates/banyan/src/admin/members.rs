@@ -433,6 +433,8 @@ const COLUMNS: &[Column] = &[
     column("P99", "commit_p99_ms"),
     column("HOMES", "homes"),
     column("CALLS", "calls"),
+    column("ROOM", "room"),
+    column("RELAY %", "relay_percent"),
     column("VERSION", "version"),
     column("ADDRESS", "cluster_address"),
 ];

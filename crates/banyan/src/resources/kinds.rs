@@ -245,6 +245,7 @@ pub const KINDS: &[Kind] = &[
             column("HOLDER", "holder"),
             column("EPOCH", "epoch"),
             column("CALLS", "calls"),
+            column("PORTS FOR", "ports_room"),
             column("HOOK", "hook.summary"),
         ],
     },

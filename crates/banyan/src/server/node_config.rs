@@ -55,6 +55,7 @@ fn overload_limits(section: &OverloadSection) -> OverloadLimits {
         pending_commands: section.pending_commands as usize,
         calls: section.calls as usize,
         unanswered_calls: section.unanswered_calls as usize,
+        relay_percent: section.relay_percent as u8,
     }
 }
 

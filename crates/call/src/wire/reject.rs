@@ -261,11 +261,10 @@ pub fn share_used(setting: &str) -> LocalResponse {
         .cause(34)
 }
 
-/// The home has no RTP ports left.
+/// The home has no RTP ports left. The text before the colon is a released label of metrics, also for a virtual IP.
 pub fn no_ports() -> LocalResponse {
-    LocalResponse::new(503, "media.ports: none is free")
-        .retry_after(5)
-        .cause(34)
+    let text = "media.ports: none is free (at a virtual IP, media_ports of its home)";
+    LocalResponse::new(503, text).retry_after(5).cause(34)
 }
 
 /// The commit that the caller waits for did not come. `draw` spreads the callers' retries.

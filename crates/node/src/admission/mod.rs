@@ -9,6 +9,7 @@ pub(crate) mod overload;
 pub(crate) mod port_checks;
 mod recent_invites;
 pub(crate) mod refusals;
+pub(crate) mod relay_room;
 mod replacing_invites;
 pub(crate) mod responder;
 mod revocation_lists;

@@ -13,6 +13,7 @@ use crate::admission::floods::Floods;
 use crate::admission::gate::{Gate, Load};
 use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
+use crate::admission::relay_room::{Calls, RelayRoom};
 use crate::admission::responder::Responder;
 use crate::calls::dispatcher::Dispatcher;
 use crate::lock;
@@ -30,6 +31,7 @@ pub(crate) struct Overload {
     transport: Arc<TransportLayer>,
     responder: Arc<Responder>,
     gate: Mutex<Gate>,
+    relay_room: Mutex<RelayRoom>,
     floods: Mutex<Floods>,
     /// A late retransmission of these is rejected too, even if the node has recovered: its caller has failed over.
     refused: Mutex<RecentInvites>,
@@ -44,12 +46,14 @@ impl Overload {
         responder: Arc<Responder>,
     ) -> Overload {
         let gate = Mutex::new(Gate::new(site.config.overload));
+        let relay_room = Mutex::new(RelayRoom::new(site.config.overload.relay_percent));
         Overload {
             site,
             calls,
             transport,
             responder,
             gate,
+            relay_room,
             floods: Mutex::default(),
             refused: Mutex::default(),
         }
@@ -63,6 +67,19 @@ impl Overload {
     /// A task that was to run at `due` runs now.
     pub(crate) fn tick(&self, due: Instant) {
         lock(&self.gate).tick(self.site.now(), due);
+    }
+
+    /// Reads the load of the relay.
+    pub(crate) fn measure_relay(&self) {
+        let usage = self.site.world.relay.usage();
+        let (live, unanswered) = self.calls.load();
+        lock(&self.relay_room).measure(self.site.now(), usage, Calls { live, unanswered });
+    }
+
+    /// Whether to shed a REGISTER now. It costs the relay nothing, and a PBX that loses its binding can't be called.
+    pub(crate) fn sheds_registers(&self) -> bool {
+        self.shed_reason()
+            .is_some_and(|reason| reason != ShedReason::Media)
     }
 
     /// The reason to shed a new call now, if any.
@@ -99,12 +116,19 @@ impl Overload {
             return 0;
         }
         let (calls, _) = self.calls.load();
-        self.site.config.overload.calls.saturating_sub(calls)
+        let by_relay = lock(&self.relay_room).calls_max().unwrap_or(usize::MAX);
+        let calls_max = self.site.config.overload.calls.min(by_relay);
+        calls_max.saturating_sub(calls)
     }
 
     fn load_reason(&self) -> Option<ShedReason> {
         let load = self.load();
-        lock(&self.gate).shed_reason(self.site.now(), load)
+        if let Some(reason) = lock(&self.gate).shed_reason(self.site.now(), load) {
+            return Some(reason);
+        }
+        // It comes last, because it must not hide a reason that sheds more than calls.
+        let calls_max = lock(&self.relay_room).calls_max()?;
+        (load.calls >= calls_max).then_some(ShedReason::Media)
     }
 
     /// The reason to shed a new call for its tenant's flood, if any. `tenant` is only called under pressure.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::NodeId;
+use call::{HomeId, NodeId};
 use cluster::Mark;
 use cluster::detector::Liveness;
 use machine::{ClusterTime, WallTime};
@@ -41,6 +41,10 @@ pub struct Report {
     /// The further calls that it could take now, at any of its homes: 0 while it sheds calls or is not ready. Releases up
     /// to 0.6 do not report it.
     pub room: Option<u64>,
+    /// The load of its relay's busiest thread. It is reported since the same release.
+    pub relay_percent: Option<u8>,
+    /// The further calls for which each of its homes has media ports.
+    pub ports_room: BTreeMap<HomeId, u32>,
 }
 
 /// The newest reports, and how long ago each came.
@@ -48,6 +52,8 @@ pub type Reports = BTreeMap<NodeId, (Report, Duration)>;
 
 /// The maximum number of indexes that are compared: one of each kind.
 const MARKS_MAX: usize = 5;
+/// The most homes in a report, which has at most 255 numbers.
+const HOMES_MAX: usize = 128;
 
 pub(super) fn write(report: &Report) -> Vec<u8> {
     let numbers = [
@@ -69,13 +75,19 @@ pub(super) fn write(report: &Report) -> Vec<u8> {
     let counted = wall.map(|_| report.counted.map_or(0, |time| time.0));
     // A number's place is its meaning, so none is written after a missing one.
     let room = counted.and(report.room);
-    let numbers: Vec<u64> = numbers
+    let relay_percent = room.and(report.relay_percent);
+    let mut numbers: Vec<u64> = numbers
         .into_iter()
         .chain(marks)
         .chain(wall)
         .chain(counted)
         .chain(room)
         .collect();
+    if let Some(percent) = relay_percent {
+        let homes = report.ports_room.iter().take(HOMES_MAX);
+        numbers.extend([u64::from(percent), homes.len() as u64]);
+        numbers.extend(homes.map(|(home, room)| u64::from(home.0) << 32 | u64::from(*room)));
+    }
     let mut out = vec![numbers.len() as u8];
     for number in &numbers {
         out.extend(number.to_be_bytes());
@@ -127,7 +139,15 @@ pub(super) fn read(bytes: &[u8]) -> Option<Report> {
     let wall = numbers.next().map(|wall| WallTime(wall.cast_signed()));
     let counted = numbers.next().filter(|ms| *ms > 0).map(ClusterTime);
     let room = numbers.next();
+    let relay_percent = numbers.next().and_then(|percent| percent.try_into().ok());
+    let homes = usize::try_from(numbers.next().unwrap_or(0)).ok()?;
+    let ports_room = numbers
+        .take(homes)
+        .map(|number| (HomeId((number >> 32) as u32), number as u32))
+        .collect();
     Some(Report {
+        relay_percent,
+        ports_room,
         counted,
         room,
         up_s,
@@ -168,6 +188,18 @@ mod tests {
             wall: Some(WallTime(1_767_225_600_000)),
             counted: Some(ClusterTime(9_000)),
             room: Some(120),
+            relay_percent: Some(35),
+            ports_room: [(HomeId(1), 2_400), (HomeId(4), 120)].into(),
+        }
+    }
+
+    /// A report of 0.6.
+    fn without_load() -> Report {
+        Report {
+            room: None,
+            relay_percent: None,
+            ports_room: BTreeMap::new(),
+            ..report()
         }
     }
 
@@ -185,8 +217,7 @@ mod tests {
             Report {
                 wall: None,
                 counted: None,
-                room: None,
-                ..report()
+                ..without_load()
             },
             Report {
                 counted: None,
@@ -204,7 +235,10 @@ mod tests {
     #[test]
     fn a_full_node_differs_from_one_that_reports_no_room() {
         for room in [Some(0), None] {
-            let report = Report { room, ..report() };
+            let report = Report {
+                room,
+                ..without_load()
+            };
             assert_eq!(read(&write(&report)), Some(report));
         }
     }
@@ -213,7 +247,7 @@ mod tests {
     fn extra_numbers_of_a_newer_release_are_ignored() {
         let mut bytes = write(&report());
         bytes[0] += 1;
-        let after_numbers = 1 + 20 * 8;
+        let after_numbers = 1 + 24 * 8;
         bytes.splice(after_numbers..after_numbers, [9; 8]);
         assert_eq!(read(&bytes), Some(report()));
     }

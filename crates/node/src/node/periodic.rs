@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use call::Input;
 
+use crate::admission::relay_room;
 use crate::calls::actor::call::Msg;
 use crate::calls::paid_calls;
 use crate::calls::suspended_calls::SuspendedCalls;
 use crate::parts::Parts;
 use crate::status::addresses;
+use crate::status::port_shortages::PortShortages;
 use crate::takeover::moved_sources::MovedSources;
 
 /// The interval at which relay events are polled and scheduling delay is measured.
@@ -54,14 +56,19 @@ async fn enforce_lease(parts: Arc<Parts>) {
     }
 }
 
-/// Measures scheduling delay, watches free ports and other homes, and passes relay events and queue turns to their calls. Never returns.
+/// Measures scheduling delay and the relay's load, watches free ports and other homes, and passes relay events and queue turns to their calls. Never returns.
 async fn tick(parts: Arc<Parts>) {
     let mut events = Vec::new();
     let mut moved_sources = MovedSources::default();
+    let mut measure_relay_at = parts.site.now();
     loop {
         let due = parts.site.now().next_tick(TICK);
         parts.site.world.spawn.sleep_until(due).await;
         parts.overload.tick(due);
+        if due >= measure_relay_at {
+            parts.overload.measure_relay();
+            measure_relay_at = due + relay_room::INTERVAL;
+        }
         parts.calls.tick();
         moved_sources.check(&parts.switch);
         parts.switch.repeat_stream_requests();
@@ -91,6 +98,7 @@ async fn tick(parts: Arc<Parts>) {
 async fn housekeeping(parts: Arc<Parts>) {
     let site = &parts.site;
     let mut suspended_calls = SuspendedCalls::default();
+    let mut port_shortages = PortShortages::default();
     loop {
         let due = site.now().next_tick(HOUSEKEEPING);
         site.world.spawn.sleep_until(due).await;
@@ -118,6 +126,7 @@ async fn housekeeping(parts: Arc<Parts>) {
         }
         parts.signing.refresh();
         parts.refusals.report();
+        port_shortages.log(site, &parts.homes);
         paid_calls::enforce(site, &parts.calls);
         suspended_calls.tick(site, &parts.calls);
         parts.calls.common.kept_ends.report(site, &parts.calls);

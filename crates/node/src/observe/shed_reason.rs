@@ -23,11 +23,13 @@ pub(crate) enum ShedReason {
     Files,
     /// Memory is nearly exhausted.
     Memory,
+    /// The threads of the media relay have no time for another call.
+    Media,
 }
 
 impl ShedReason {
     /// Every reason, with its label in the metrics.
-    pub(crate) const ALL: [(ShedReason, &'static str); 10] = [
+    pub(crate) const ALL: [(ShedReason, &'static str); 11] = [
         (ShedReason::Busy, "busy"),
         (ShedReason::Late, "late"),
         (ShedReason::Backlog, "backlog"),
@@ -38,6 +40,7 @@ impl ShedReason {
         (ShedReason::Disk, "disk"),
         (ShedReason::Files, "files"),
         (ShedReason::Memory, "memory"),
+        (ShedReason::Media, "media"),
     ];
 
     /// Its label in the metrics.
@@ -53,6 +56,7 @@ impl ShedReason {
             ShedReason::Disk => Some("the disk is full or not writable"),
             ShedReason::Files => Some("near the open file limit"),
             ShedReason::Memory => Some("near the memory limit"),
+            ShedReason::Media => Some("overload.relay_percent: the media relay is full"),
             _ => None,
         }
     }

@@ -12,6 +12,7 @@ mod attachments;
 mod batch;
 mod free_ports;
 mod kernel;
+mod load_meter;
 mod prompts;
 mod rule_table;
 mod shared;
@@ -503,7 +504,13 @@ impl Relay for SocketRelay {
 
     fn usage(&self) -> RelayUsage {
         let costly = self.costly.load(Ordering::Relaxed);
+        let busiest = |threads: &[RelayThread]| {
+            let percents = threads.iter().map(RelayThread::load_percent);
+            percents.max().expect("there is at least one")
+        };
         RelayUsage {
+            rtp_percent: busiest(&self.threads),
+            codec_percent: busiest(&self.codec_threads),
             idle_sockets: 2 * lock(&self.pool).open(),
             ..self.shared.usage(costly, self.costly_max)
         }

@@ -82,7 +82,7 @@ impl Shared {
         };
         for track in tracks.iter().flatten() {
             if let Err(error) = bind(track.local) {
-                tracing::warn!(local = %track.local, %error, "can't bind the port for a recorder; keep other programs out of media.ports");
+                tracing::warn!(local = %track.local, %error, "can't bind the port for a recorder; keep other programs out of media.ports, and of media_ports of each home");
                 let event = AttachmentEvent::Failed("unavailable");
                 lock(&self.events).push(RelayEvent::Attachment { id, number, event });
                 return;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
 use super::kernel::SIDES;
+use super::load_meter::LoadMeter;
 use super::socket_pool::SocketPool;
 use super::sockets::{Pair, SocketId, Sockets, Token};
 use super::stream::Stream;
@@ -72,6 +73,7 @@ struct Mailbox {
     has_changes: AtomicBool,
     /// Whether the thread wakes for its next round of playback anyway.
     is_playing: AtomicBool,
+    load_percent: AtomicU8,
     wake: OwnedFd,
     poll: Arc<OwnedFd>,
 }
@@ -103,6 +105,7 @@ impl RelayThread {
             posted: Mutex::default(),
             has_changes: AtomicBool::new(false),
             is_playing: AtomicBool::new(false),
+            load_percent: AtomicU8::new(0),
             wake,
             poll: Arc::new(poll),
         });
@@ -143,6 +146,11 @@ impl RelayThread {
             let _ = sockets.pair(side).register(&self.mailbox.poll);
         }
         slot
+    }
+
+    /// Its load in the last second.
+    pub(super) fn load_percent(&self) -> u8 {
+        self.mailbox.load_percent.load(Ordering::Relaxed)
     }
 
     /// Reads what arrives at a pair of the pool.
@@ -255,6 +263,7 @@ impl Worker {
         let mut sweep_at = clock.now() + SWEEP;
         let mut play_at = sweep_at;
         let mut is_busy = false;
+        let mut meter = LoadMeter::new(clock.now());
         loop {
             let is_playing = !self.playing.is_empty();
             // A playback that was posted just now relies on one more round.
@@ -265,11 +274,15 @@ impl Worker {
                 sweep_at.min(play_at)
             };
             let began = clock.now();
+            if meter.end_round(began) {
+                let percent = meter.percent();
+                self.mailbox.load_percent.store(percent, Ordering::Relaxed);
+            }
             // A busy thread empties its sockets before it pauses.
             let left = if is_busy || !self.draining.is_empty() {
                 Duration::ZERO
             } else {
-                next.since(began).min(SWEEP)
+                meter.timeout(began, next.since(began).min(SWEEP))
             };
             let timeout = rustix::event::Timespec {
                 tv_sec: 0,
@@ -279,12 +292,20 @@ impl Worker {
             let buffer = rustix::buffer::spare_capacity(&mut events);
             if epoll::wait(&self.mailbox.poll, buffer, Some(&timeout)).is_err() {
                 // Only a signal can end the wait; nothing was lost.
+                meter.begin_round(began, std::iter::empty());
                 continue;
             }
+            let mut planned = left;
             if is_busy && events.is_empty() {
                 std::thread::sleep(PAUSE);
+                planned = PAUSE;
             }
             let now = clock.now();
+            // With a full list of events, the time went into collecting them.
+            if events.len() < EVENTS_MAX {
+                meter.waited(planned, now.since(began));
+            }
+            meter.begin_round(now, events.iter().map(|event| event.data.u64()));
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
             if let Some(index) = events.iter().position(|event| event.data.u64() == MAILBOX) {
                 events.swap_remove(index);

@@ -86,7 +86,7 @@ impl AccountRegistrations {
         if self.lease.is_cut_off() {
             return self.overload.refuse_unleased(incoming);
         }
-        if self.overload.shed_reason().is_some() {
+        if self.overload.sheds_registers() {
             return self.responder.refuse_overloaded(incoming);
         }
         match self.authenticator.identify(incoming) {

@@ -17,6 +17,8 @@ pub struct OverloadLimits {
     pub calls: usize,
     /// The maximum number of unanswered calls.
     pub unanswered_calls: usize,
+    /// The load at which the media relay is full; 0 if its load rejects no call.
+    pub relay_percent: u8,
 }
 
 impl Default for OverloadLimits {
@@ -29,6 +31,7 @@ impl Default for OverloadLimits {
             calls: 200_000,
             // 500 calls a second that ring for 20 s.
             unanswered_calls: 10_000,
+            relay_percent: 90,
         }
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod health;
 pub(crate) mod hook_checks;
 pub(crate) mod hooks;
 pub(crate) mod keys;
+pub(crate) mod port_shortages;
 pub(crate) mod queries;
 pub(crate) mod reachability;
 pub(crate) mod reporter;

@@ -187,6 +187,8 @@ impl Reporter {
         let status = self.site.cluster.cluster().status();
         let now = self.site.now();
         let recent = lock(&self.reports).recent(status.commits, now);
+        let homes = self.home_controller.homes.all();
+        let ports_room = homes.iter().map(|home| (home.id, home.ports.room() as u32));
         Report {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             up_s: up.as_secs(),
@@ -201,6 +203,8 @@ impl Reporter {
             wall: Some(self.site.world.clock.wall()),
             counted: self.site.counted_time(),
             room: Some(self.room() as u64),
+            relay_percent: Some(self.site.world.relay.usage().percent()),
+            ports_room: ports_room.collect(),
         }
     }
 

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use call::{CallId, NodeId};
 use config::{Notation, Passwords, Source};
-use env::AttachmentServices;
+use env::{AttachmentServices, Clock};
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 use trunk::Transport;
 
 use crate::relay::SocketRelay;
+use crate::site::overload_limits::OverloadLimits;
 use crate::world::CallThread;
 use crate::world::disk::FileDisk;
 use crate::{Documents, Node, NodeConfig, NodeHandle, SystemClock, World};
@@ -29,6 +30,16 @@ pub(crate) struct Bench {
     pub(crate) callee: Peer,
     _thread: CallThread,
     _directory: tempfile::TempDir,
+}
+
+/// How a node differs from the usual one.
+#[derive(Default)]
+struct Options {
+    documents: Option<Arc<dyn Documents>>,
+    passivate_after: Option<Duration>,
+    services: Option<Arc<dyn AttachmentServices>>,
+    relay_clock: Option<Arc<dyn Clock>>,
+    relay_percent: u8,
 }
 
 impl Bench {
@@ -55,23 +66,46 @@ impl Bench {
         documents: Option<Arc<dyn Documents>>,
         passivate_after: std::time::Duration,
     ) -> Bench {
-        Bench::build(documents, passivate_after, None).await
+        let options = Options {
+            documents,
+            passivate_after: Some(passivate_after),
+            ..Options::default()
+        };
+        Bench::build(options).await
     }
 
     /// A node without resources, whose relay passes recordings to these services.
     pub(crate) async fn recording(services: Arc<dyn AttachmentServices>) -> Bench {
-        Bench::build(None, Duration::from_secs(3_600), Some(services)).await
+        let options = Options {
+            services: Some(services),
+            ..Options::default()
+        };
+        Bench::build(options).await
     }
 
-    async fn build(
-        documents: Option<Arc<dyn Documents>>,
-        passivate_after: Duration,
-        services: Option<Arc<dyn AttachmentServices>>,
-    ) -> Bench {
+    /// A node without resources, whose relay reads this clock and is full at this load.
+    pub(crate) async fn with_relay(clock: Arc<dyn Clock>, relay_percent: u8) -> Bench {
+        let options = Options {
+            relay_clock: Some(clock),
+            relay_percent,
+            ..Options::default()
+        };
+        Bench::build(options).await
+    }
+
+    async fn build(options: Options) -> Bench {
+        let Options {
+            documents,
+            passivate_after,
+            services,
+            relay_clock,
+            relay_percent,
+        } = options;
         let directory = tempfile::tempdir().expect("a temporary directory");
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
-        let mut relay = SocketRelay::start(1, clock.clone()).expect("a thread");
+        let relay_clock = relay_clock.unwrap_or_else(|| clock.clone());
+        let mut relay = SocketRelay::start(1, relay_clock).expect("a thread");
         if let Some(services) = services {
             relay = relay.with_services(services);
         }
@@ -87,7 +121,11 @@ impl Bench {
             [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
         let config = NodeConfig {
             even_threads: true,
-            passivate_after,
+            passivate_after: passivate_after.unwrap_or(Duration::from_secs(3_600)),
+            overload: OverloadLimits {
+                relay_percent,
+                ..OverloadLimits::default()
+            },
             ..NodeConfig::new(NodeId(1), "test", listen.to_vec())
         };
         let node = Node::start(world, config)

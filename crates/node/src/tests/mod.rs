@@ -3,6 +3,7 @@
 mod bench;
 mod digest;
 mod failure;
+mod full_relay;
 mod media_actor;
 mod passivation;
 mod providers;

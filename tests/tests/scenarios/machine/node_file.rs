@@ -267,6 +267,11 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
         "configured_thresholds_replace_the_defaults",
     ),
     (
+        "[overload]",
+        &["relay_percent"],
+        "with_a_threshold_of_zero_a_full_relay_refuses_no_call",
+    ),
+    (
         "[records]",
         &["keep_days", "max_gib"],
         "old_files_are_removed_whole_once_unneeded_and_leave_no_gap",

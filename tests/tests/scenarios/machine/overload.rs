@@ -50,6 +50,29 @@ fn a_node_sheds_calls_above_the_thresholds_of_its_file() {
 }
 
 #[test]
+fn the_lists_of_nodes_and_homes_show_the_room_for_calls() {
+    let mut node = Node::new();
+    let file = node.default_node_file();
+    node.write_node_file(&file.replace("[overload]\n", "[overload]\ncalls = 7\n"));
+    node.start();
+    wait::until("the node reports its room", || {
+        node.get("nodes", &[])[0]["room"] == 7
+    });
+    assert!(node.get("nodes", &[])[0]["relay_percent"].is_u64());
+    // 10,000 ports carry 2,500 calls, of which some are reserved for emergency calls.
+    let ports_room = node.get("homes", &[])[0]["ports_room"].as_u64();
+    assert!(
+        (Some(2_400)..Some(2_500)).contains(&ports_room),
+        "{ports_room:?}"
+    );
+    let status = String::from_utf8_lossy(&node.banyan(["node", "status"]).stdout).into_owned();
+    assert!(
+        status.contains("ROOM") && status.contains("RELAY %"),
+        "{status}"
+    );
+}
+
+#[test]
 fn a_delay_that_would_shed_all_calls_is_refused() {
     let node = Node::new();
     node.write_node_file("[node]\nid = 1\n[overload]\nscheduling_delay = \"0s\"\n");

@@ -161,7 +161,12 @@ impl HomePorts {
 
     /// The further calls of one stream for which there are ports, without the reserve for emergency calls.
     pub(crate) fn room(&self) -> usize {
-        lock(&self.pool).unreserved() / 2
+        self.unreserved() / 2
+    }
+
+    /// The pairs that calls other than emergency calls may still take.
+    pub(crate) fn unreserved(&self) -> usize {
+        lock(&self.pool).unreserved()
     }
 
     /// Frees the pairs that were reserved for calls from a shard, since no more will come.
