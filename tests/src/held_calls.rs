@@ -1,10 +1,12 @@
 //! Calls that stay up until the test ends them, so that no hold time races the test's steps.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use peer::CallRef;
 use peer::load::{Command, LoadArgs, Progress, Report, run_with};
 
 use crate::netns::Net;
@@ -77,24 +79,30 @@ impl HeldCalls {
     /// When they do not, or all calls have ended.
     #[track_caller]
     pub fn await_audio(&self, ends: usize, packets: u64) {
-        let received = || {
-            let (reply, counts) = mpsc::channel();
-            self.progress.send(Command::CountPackets(reply));
-            counts
-                .recv_timeout(wait::DEADLINE)
-                .expect("the calls are still up")
-        };
-        let before = received();
+        let before = self.packets_received();
         wait::until(
             &format!("{ends} ends have each received {packets} RTP packets"),
             || {
-                let now = received();
+                let now = self.packets_received();
                 let with_audio = now
                     .iter()
                     .filter(|(end, count)| **count > before.get(end).unwrap_or(&0) + packets);
                 with_audio.count() >= ends
             },
         );
+    }
+
+    /// The RTP packets that each caller and callee has received so far.
+    ///
+    /// # Panics
+    /// When all calls have ended.
+    #[track_caller]
+    pub fn packets_received(&self) -> BTreeMap<CallRef, u64> {
+        let (reply, counts) = mpsc::channel();
+        self.progress.send(Command::CountPackets(reply));
+        counts
+            .recv_timeout(wait::DEADLINE)
+            .expect("the calls are still up")
     }
 
     /// Makes each ringing callee send its final response.

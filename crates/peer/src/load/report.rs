@@ -62,6 +62,9 @@ pub struct RtpReport {
     pub longest_gap_ms: f64,
     /// Calls in which each end received RTP from the other, and from no other source.
     pub both_ways: u64,
+    /// Those of them in which each end received 99 % of the other's packets.
+    #[serde(skip)]
+    pub whole: u64,
 }
 
 impl Report {

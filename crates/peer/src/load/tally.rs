@@ -159,15 +159,48 @@ fn rtp(ends: &BTreeMap<CallRef, StreamReport>) -> RtpReport {
             Side::Callee => None,
         };
         let far = far.and_then(|far| ends.get(&far));
-        sum.both_ways +=
-            u64::from(far.is_some_and(|far| far.far == Some(call.number) && end.is_confirmed));
+        if let Some(far) = far
+            && far.far == Some(call.number)
+            && end.is_confirmed
+        {
+            sum.both_ways += 1;
+            sum.whole += u64::from(is_whole(end, far) && is_whole(far, end));
+        }
     }
     sum.longest_gap_ms = longest_gap.as_secs_f64() * 1000.0;
     sum.longest_gap_ms = (sum.longest_gap_ms * 10.0).round() / 10.0;
     sum
 }
 
+fn is_whole(sender: &StreamReport, receiver: &StreamReport) -> bool {
+    100 * receiver.received >= 99 * sender.sent
+}
+
 #[allow(clippy::cast_precision_loss)]
 fn milliseconds(micros: u64) -> f64 {
     micros as f64 / 1000.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_is_whole_if_neither_direction_loses_more_than_one_percent() {
+        let mut ends = BTreeMap::new();
+        for (number, received) in (0..).zip([[990, 1_000], [989, 1_000], [1_000, 989]]) {
+            for (side, received) in [Side::Caller, Side::Callee].into_iter().zip(received) {
+                let end = StreamReport {
+                    sent: 1_000,
+                    received,
+                    far: Some(number),
+                    is_confirmed: true,
+                    ..StreamReport::default()
+                };
+                ends.insert(CallRef { side, number }, end);
+            }
+        }
+        let sum = rtp(&ends);
+        assert_eq!((sum.both_ways, sum.whole), (3, 1));
+    }
 }

@@ -4,6 +4,7 @@
 //! is the median of its rounds. The subjects' rounds alternate, so that a noisy neighbour affects both. This is not a
 //! test: no figure fails a build.
 
+mod capacity;
 mod centre;
 mod figures;
 mod generator;
@@ -87,6 +88,9 @@ fn main() -> ExitCode {
         ["scale", rest @ ..] => {
             scale::Options::parse(rest).and_then(|options| scale::run(&options))
         }
+        ["capacity", rest @ ..] => {
+            capacity::Options::parse(rest).and_then(|options| capacity::run(&options))
+        }
         ["centre", rest @ ..] => {
             centre::Options::parse(rest).and_then(|options| centre::run(&options))
         }
@@ -117,6 +121,8 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
+       cargo xtask bench capacity [--nodes 1,3,6] [--spread nodes|off] [--quota-us 1000] [--relay-percent 90]
+                                  [--ramp 20] [--ring 1] [--seconds 20] [--rounds 3]
        cargo xtask bench centre [--parts nodes,queue,media] [--rate 30] [--seconds 10] [--rounds 3] [--beside PROGRAM]
            [--clusters three,nine,shards] [--recording on|off] [--kinds waiting,g722,opus,recorded,siprec,bot,plain]
        cargo xtask bench tables [--divisors 10,1]
