@@ -14,6 +14,7 @@ use crate::model::balance::{BalanceOrder, Payment};
 use crate::model::billing::BillingOrder;
 use crate::model::certificate::{CertificateNote, SharedCertificate};
 use crate::model::member::SetPresence;
+use crate::model::registration::Register;
 use crate::model::sink::SinkReport;
 use crate::replica::proposer::Urgency;
 use crate::state::{CalendarReport, PromptKey, Restore, check_token_share, check_user_share};
@@ -31,6 +32,18 @@ impl Cluster {
     /// Proposes a command for this handle's tenants. `None` if this process was fenced off meanwhile.
     pub async fn ask(&self, command: TenantCommand) -> Option<Outcome> {
         self.proposer().ask(self.with_tenant_ids(command)).await
+    }
+
+    /// Proposes a REGISTER for this handle's tenants. One that only refreshes its bindings shares a round with others.
+    pub async fn register(&self, register: Register) -> Option<Outcome> {
+        let bindings = self.read(|state| state.bindings_of(&register.trunk, register.account));
+        let urgency = if register.only_refreshes(self.time(), &bindings) {
+            Urgency::Refresh
+        } else {
+            Urgency::Urgent
+        };
+        let command = self.with_tenant_ids(TenantCommand::Register(Box::new(register)));
+        self.proposer().ask_with(command, urgency).await
     }
 
     /// Adds the ids of this handle's tenants to a command, if every node can read them.

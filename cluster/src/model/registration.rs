@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use machine::{ClusterTime, WallTime};
 use record::{Flow, HomeId, NodeId};
@@ -25,6 +26,26 @@ pub struct Register {
     pub proof: auth::Use,
     /// The requested change.
     pub change: Rebind,
+}
+
+impl Register {
+    /// Whether calls reach the account in the same way before and after it, so that its commit is not urgent.
+    pub(crate) fn only_refreshes(&self, now: ClusterTime, bindings: &[Arc<Binding>]) -> bool {
+        /// A binding that expires sooner might do so while its refresh waits.
+        const REMAINING_MIN: Duration = Duration::from_secs(1);
+        let is_bound = |place: &Place| {
+            bindings.iter().any(|binding| {
+                binding.expires.since(now) >= REMAINING_MIN && binding.place.is_same_location(place)
+            })
+        };
+        match &self.change {
+            Rebind::Put(place) => is_bound(place),
+            Rebind::Each(updates) => updates
+                .iter()
+                .all(|update| update.place.as_ref().is_some_and(is_bound)),
+            Rebind::Query | Rebind::Remove(_) | Rebind::Clear => false,
+        }
+    }
 }
 
 /// The change that a REGISTER requests.
@@ -105,6 +126,18 @@ pub struct Place {
 }
 
 impl Place {
+    /// Whether requests for both take the same way to the same Contact.
+    fn is_same_location(&self, other: &Place) -> bool {
+        self.contact == other.contact
+            && self.path == other.path
+            && self.host == other.host
+            && self.port == other.port
+            && self.transport == other.transport
+            && self.flow == other.flow
+            && self.home == other.home
+            && self.behind_nat == other.behind_nat
+    }
+
     /// Whether no connection can be opened to its device: it is behind NAT, or has no certificate.
     pub fn needs_connection(&self) -> bool {
         self.path.is_empty()

@@ -28,6 +28,9 @@ pub enum Urgency {
     Soon,
     /// Sent with the next batch, after [`Pace::lazy`] at most.
     Lazy,
+    /// A peer is waiting, but nothing that it does depends on the outcome. Sent with the next batch, or [`Pace::refresh`]
+    /// after the previous one, and so at once by an idle node.
+    Refresh,
 }
 
 /// When batches are sent.
@@ -41,6 +44,8 @@ pub struct Pace {
     pub soon: Duration,
     /// The longest that a lazy command waits.
     pub lazy: Duration,
+    /// The time after a batch in which refreshes start no other. It is well below SIP's T1, so no peer retransmits.
+    pub refresh: Duration,
     /// When a batch without an answer is sent again the first time; the pause doubles up to 16 times this.
     pub resend: Duration,
 }
@@ -67,6 +72,7 @@ impl Default for Pace {
             interval: Duration::from_millis(6),
             soon: Duration::from_millis(6),
             lazy: Duration::from_millis(20),
+            refresh: Duration::from_millis(100),
             resend: Duration::from_millis(500),
         }
     }
@@ -295,8 +301,13 @@ impl Proposer {
     /// Proposes a command and waits for its outcome; `None` if this process was fenced off meanwhile, or was so
     /// far behind that the outcome is lost.
     pub async fn ask(&self, command: Command) -> Option<Outcome> {
+        self.ask_with(command, Urgency::Urgent).await
+    }
+
+    /// The same for a command that may wait for others.
+    pub(crate) async fn ask_with(&self, command: Command, urgency: Urgency) -> Option<Outcome> {
         let (sender, receiver) = oneshot::channel();
-        self.push(command, Urgency::Urgent, Some(sender));
+        self.push(command, urgency, Some(sender));
         receiver.await.ok()
     }
 
@@ -512,6 +523,7 @@ impl Proposer {
         let pace = &self.shared.pace;
         let wanted_by = match (stream.beat, urgency) {
             (_, Urgency::Urgent) => now,
+            (_, Urgency::Refresh) => stream.sent_at + pace.refresh,
             (Some(beat), _) => beat.next(now),
             (None, Urgency::Soon) => now + pace.soon,
             (None, Urgency::Lazy) => now + pace.lazy,

@@ -232,3 +232,56 @@ fn a_pbx_that_is_down_and_registers_again_is_probed_at_once() {
     ladder.wait(std::time::Duration::from_secs(1));
     assert_eq!(down(), 0);
 }
+
+/// The rounds of the log that the cluster has made.
+fn rounds(ladder: &Ladder) -> f64 {
+    let of_node = |node| {
+        let metrics = ladder.at(node, node::NodeHandle::metrics);
+        tests::metrics::sum(&metrics, "banyan_log_rounds_total").unwrap()
+    };
+    (1..=3).map(of_node).sum()
+}
+
+#[test]
+fn refreshes_share_a_round_and_new_or_moved_bindings_do_not_wait() {
+    for bindings in [1, 2] {
+        let trunk = |number| {
+            format!(
+                "[[trunk]]
+                 name = 'agent-{number}'
+                 account = [{{ username = 'agent-{number}', password = 'canary' }}]
+                 access.bindings = {bindings}
+                "
+            )
+        };
+        let ladder = Ladder::new(1, &(1..=100).map(trunk).collect::<String>());
+        let phones_at = |port: u16| {
+            let phone = |number| {
+                let phone = ladder.udp(&format!("192.0.2.{number}:{port}"));
+                phone.account(&format!("agent-{number}"), "canary")
+            };
+            (1..=100).map(phone).collect::<Vec<_>>()
+        };
+        // The phones register within a second.
+        let rounds_for = |phones: &[Peer<'_>]| {
+            let before = rounds(&ladder);
+            let mut registers = Vec::new();
+            for phone in phones {
+                registers.push(phone.register(60).send());
+                ladder.wait(std::time::Duration::from_millis(10));
+            }
+            for register in registers {
+                register.receives(200);
+            }
+            rounds(&ladder) - before
+        };
+        let phones = phones_at(5060);
+        let new = rounds_for(&phones);
+        let refreshed = rounds_for(&phones);
+        let moved = rounds_for(&phones_at(5062));
+        println!("rounds: {new} new, {refreshed} refreshed, {moved} moved");
+        // One round in 100 ms, and the nodes' own few.
+        assert!(refreshed <= 15.0, "{refreshed}");
+        assert!(new >= 80.0 && moved >= 80.0, "{new} and {moved}");
+    }
+}

@@ -217,6 +217,25 @@ fn a_lazy_command_joins_the_next_batch_or_waits_twenty_milliseconds() {
 }
 
 #[test]
+fn a_refresh_is_sent_at_once_unless_a_batch_has_left_in_the_last_100_milliseconds() {
+    let (proposer, clock) = booted();
+    proposer.submit(Command::Tick, Urgency::Refresh);
+    apply(&proposer, &sent(&proposer, clock.now()).expect("at once"));
+    for _ in 0..3 {
+        proposer.submit(Command::Tick, Urgency::Refresh);
+        assert!(sent(&proposer, clock.turn(33_333)).is_none());
+    }
+    let shared = sent(&proposer, clock.turn(1)).expect("100 ms");
+    assert_eq!(shared.batch.commands.len(), 3);
+    apply(&proposer, &shared);
+
+    proposer.submit(Command::Tick, Urgency::Refresh);
+    proposer.submit(Command::Tick, Urgency::Urgent);
+    let urgent = sent(&proposer, clock.now()).expect("a refresh delays nothing");
+    assert_eq!(urgent.batch.commands.len(), 2);
+}
+
+#[test]
 fn a_beat_with_an_offset_comes_that_long_after_each_interval() {
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);
     let beat = Beat {

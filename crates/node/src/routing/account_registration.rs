@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use call::{CachedResponse, Flow, reject, route};
-use cluster::{Binding, Outcome, Rebind, Register, Registered, TenantCommand};
+use cluster::{Binding, Outcome, Rebind, Register, Registered};
 use futures::future::Either;
 use machine::ClusterTime;
 use sip::{Name, OwnedMessage};
@@ -227,9 +227,7 @@ impl AccountRegistrations {
             if let Some(doubt) = doubt {
                 registrations.check_ports(&mut register, doubt).await;
             }
-            let outcome = cluster
-                .ask(TenantCommand::Register(Box::new(register)))
-                .await;
+            let outcome = cluster.register(register).await;
             let registered = match outcome {
                 Some(Outcome::Registered(registered)) => Some(registered),
                 // The password was that of the trunk's former tenant.
