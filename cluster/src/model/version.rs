@@ -223,6 +223,8 @@ gates! {
         bills_delivering_trunks,
         /// Whether a call whose payer can't afford its first second costs at most what was reserved for it.
         caps_unaffordable_calls,
+        /// Whether a dead node's home goes to the node with the fewest calls, among those that are otherwise equal.
+        places_homes_by_calls,
         /// Whether `Command::AddressFailed` can be proposed.
         records_failed_addresses,
         /// Whether a node probes a target or checks its hooks for the doctor of another node.

@@ -1,9 +1,10 @@
 //! Deterministic placement of homes and calls: every node computes the same result.
 //!
 //! A home goes to the eligible node in its region that would hold the fewest homes for its weight; then to the zone
-//! with the fewest; then, after a death, to a node that has its calls in a shard. Ties, and calls, are placed by rendezvous hashing (the node with the highest fixed hash of the key
-//! and its id wins), so that a key moves only when it must. Hashing alone often puts three homes of a dead node on one
-//! survivor.
+//! with the fewest; then, after a death, to a node that has its calls in a shard, and to the one that would carry the
+//! fewest calls for its weight. Ties, and calls, are placed by rendezvous hashing (the node with the highest fixed hash
+//! of the key and its id wins), so that a key moves only when it must. Hashing alone often puts three homes of a dead
+//! node on one survivor.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -98,6 +99,8 @@ struct Candidate {
     rank: Rank,
     /// It would have to read the frozen calls from other nodes.
     lacks_shard: bool,
+    /// In fixed point, with the calls of the home. The room that nodes report is not replicated, so this stands for it.
+    calls_per_weight: u64,
     score: Reverse<u64>,
     node: NodeId,
 }
@@ -283,6 +286,8 @@ impl State {
         let shares = Shares::excluding(self, id);
         let is_frozen = reason == Reason::Orphan && self.version().freezes_calls();
         let lost_by = if is_frozen { home.holder } else { None };
+        // A planned move is announced before it is made (`pending_moves`), so its taker must not change with each call.
+        let weighs_calls = reason == Reason::Orphan && self.version().places_homes_by_calls();
         let candidates = self
             .nodes()
             .filter(|(node, _)| home.holder != Some(*node) && self.can_hold(*node, id))
@@ -297,10 +302,22 @@ impl State {
                 is_suspect: !state.failed_homes.is_empty(),
                 rank: shares.rank(node, state),
                 lacks_shard: !lost_by.is_some_and(|lost| self.shards.is_replica_for(node, lost)),
+                calls_per_weight: if weighs_calls {
+                    self.calls_per_weight(node, state, id)
+                } else {
+                    0
+                },
                 score: Reverse(score(b'h', home.name.as_bytes(), node)),
                 node,
             });
         candidates.min().map(|best| best.node)
+    }
+
+    /// The load that a node would have if it took a home, in fixed point.
+    fn calls_per_weight(&self, id: NodeId, node: &Node, taken: HomeId) -> u64 {
+        let homes = self.held_by(id).map(|(home, _)| home).chain([taken]);
+        let calls: usize = homes.map(|home| self.call_counts().of_home(home)).sum();
+        ((calls as u64) << 32) / u64::from(node.seat.weight.get())
     }
 
     /// Whether the holder of a home may give it to a node.

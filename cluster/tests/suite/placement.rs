@@ -36,6 +36,59 @@ fn homes_are_shared_by_weight_also_after_a_death() {
     assert_eq!(cluster.shares(&[1, 2]), [4, 8]);
 }
 
+/// The node that gets the home of node 1 when that dies, if nodes 2 and 3 have these weights and calls.
+fn successor(version: u32, weights: [u32; 2], calls: [usize; 2]) -> Option<u64> {
+    let [second, third] = weights;
+    let mut cluster = placed(1, &[("a", 1), ("a", second), ("a", third)]);
+    cluster.propose(1, Command::RaiseVersion(version));
+    for (home, count) in ["f1", "n2", "n3"].into_iter().zip([4, calls[0], calls[1]]) {
+        for _ in 0..count {
+            cluster.call_on(home);
+        }
+    }
+    assert_eq!(cluster.holder("f1"), Some(1));
+    cluster.evict(1);
+    cluster.holder("f1")
+}
+
+#[test]
+fn a_dead_nodes_home_goes_to_the_survivor_with_the_fewest_calls() {
+    assert_eq!(successor(18, [1, 1], [5, 0]), Some(3));
+    assert_eq!(successor(18, [1, 1], [0, 5]), Some(2));
+    assert_eq!(successor(18, [1, 1], [6, 5]), Some(3));
+    assert_eq!(successor(18, [1, 1], [5, 6]), Some(2));
+    // The shares of homes still come first.
+    assert_eq!(successor(18, [2, 1], [5, 0]), Some(2));
+}
+
+#[test]
+fn calls_do_not_place_a_home_while_a_node_may_run_the_former_release() {
+    let by_hash = successor(17, [1, 1], [0, 0]);
+    assert_eq!(successor(17, [1, 1], [5, 0]), by_hash);
+    assert_eq!(successor(17, [1, 1], [0, 5]), by_hash);
+    assert_eq!(successor(18, [1, 1], [5, 5]), by_hash);
+}
+
+#[test]
+fn the_calls_at_a_survivors_virtual_ip_count_towards_its_load() {
+    for (busy, idle) in [(2, 3), (3, 2)] {
+        let homes = floats(3);
+        let mut cluster = TestCluster::with_homes(3, &homes);
+        cluster.propose(1, Command::RaiseVersion(18));
+        while cluster.yields() > 0 {}
+        let held_by = |node: u64| {
+            let mut names = homes.iter().map(|home| home.name.as_str());
+            names
+                .find(|name| cluster.holder(name) == Some(node))
+                .unwrap()
+        };
+        let (lost, with_calls) = (held_by(1), held_by(busy));
+        cluster.call_on(with_calls);
+        cluster.evict(1);
+        assert_eq!(cluster.holder(lost), Some(idle));
+    }
+}
+
 #[test]
 fn a_failing_address_leaves_its_holder_instead_of_one_that_works() {
     let homes = floats(2);
