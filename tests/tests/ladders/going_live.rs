@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use call::NodeId;
+use node::Spread;
 use serde_json::Value;
 use tests::ladder::Ladder;
 use trunk::Name;
@@ -81,6 +82,44 @@ fn a_prepared_cluster_is_well_until_a_node_dies() {
     assert_eq!(diagnosis["well"], false);
     assert_found(&diagnosis, "failed", "majority", "2 of 3 voters");
     assert_found(&diagnosis, "failed", "nodes", "node 3");
+}
+
+/// What the check `spread` advises for a virtual IP with this setting.
+fn spread_advice(spread: Spread) -> Option<String> {
+    let ladder = Ladder::configured(1, CAPPED, |mut config| {
+        let home = config.floating[0].name.clone();
+        config.home_networks.entry(home).or_default().spread = spread;
+        config
+    });
+    let diagnosis = examine(&ladder);
+    assert_eq!(diagnosis["well"], true, "{diagnosis:#}");
+    let mut findings = diagnosis["findings"].as_array().expect("a list").iter();
+    let finding = findings.find(|finding| finding["check"] == "spread")?;
+    assert_eq!(finding["result"], "todo");
+    finding["advice"].as_str().map(str::to_owned)
+}
+
+#[test]
+fn without_spread_the_doctor_asks_for_no_further_media_addresses() {
+    assert_eq!(spread_advice(Spread::Off), None);
+}
+
+#[test]
+fn spreading_over_nodes_needs_each_nodes_own_media_address() {
+    assert_eq!(
+        spread_advice(Spread::Nodes).as_deref(),
+        Some(
+            "let PBXs and carriers admit RTP from and to 203.0.113.11, 203.0.113.12, 203.0.113.13, 203.0.113.100, UDP ports 10000-40000"
+        )
+    );
+}
+
+#[test]
+fn spreading_over_homes_needs_only_the_virtual_ips() {
+    assert_eq!(
+        spread_advice(Spread::Homes).as_deref(),
+        Some("let PBXs and carriers admit RTP from and to 203.0.113.100, UDP ports 10000-40000")
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod customers;
 mod ports;
 mod redundancy;
+mod spread;
 mod srv;
 mod tls;
 mod virtual_ips;
@@ -62,6 +63,7 @@ fn diagnose(
     let mut findings = redundancy::findings(node, &status::status_of(node));
     findings.extend(hooks);
     findings.push(ports::finding(node, &resources));
+    findings.extend(spread::finding(node));
     findings.push(customers::emergency(&resources));
     // A trunk with default settings may use every virtual IP.
     for finding in majority::findings(node, &Trunk::default()) {
