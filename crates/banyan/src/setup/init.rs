@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use cluster::link::{ClusterKey, Identity};
 use config::NodeFile;
+use config::node::Spread;
 use ipnet::IpNet;
 use node::world::SystemEntropy;
 use serde_json::json;
@@ -33,6 +34,9 @@ pub struct InitArgs {
     /// The number of nodes that the cluster is to have, with this one
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     nodes: u16,
+    /// Let every node carry the calls of the virtual IP; peers must then admit media from the nodes' own addresses
+    #[arg(long)]
+    spread: bool,
     /// The program that moves a routed virtual IP, as in a cloud
     #[arg(long, value_name = "FILE", conflicts_with = "interface")]
     hook: Option<PathBuf>,
@@ -149,6 +153,16 @@ pub(super) fn init(args: &InitArgs) -> Result {
         at.ip(),
         args.vip
     );
+    let is_spread = file.homes.iter().any(|home| home.spread != Spread::Off);
+    if is_spread {
+        eprintln!(
+            "Calls will be spread over the nodes. `banyan doctor` lists the media addresses that peers must admit."
+        );
+    } else if args.spread {
+        eprintln!(
+            "warning: --spread does not change an existing node file: set spread = \"nodes\" in its [[home]], and restart the node"
+        );
+    }
     let members = status.nodes.len();
     let missing = args
         .nodes
@@ -331,6 +345,7 @@ fn home_table(
     set(&mut table, "media_ports", Some(MEDIA_PORTS));
     let nodes = (!home.nodes.is_empty()).then(|| home.nodes.to_vec());
     set(&mut table, "nodes", nodes);
+    set(&mut table, "spread", args.spread.then_some("nodes"));
     let advertise = args.advertise_vip.map(|vip| vip.to_string());
     set(&mut table, "advertise", advertise);
     set(&mut table, "local_networks", local_networks);

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::Invitation;
-use api::response::NodeRow;
+use api::response::{NodeRow, Status};
 use clap::Args;
 use cluster::link::{Certificates, ClusterKey, join_tls};
 use config::NodeFile;
+use config::node::Spread;
 use machine::WallTime;
 use serde_json::json;
 
@@ -78,6 +79,12 @@ pub(super) fn join(args: &JoinArgs) -> Result {
                 service::await_reports(&client);
                 let result = json!({"id": id, "voter": admission.is_voter, "change": "joined"});
                 args.report.print(&describe(id, &admission), &result);
+                // The join is complete even if the status can't be read.
+                if let Ok(status) = service::status(&client)
+                    && let Some(note) = idle_note(&file, gets_virtual_ip(&status, id))
+                {
+                    eprintln!("{note}");
+                }
                 return Ok(());
             }
             Err(failure) => {
@@ -228,6 +235,58 @@ fn describe(id: u64, admission: &Admission) -> String {
     }
 }
 
+/// Whether a node holds a virtual IP, or one is about to move to it.
+fn gets_virtual_ip(status: &Status, id: u64) -> bool {
+    let mut nodes = status.nodes.iter();
+    nodes.any(|node| node.id == id && node.floating_homes > 0)
+        || status.moves.iter().any(|planned| planned.to == id)
+}
+
+/// Why a new node gets no share of the calls, and how to change that.
+fn idle_note(file: &NodeFile, gets_virtual_ip: bool) -> Option<String> {
+    if file.node.witness || gets_virtual_ip {
+        return None;
+    }
+    let mut spreads = Vec::new();
+    for home in &file.homes {
+        let is_in_other_region =
+            home.region.is_some() && file.node.region.is_some() && home.region != file.node.region;
+        if !is_in_other_region {
+            spreads.push(home.spread);
+        }
+    }
+    if spreads.contains(&Spread::Nodes) {
+        return None;
+    }
+    let (cause, remedy) = if file.homes.is_empty() {
+        (
+            "the cluster has no virtual IP",
+            "add a [[home]] with spread = \"nodes\" to",
+        )
+    } else if spreads.is_empty() {
+        (
+            "no virtual IP is in its region",
+            "add a [[home]] with that region and spread = \"nodes\" to",
+        )
+    } else if spreads.contains(&Spread::Homes) {
+        (
+            "it holds no virtual IP, and spread = \"homes\" gives calls only to their holders",
+            "add a [[home]] to",
+        )
+    } else {
+        (
+            "it holds no virtual IP, and calls are not spread",
+            "set spread = \"nodes\" in the [[home]] of",
+        )
+    };
+    Some(format!(
+        "note: node {} is a standby, because {cause}. It gets calls only at its own address, or when another node fails or \
+         is drained. To add its capacity, {remedy} each node file, and restart one node at a time: see \
+         docs/operate/scale-out.md.",
+        file.node.id
+    ))
+}
+
 /// Beyond this, a node no longer uses its own clock.
 const CLOCK_OFFSET_MS_MAX: i64 = 2_000;
 const FIRST_CONTACT_MAX: Duration = Duration::from_secs(3);
@@ -237,6 +296,53 @@ const RESTART_MAX: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The note for node 4 of region `west`, which holds no virtual IP.
+    fn note(homes: &str) -> Option<String> {
+        let text = format!("node = {{ id = 4, region = 'west' }}\nhome = [{homes}]");
+        let file = node_file::parse(&text).unwrap();
+        assert_eq!(idle_note(&file, true), None);
+        idle_note(&file, false)
+    }
+
+    #[test]
+    fn a_node_that_gets_no_calls_learns_the_cause_and_the_remedy() {
+        let home = |keys: &str| format!("{{ name = 'sip', address = '192.0.2.10/32', {keys} }}");
+        for (homes, cause, remedy) in [
+            (
+                String::new(),
+                "has no virtual IP",
+                "add a [[home]] with spread",
+            ),
+            (
+                home("spread = 'off'"),
+                "are not spread",
+                "set spread = \"nodes\"",
+            ),
+            (
+                home("spread = 'homes'"),
+                "only to their holders",
+                "add a [[home]] to",
+            ),
+            (
+                home("spread = 'nodes', region = 'east'"),
+                "is in its region",
+                "with that region",
+            ),
+        ] {
+            let note = note(&homes).expect(cause);
+            assert!(note.starts_with("note: node 4 is a standby"), "{note}");
+            assert!(note.contains(cause) && note.contains(remedy), "{note}");
+        }
+        assert_eq!(note(&home("spread = 'nodes'")), None);
+        assert_eq!(note(&home("spread = 'nodes', region = 'west'")), None);
+    }
+
+    #[test]
+    fn a_witness_is_not_meant_to_get_calls() {
+        let text = "node = { id = 3, witness = true }\ncluster = { listen = '192.0.2.13:7000', secret_file = 'key' }";
+        assert_eq!(idle_note(&node_file::parse(text).unwrap(), false), None);
+    }
 
     #[test]
     fn a_wrong_clock_is_refused_but_not_a_slow_response() {
