@@ -170,6 +170,11 @@ step("every view of the provider is accessible, and a call is ended from its lis
   const forms = ["trunks/bakery/edit", "flows/reception/edit", "import/rates", "why?trunk=bakery&number=%2B4930123456"];
   await examineAll(staff, "provider", await addresses(staff, [...details, ...forms]));
 
+  await staff.visit("nodes");
+  const values = (label) => staff.page.locator(`.node dt:text-is("${label}") + dd`).allInnerTexts();
+  await until("one of three nodes has the call", async () => (await values("Calls")).sort().join() === "0,0,1");
+  await until("each node has room", async () => (await values("Room for")).filter((it) => /^[1-9][\d,]*\smore$/.test(it)).length === 3);
+
   await customer.page.reload();
   await customer.menu("Live calls");
   await customer.sees("1 in progress");

@@ -25,7 +25,7 @@ declare namespace Api {
   interface Applied { results: { change: string; differences?: Difference[] }[]; warnings: string[] }
   interface Alert { level: string; kind: string; name: Maybe<string>; what: string }
   interface ClusterNode {
-    id: number; name: Maybe<string>; state: string; role: string; drained: boolean; witness: boolean; calls: number; lag: Maybe<number>;
+    id: number; name: Maybe<string>; state: string; role: string; drained: boolean; witness: boolean; calls: number; room: Maybe<number>; lag: Maybe<number>;
     commit_p99_ms: Maybe<number>; version: Maybe<string>; zone: Maybe<string>; up_s: Maybe<number>; url: Maybe<string>; homes: number;
   }
   interface Status { quorum: boolean; message: string; node: Maybe<number>; nodes: ClusterNode[] }

@@ -66,7 +66,9 @@ function home({ name, kind, address, holder, calls, hook }) {
 /** @type {(node: Api.ClusterNode, homes: Api.Home[]) => HTMLElement} */
 function box(node, homes) {
   const level = node.state === "ready" ? "good" : ["dead", "silent", "not ready"].includes(node.state) ? "bad" : "note";
-  const details = facts([["Role", node.witness ? `witness, ${node.role}` : node.role], ["Zone", node.zone], ["Up for", duration(node.up_s) ?? "–"], ["Commit p99", figure(node.commit_p99_ms, "ms") ?? "–"], ["Version", node.version ?? "–"]]);
+  /** @type {[string, Child][]} */
+  const load = node.witness ? [] : [["Calls", figure(node.calls)], ["Room for", figure(node.room, "more") ?? "–"]];
+  const details = facts([...load, ["Role", node.witness ? `witness, ${node.role}` : node.role], ["Zone", node.zone], ["Up for", duration(node.up_s) ?? "–"], ["Commit p99", figure(node.commit_p99_ms, "ms") ?? "–"], ["Version", node.version ?? "–"]]);
   const [verb, order, text] = node.drained ? ["Resume", "resume", "It takes addresses and calls again."] : ["Drain", "drain", "Its addresses and calls move to the other nodes."];
   const drain = may("operate") && node.state !== "dead" && (!node.witness || node.drained) && action(verb, () => ({
     title: `${verb} ${nameOf(node)}?`,
