@@ -22,6 +22,7 @@ homes: []
 # - name: ams-1
 #   address: 192.0.2.10/32
 #   interface: eth0
+#   spread: nodes              # all nodes carry its calls: docs/operate/scale-out.md. Left out: only its holder
 
 # Set this when existing pods become root. It adds the capability DAC_OVERRIDE, so that they can open their earlier files.
 ranWithoutRoot: false

@@ -42,6 +42,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   {{- $own = mergeOverwrite $own $read -}}
 {{- end -}}
 {{- $homes := deepCopy (default list $values.homes) -}}
+{{- range $homes -}}
+  {{- /* YAML reads a bare `off` as false. */ -}}
+  {{- if eq (toString .spread) "false" }}{{ $_ := set . "spread" "off" }}{{ end -}}
+{{- end -}}
 {{- if or $values.tlsSecret $values.tlsListen -}}
   {{- $_ := set $sip "listen" (append $sip.listen (printf "tls://%s:5061" $host)) -}}
   {{- range $homes -}}

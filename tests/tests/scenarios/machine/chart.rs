@@ -248,6 +248,29 @@ fn a_pod_with_a_hook_has_its_settings_a_writable_home_and_an_image_with_a_shell(
 }
 
 #[test]
+fn a_home_of_the_chart_spreads_its_calls_only_on_request() {
+    let files = |more: &[&str]| -> Vec<String> {
+        let manifests = rendered(&[&["--values", "deploy/chart/example.yaml"], more].concat());
+        let files = manifests[1]["data"].as_object().expect("files").values();
+        files
+            .map(|file| file.as_str().expect("a text").to_owned())
+            .collect()
+    };
+    assert!(files(&[]).iter().all(|file| !file.contains("spread")));
+
+    // A bare `off` in a values file is false.
+    let spread = files(&["--set", "homes[0].spread=nodes,homes[1].spread=false"]);
+    for file in &spread {
+        let lines: Vec<_> = file
+            .lines()
+            .filter(|line| line.contains("spread"))
+            .collect();
+        assert_eq!(lines, ["spread = \"nodes\"", "spread = \"off\""]);
+    }
+    accepted(&spread);
+}
+
+#[test]
 fn a_chart_without_machines_reports_what_is_missing() {
     let output = helm(&["template", "try", "deploy/chart"]);
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -278,6 +301,8 @@ fn nine_nodes_of_a_contact_centre_have_consistent_files() {
         first.lines().map(line).collect::<Vec<_>>().join("\n")
     };
     accepted(&[1, 2, 3, 4, 5, 6, 7, 8, 9].map(of));
+    assert_eq!(first.matches("[[home]]").count(), 1);
+    assert!(first.ends_with("spread = \"nodes\"\n"));
 }
 
 /// The node files of one cluster, alone and side by side.
