@@ -13,6 +13,7 @@ use super::one_sided_calls::may_be_uncommitted;
 use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
 use crate::peers::{CallHistories, CallHistory, End};
+use crate::plan::Spread;
 use crate::plan::{Plan, node_at};
 use crate::time::TRANSACTION_TIMEOUT;
 
@@ -262,6 +263,12 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
     let lost = cx.effects.lost_message(cx.number, since, *at);
     match result {
         _ if is_dropped => lost.filter(|cause| *cause != Exception::FixedHomeLost),
+        // A copy of its 2xx may go to the lost node of a spread call. I-83 demands a BYE for the next copy.
+        Outcome::Broken(Violation::ForkLeft)
+            if cx.plan.spread == Spread::Nodes && cx.effects.adoption(cx.number).is_some() =>
+        {
+            Some(Exception::FixedHomeLost)
+        }
         Outcome::Broken(violation) if !follows_from_loss(violation) => lost,
         // A request outlasts a storm, so recovery must bring its response.
         Outcome::TimedOut("answer to BYE") => cx.effects.lost_transaction(cx.number, "BYE", *at),

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{CallId, HomeId, NodeId, Phase};
+use call::{CallId, CallRecord, HomeId, NodeId, Phase};
 use cluster::{HomeKind, State};
 use machine::Instant;
 use node::NodeHandle;
@@ -14,7 +14,7 @@ use node::NodeHandle;
 use super::{Exception, Invariant, Sent, View, number_of};
 use crate::fault::{Adoption, Effects};
 use crate::plan::{Plan, Spread, is_callee, is_caller, node_at};
-use crate::sip_text::{SipText, Start};
+use crate::sip_text::{SipText, Start, number_in};
 use crate::time::TRANSACTION_TIMEOUT;
 
 /// Checks the use of a node's own address, and the adoption of its calls when it is lost.
@@ -114,6 +114,9 @@ impl Rehomed {
             let (home, home_owner, number) = self.homes.entry(record.id).or_insert_with(read);
             let previous_home = std::mem::replace(home, record.home);
             let previous_owner = std::mem::replace(home_owner, owner);
+            if previous_home != record.home && record.admit.carried_in.is_some() {
+                note_lost_attempt(&self.effects, at, record);
+            }
             if previous_home != record.home
                 && (owner.is_none() || previous_owner != owner)
                 && let Some(number) = *number
@@ -126,14 +129,6 @@ impl Rehomed {
                 }
                 let answered = matches!(record.phase, Phase::Answered { .. });
                 self.effects.adopt(number, Adoption { at, answered });
-                if !answered && record.admit.carried_in.is_some() {
-                    self.effects.allow_redial(number);
-                    // Its attempt and early dialogs end, whatever the callee has sent to the lost node meanwhile.
-                    for method in ["INVITE", "UPDATE", "PRACK"] {
-                        self.effects
-                            .lose(at, number, method, Exception::FixedHomeLost);
-                    }
-                }
             }
         }
     }
@@ -232,6 +227,23 @@ impl Rehomed {
     }
 }
 
+/// An adopted spread call cancels the INVITE that it has open, and calls again. That ends its early dialogs, and an
+/// answer that the callee has sent to the lost node meanwhile.
+fn note_lost_attempt(effects: &Effects, at: Instant, record: &CallRecord) {
+    let is_ringing = matches!(record.phase, Phase::Ringing { .. });
+    let is_dialling = record.ivr.as_ref().is_some_and(|ivr| ivr.connecting);
+    let facts = &record.admit.facts;
+    let mut parties = [&facts.to, &facts.from].into_iter();
+    if (is_ringing || is_dialling)
+        && let Some(number) = parties.find_map(|party| number_in(party.as_bytes()))
+    {
+        effects.allow_redial(number);
+        for method in ["INVITE", "UPDATE", "PRACK"] {
+            effects.lose(at, number, method, Exception::FixedHomeLost);
+        }
+    }
+}
+
 /// The host in the Contact of a message.
 fn contact(bytes: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(bytes).ok()?;
@@ -272,9 +284,8 @@ impl Invariant for Rehomed {
         }
         let message = sent.message?;
         let number = message.number?;
-        if self.is_spread && message.start == Start::Request("INVITE") && message.to_tag.is_empty()
-        {
-            // The INVITE of an adopted call can leave before the next inspection.
+        if self.is_spread && matches!(message.start, Start::Request("INVITE" | "CANCEL")) {
+            // These requests of an adopted call can leave before the next inspection.
             self.inspect_newest(sent.at, sent.nodes);
         }
         if is_caller(sent.to.ip())

@@ -98,6 +98,15 @@ impl Invariant for NothingLeftOpen {
         if is_from_peer && message.cseq.1 == "BYE" && self.effects.was_node_lost_near(sent.at) {
             leg.give_up_reinvites();
         }
+        let has_lost_attempt =
+            |number| self.effects.lost_with_fixed_home(number, sent.at).is_some();
+        if is_from_peer
+            && sent.connection.is_none()
+            && message.is_final_to_invite() == Some(487)
+            && leg.number.is_some_and(has_lost_attempt)
+        {
+            leg.give_up_updates();
+        }
         if is_from_peer {
             leg.send(message, sent.connection.is_none());
         } else {
@@ -238,6 +247,14 @@ impl Leg {
                 self.items.remove(&item);
             }
         }
+    }
+
+    /// The same for the UPDATE of an early dialog that has gone to the lost node of a spread call.
+    fn give_up_updates(&mut self) {
+        let is_update =
+            |item: &Item| matches!(item, Item::Request(_, method) if method == "UPDATE");
+        self.items
+            .retain(|item, is_open| !(*is_open && is_update(item)));
     }
 
     fn open(&mut self, item: Item) {

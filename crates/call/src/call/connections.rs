@@ -141,7 +141,14 @@ impl Call {
         let Some(flow) = self.flow_mut(side).copied() else {
             return;
         };
-        if !self.cx.is_active() || self.dialogs.replace_lost_contact(&mut self.cx, side) {
+        if !self.cx.is_active() {
+            // The caller's refusal may be lost with its connection.
+            if side == Side::Ingress && flow.is_reliable() {
+                self.disconnected(flow);
+            }
+            return;
+        }
+        if self.dialogs.replace_lost_contact(&mut self.cx, side) {
             return;
         }
         if side == Side::Egress

@@ -37,7 +37,11 @@ impl MovedSources {
             return;
         }
         for home in switch.homes.all() {
-            for record in cluster.records(home.id) {
+            // A spread call that has ended may still owe its caller a final response through the entry.
+            let closing = cluster.closing().of_home(home.id);
+            let ended = closing.iter().map(|row| row.record.clone());
+            let ended = ended.filter(|record| record.admit.carried_in.is_some());
+            for record in cluster.records(home.id).into_iter().chain(ended) {
                 for side in Side::BOTH {
                     if cluster.read(|state| {
                         moved
