@@ -13,8 +13,7 @@ use super::one_sided_calls::may_be_uncommitted;
 use super::{Exception, Oracle};
 use crate::fault::{Effects, Kind};
 use crate::peers::{CallHistories, CallHistory, End};
-use crate::plan::Spread;
-use crate::plan::{Plan, node_at};
+use crate::plan::{Plan, Spread, node_at};
 use crate::time::TRANSACTION_TIMEOUT;
 
 /// How strictly the calls of a run were judged.

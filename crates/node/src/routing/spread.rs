@@ -250,6 +250,7 @@ impl Switch {
                     continue;
                 }
                 Step::Lost => {
+                    self.invites.candidates.note_full(handed.node);
                     finished.push(handed);
                     continue;
                 }

@@ -65,11 +65,11 @@ impl HandedInvite {
                 Step::Wait
             };
         }
-        if state.holds(self.node, self.home, self.epoch) {
-            return if is_due { Step::Repeat } else { Step::Wait };
-        }
         if planted("handed-again-before-the-fence") {
             return Step::Lost;
+        }
+        if state.holds(self.node, self.home, self.epoch) {
+            return if is_due { Step::Repeat } else { Step::Wait };
         }
         // A shard may have admitted it, and reports that only when it is fenced.
         if state.shards().claimed_at(self.home).is_some() {
