@@ -388,4 +388,5 @@ fn run_checks(loaded: &Loaded, problems: &mut Problems<'_>) {
         checks::node::check(*file, node, tree, problems);
     }
     cluster::check_agreement(loaded, problems);
+    checks::spread::check(loaded, problems);
 }

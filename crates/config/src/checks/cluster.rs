@@ -433,7 +433,7 @@ fn keeps_floating(cluster: &ClusterSection) -> bool {
     cluster.on_quorum_loss == OnQuorumLoss::KeepFloating
 }
 
-fn home_table(tree: &Node, at: usize) -> &Node {
+pub(super) fn home_table(tree: &Node, at: usize) -> &Node {
     let Value::Table(top) = &tree.value else {
         return tree;
     };

@@ -14,5 +14,6 @@ pub(crate) mod regions;
 pub(crate) mod resources;
 pub(crate) mod routes;
 pub(crate) mod source_addresses;
+pub(crate) mod spread;
 pub(crate) mod weak_passwords;
 pub(crate) mod without_effect;

@@ -6,7 +6,7 @@ use trunk::{Host, Name, Resource};
 
 use crate::load::{Item, Loaded};
 use crate::node_file::interface::Advertised;
-use crate::node_file::node::NodeFile;
+use crate::node_file::node::{Home, NodeFile};
 use crate::syntax::problem::Problems;
 
 /// FL17: a trunk is served from the published addresses of its region, and some node has to hold them.
@@ -71,6 +71,16 @@ pub(super) fn check(
     );
 }
 
+/// The address in the SDP of calls at a node's own address.
+pub(super) fn own_media(node: &NodeFile) -> IpAddr {
+    node.media.advertise.unwrap_or(node.media.address)
+}
+
+/// The address in the SDP of calls at a virtual IP.
+pub(super) fn home_media(home: &Home) -> IpAddr {
+    Published::new(home.address.addr(), None, &home.advertised).media
+}
+
 /// The signalling addresses and the media address of a node, a home or an interface's socket.
 struct Published {
     signalling: Vec<IpAddr>,
@@ -87,7 +97,7 @@ impl Published {
             .filter_map(|host| host.to_string().parse().ok());
         let mut all = vec![Published {
             signalling: bound.chain(advertised).collect(),
-            media: node.media.advertise.unwrap_or(node.media.address),
+            media: own_media(node),
         }];
         for home in &node.homes {
             all.push(Published::new(home.address.addr(), None, &home.advertised));
