@@ -60,6 +60,12 @@ const TRANSCODED_PER_CORE: u64 = node::relay::COSTLY_PER_THREAD as u64;
 /// A recording on its way to the storage, and as WAV: two channels of 16 bits at 8 kHz.
 const RECORDED_KBIT: u64 = 2 * 16 * 8;
 
+/// A recording as an Opus file (`codec::StereoOpus`).
+const RECORDED_OPUS_KBIT: u64 = 40;
+
+/// Above this rate of WAV, the plan advises Opus. It is what a common link to the storage carries.
+const WAV_MEGABITS_MAX: u64 = 1_000;
+
 /// RTP and RTCP on each of a call's two legs.
 const PORTS_PER_CALL: u64 = 4;
 
@@ -98,13 +104,29 @@ fn ports_for(calls: u64) -> u64 {
     (with_reserve as u64).saturating_mul(PORTS_PER_CALL)
 }
 
+/// The calls for which each address needs ports, if a node's cores carry `calls_per_node`.
+fn calls_at_address(channels: u64, calls_per_node: u64, nodes: u64) -> u64 {
+    if channels <= calls_per_node {
+        return channels;
+    }
+    // The holder of the virtual IP takes few calls, so the others share nearly all. When one of them dies, a hash divides
+    // its calls among the survivors without regard to their free ports, and a call that finds none is lost.
+    let share = channels.div_ceil(nodes - 1);
+    let with_adopted = share + share.div_ceil(nodes - 1);
+    // Three standard deviations, since hashing is even only on average.
+    let with_margin = with_adopted + 3 * with_adopted.isqrt();
+    with_margin.clamp(calls_per_node, channels)
+}
+
 #[derive(Debug, PartialEq, Eq)]
 struct Plan {
     channels: u64,
     nodes: u64,
     /// Of each node.
     cores: u64,
-    /// At each node, with the reserve for emergency calls.
+    /// The calls at once that the cores of one node carry.
+    calls_per_node: u64,
+    /// At each address, with the reserves for emergency calls and for the calls of a dead node.
     ports: u64,
     /// In each direction, at all nodes together.
     kbit_per_second: u64,
@@ -125,7 +147,8 @@ impl Plan {
             channels,
             nodes,
             cores,
-            ports: ports_for(channels.min(each)),
+            calls_per_node: each,
+            ports: ports_for(calls_at_address(channels, each, nodes)),
             kbit_per_second: (channels * 2 * BITS_PER_LEG).div_ceil(1_000),
             transcoded: 0,
             recorded: 0,
@@ -146,9 +169,11 @@ impl Plan {
             + more(relayed, RELAYED_PER_CORE)
             + more(listening, WAITING_PER_CORE);
         let calls_per_node = (self.cores * CALLS_PER_CORE * self.channels).div_ceil(load);
+        let nodes = Plan::of(load, self.cores).nodes;
         Self {
-            ports: ports_for(self.channels.min(calls_per_node)),
-            nodes: Plan::of(load, self.cores).nodes,
+            calls_per_node,
+            ports: ports_for(calls_at_address(self.channels, calls_per_node, nodes)),
+            nodes,
             transcoded,
             recorded,
             waiting,
@@ -186,6 +211,43 @@ impl Plan {
         lines
     }
 
+    /// Whether the calls are more than the holder of a virtual IP can carry alone.
+    fn needs_spread(&self) -> bool {
+        self.channels > self.calls_per_node
+    }
+
+    /// The keys to set, and what adds capacity.
+    fn capacity_advice(&self) -> String {
+        let calls = self.calls_per_node;
+        let range = format!("\"{PORT_FIRST}-{}\"", PORT_FIRST + self.ports - 1);
+        if !self.needs_spread() {
+            return format!(
+                "\nOne virtual IP is enough, because its holder carries up to {calls} calls.\n\
+                 It needs at least media_ports = {range} in its [[home]], and the nodes' own addresses ports = {range} in [media].\n\
+                 More cores add capacity. More nodes add it only with spread = \"nodes\" in the [[home]]: see docs/operate/scale-out.md.\n"
+            );
+        }
+        let virtual_ips = self.nodes - 1;
+        format!(
+            "\nOne node carries {calls} calls, so set spread = \"nodes\" in the [[home]]: each node then adds its capacity to one virtual IP.\n\
+             Set at least ports = {range} in [media], and media_ports = {range} in the [[home]].\n\
+             If peers take no re-INVITE, use spread = \"homes\" with {virtual_ips} virtual IPs: see docs/operate/scale-out.md.\n"
+        )
+    }
+
+    /// The advice to record as Opus, if WAV is too much for a storage.
+    fn recording_advice(&self) -> String {
+        if self.recorded * RECORDED_KBIT <= WAV_MEGABITS_MAX * 1_000 {
+            return String::new();
+        }
+        let megabits = (self.recorded * RECORDED_OPUS_KBIT).div_ceil(1_000);
+        let gigabytes = (self.recorded * RECORDED_OPUS_KBIT * 3_600).div_ceil(8_000_000);
+        format!(
+            "\nWAV needs more than 1 Gbit/s to the storage. With recording.file = \"opus\" it is {megabits} Mbit/s, and {gigabytes} GB in a full hour.\n\
+             The spool stays as it is, and the encoding needs CPU that is not counted here.\n"
+        )
+    }
+
     /// The calls that begin each second if all channels are busy. A caller who waits is counted when an agent takes it.
     fn calls_per_second(&self) -> u64 {
         (self.channels - self.waiting).div_ceil(SECONDS_PER_CALL)
@@ -197,7 +259,10 @@ impl Plan {
             return String::new();
         }
         let rate = self.calls_per_second();
-        let advice = if rate > SHARDS_PAY_ABOVE {
+        // Only a plan for seats has waiting callers.
+        let advice = if self.waiting > 0 {
+            SHARDS_KEEP_NO_AGENTS
+        } else if rate > SHARDS_PAY_ABOVE {
             USE_SHARDS
         } else {
             SHARDS_SAVE_MEMORY
@@ -242,8 +307,13 @@ impl Plan {
             ..
         } = self;
         let services = self.services();
-        let first = 10_000;
-        let last = first + ports - 1;
+        let capacity_advice = self.capacity_advice();
+        let recording_advice = self.recording_advice();
+        let reserves = if self.needs_spread() {
+            "reserves for emergency calls and a dead node's calls"
+        } else {
+            "the emergency reserve"
+        };
         // A caller who waits takes a channel of the carrier, but none of the agents' trunk.
         let limit = match self.waiting {
             0 => channels.to_string(),
@@ -269,8 +339,8 @@ impl Plan {
             "channels   {channels:>7}  the most calls at once: buy these, and set limits.concurrent = {limit}\n\
              nodes      {nodes:>7}  one may die, and the others carry every call\n\
              cores      {cores:>7}  in each node\n\
-             ports      {ports:>7}  UDP at each node, four a call and the emergency reserve: [media] ports = \"{first}-{last}\", open in the firewall\n\
-             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{port_warning}{rate_warning}"
+             ports      {ports:>7}  UDP at each address, open in the firewall: four a call, and {reserves}\n\
+             bandwidth  {megabits:>7}  Mbit/s in and as much out, both legs of G.711 through the nodes; {each} at each\n{services}{shards}{capacity_advice}{recording_advice}{port_warning}{rate_warning}"
         )
     }
 }
@@ -284,9 +354,12 @@ const USE_SHARDS: &str = "Set [cluster] shard_size = 3, so that three nodes keep
      But only one node of each three may die at once, a commit takes up to 50 ms longer, and a free agent waits 70 ms longer.\n";
 const SHARDS_SAVE_MEMORY: &str = "At that rate, shards ([cluster] shard_size = 3) only save memory, and fewer nodes may die at once with them.\n";
 
-/// The number of ports from 10,000 up.
+const SHARDS_KEEP_NO_AGENTS: &str = "Leave [cluster] shard_size at 0. Every node stores a call to a [[member]] anyway, and in shards a free agent waits twice as long.\n";
+
+const PORT_FIRST: u64 = 10_000;
+/// The number of ports from there up.
 const PORTS_MAX: u64 = 55_536;
-const TOO_MANY_PORTS: &str = "\nThat is more ports than one address has: use fewer cores and more nodes, or give each node several [[home]]s.\n";
+const TOO_MANY_PORTS: &str = "\nThat is more ports than one address has: use fewer cores and more nodes, or spread = \"homes\" with several [[home]]s for each node.\n";
 
 /// Every node applies the start and the end of each call on one thread.
 const CALLS_PER_SECOND_MAX: u64 = 300;
@@ -338,8 +411,9 @@ mod tests {
             (plan.nodes, plan.ports, plan.kbit_per_second),
             (3, 1_228, 52_320)
         );
-        let plan = Plan::of(3_000, 2);
+        let plan = Plan::of(2_000, 2);
         assert_eq!((plan.nodes, plan.ports), (3, 8_164));
+        assert_eq!(Plan::of(3_000, 2).nodes, 3);
         assert_eq!(Plan::of(3_000, 8).nodes, 3);
     }
 
@@ -380,10 +454,63 @@ mod tests {
     }
 
     #[test]
-    fn a_node_needs_ports_only_for_the_calls_that_its_cores_carry() {
-        // 16 cores carry 5,334 recorded calls, and 2 % of 5,443 are 109, rounded up.
+    fn a_node_needs_ports_for_its_share_and_for_the_calls_that_it_adopts() {
+        // Two nodes have 1,500 calls each, and one adopts 750. The margin is 3 * 47, and 2 % of 2,440 are 49, rounded up.
+        assert_eq!(Plan::of(3_000, 2).ports, 4 * 2_440);
+        // 29 nodes have 5,173 calls each, and adopt 179. The margin is 3 * 73, and 2 % of 5,685 are 114, rounded up.
         let plan = planned(&["--seats", "100000", "--cores", "16", "--recorded", "100"]);
-        assert_eq!(plan["ports"], 4 * 5_443);
+        assert_eq!(
+            (&plan["nodes"], &plan["ports"]),
+            (&30.into(), &(4 * 5_685).into())
+        );
+        // The ports are never fewer than the cores can use: 2 % of 2,041 are 41, rounded up.
+        assert_eq!(Plan::of(2_001, 2).ports, 4 * 2_041);
+    }
+
+    #[test]
+    fn the_plan_names_the_keys_and_what_adds_capacity() {
+        let small = Plan::of(2_000, 2).table();
+        for text in [
+            "One virtual IP is enough, because its holder carries up to 2000 calls",
+            "media_ports = \"10000-18163\" in its [[home]]",
+            "More nodes add it only with spread = \"nodes\"",
+        ] {
+            assert!(small.contains(text), "{text}: {small}");
+        }
+        let large = Plan::of(3_000, 2).table();
+        for text in [
+            "One node carries 2000 calls, so set spread = \"nodes\"",
+            "ports = \"10000-19759\" in [media], and media_ports = \"10000-19759\" in the [[home]]",
+            "spread = \"homes\" with 2 virtual IPs",
+        ] {
+            assert!(large.contains(text), "{text}: {large}");
+        }
+    }
+
+    #[test]
+    fn opus_is_advised_once_wav_exceeds_a_gigabit() {
+        let table = |recorded| {
+            let plan = Plan {
+                recorded,
+                ..Plan::of(10_000, 16)
+            };
+            plan.table()
+        };
+        // 3,906 calls of 256 kbit/s are just below it. 10,000 calls of 5 kB/s write 180 GB in an hour.
+        assert!(!table(3_906).contains("opus"));
+        assert!(table(3_907).contains("recording.file = \"opus\""));
+        assert!(table(10_000).contains("400 Mbit/s, and 180 GB"));
+    }
+
+    #[test]
+    fn shards_are_not_advised_for_seats() {
+        let plan = Plan {
+            waiting: 50_000,
+            ..Plan::of(150_000, 16)
+        };
+        let table = plan.table();
+        assert!(table.contains("Leave [cluster] shard_size at 0"), "{table}");
+        assert!(!table.contains("shard_size = 3"), "{table}");
     }
 
     #[test]
