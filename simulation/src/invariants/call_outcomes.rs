@@ -264,7 +264,7 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         _ if is_dropped => lost.filter(|cause| *cause != Exception::FixedHomeLost),
         // A copy of its 2xx may go to the lost node of a spread call. I-83 demands a BYE for the next copy.
         Outcome::Broken(Violation::ForkLeft)
-            if cx.plan.spread == Spread::Nodes && cx.effects.adoption(cx.number).is_some() =>
+            if cx.plan.spread == Spread::Nodes && was_adopted_at_answer(end, cx) =>
         {
             Some(Exception::FixedHomeLost)
         }
@@ -275,6 +275,14 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         Outcome::TimedOut("final after CANCEL") if has_missed_answer(end, history) => lost,
         _ => cx.effects.exception(cx.number, since, *at),
     }
+}
+
+/// Whether a call was adopted while the 2xx of a second fork could still be retransmitted.
+fn was_adopted_at_answer(end: &End, cx: &Context<'_>) -> bool {
+    let (Some(answered), Some(adoption)) = (end.answered, cx.effects.adoption(cx.number)) else {
+        return false;
+    };
+    (answered..answered + FORK_DISMISSED_WITHIN).contains(&adoption.at)
 }
 
 /// Whether a caller gave up long after its callee's answer was acknowledged.
@@ -432,4 +440,6 @@ fn simultaneous_callees(history: &CallHistory, transit: Duration) -> Option<(&En
 
 /// Two messages within this time may have crossed.
 const CROSSING: Duration = Duration::from_millis(200);
+/// The detection of a failure, and a few copies of a 2xx.
+const FORK_DISMISSED_WITHIN: Duration = Duration::from_secs(4);
 const JITTER: Duration = Duration::from_millis(5);

@@ -234,7 +234,9 @@ fn note_lost_attempt(effects: &Effects, at: Instant, record: &CallRecord) {
     let is_dialling = record.ivr.as_ref().is_some_and(|ivr| ivr.connecting);
     let facts = &record.admit.facts;
     let mut parties = [&facts.to, &facts.from].into_iter();
+    // With direct media the callee rings on.
     if (is_ringing || is_dialling)
+        && record.admit.ports.is_some()
         && let Some(number) = parties.find_map(|party| number_in(party.as_bytes()))
     {
         effects.allow_redial(number);

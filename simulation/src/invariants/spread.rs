@@ -19,13 +19,12 @@ impl OneSipAddress {
     pub(super) fn new(plan: &Plan, effects: Arc<Effects>) -> OneSipAddress {
         // A registration comes first, and a call leaves an address that a hook is slow to move. Without a majority, an
         // emergency call is recorded at a node's own address.
-        let is_checked = !plan.spread.is_off()
-            && plan.variety.accounts.is_none()
-            && !plan.has_hooks()
-            && !plan.variety.emergencies;
+        let is_checked =
+            !plan.spread.is_off() && plan.variety.accounts.is_none() && !plan.has_hooks();
         let calls = plan.calls.iter();
         let called = calls
             .filter(|call| is_checked && node_at(call.to).is_none())
+            .filter(|call| !plan.variety.is_emergency(call.number))
             .map(|call| (call.number, call.to))
             .collect();
         OneSipAddress { effects, called }

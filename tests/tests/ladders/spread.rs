@@ -363,3 +363,18 @@ fn nothing_is_spread_in_the_format_of_the_last_release() {
     let [pbx, carrier] = peers(&ladder);
     assert_eq!(carrier.answers(pbx.calls(FAR)).first().media().ip(), HOME);
 }
+
+#[test]
+fn an_emergency_callback_stays_at_the_entry_unless_that_is_full() {
+    let ladder = Ladder::configured(1, RESOURCES, |mut config| {
+        config.overload.calls = 1;
+        spreading(config)
+    });
+    let [pbx, carrier] = peers(&ladder);
+    let pbx = pbx.registered();
+    ladder.wait(Duration::from_millis(200));
+    for expected in [HOME, node_media(CARRYING)] {
+        let a = carrier.invite(OWN).with("Priority: psap-callback").send();
+        assert_eq!(pbx.answers(a).first().media().ip(), expected);
+    }
+}

@@ -42,6 +42,8 @@ pub(crate) struct Needs<'a> {
     pub(crate) regions: Vec<&'a Region>,
     /// Whether this node would shed it.
     pub(crate) avoids_this_node: bool,
+    /// A node that has not taken it.
+    pub(crate) avoided_node: Option<NodeId>,
 }
 
 /// The further calls that another node takes: what it has last reported, less those that it has been given since.
@@ -145,6 +147,9 @@ impl Candidates {
             return !needs.avoids_this_node
                 && home.is_some_and(|home| home.ports.room() > 0 && !home.awaits_address());
         }
+        if needs.avoided_node == Some(candidate.node) {
+            return false;
+        }
         let now = self.site.now();
         lock(&self.rooms)
             .get(&candidate.node)
@@ -192,8 +197,8 @@ impl<'a> Needs<'a> {
         strip: usize,
     ) -> Option<Needs<'a>> {
         let resources: &'a Resources = &invite.context.resources;
-        // Without a majority, only the entry can keep such calls. A false claim costs nothing.
-        if call::is_emergency(&invite.message, caller, strip, resources) || is_callback(invite) {
+        // Without a majority, only the entry can keep an emergency call.
+        if call::is_emergency(&invite.message, caller, strip, resources) {
             return None;
         }
         let called = call::called_number(&invite.message, caller, strip, resources);
@@ -209,7 +214,7 @@ impl<'a> Needs<'a> {
             regions: parties
                 .filter_map(|party| party.region(resources))
                 .collect(),
-            avoids_this_node: false,
+            ..Needs::default()
         })
     }
 }

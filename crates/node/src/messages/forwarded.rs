@@ -22,8 +22,8 @@ pub(crate) enum Forwarded<'a> {
     Declined(Flow, &'a [u8]),
     /// The receiver is to carry the call of an INVITE that has come to the sender. Since version 18.
     Begin(Flow, HandedCall<'a>),
-    /// The sender has no room for the call of this INVITE, and will never begin it. Since version 18.
-    Returned(InviteKey),
+    /// The sender will never begin the call of this INVITE. With `is_full` it would take no other either. Since version 18.
+    Returned { key: InviteKey, is_full: bool },
     /// The sender has lost a connection that a call of the receiver has used.
     Closed(Flow, CallId),
     /// A party of the receiver's call hung up at this time, while the sender kept the address.
@@ -95,11 +95,11 @@ impl Forwarded<'_> {
                 call.push(&mut frame);
                 frame
             }
-            Self::Returned(key) => frame(
-                RETURNED,
-                &key.dialog.to_be_bytes(),
-                &key.branch.to_be_bytes(),
-            ),
+            Self::Returned { key, is_full } => {
+                let mut frame = frame(RETURNED, &[u8::from(*is_full)], &key.dialog.to_be_bytes());
+                frame.extend(key.branch.to_be_bytes());
+                frame
+            }
             Self::Closed(flow, call) => with_flow(CLOSED, flow, &call.0.to_be_bytes()),
             Self::Ended(call, side, at) => {
                 let side = u8::from(*side == Side::Egress);
@@ -112,14 +112,15 @@ impl Forwarded<'_> {
 
     /// `None` if the frame is malformed, or known only to a newer release.
     pub(crate) fn decode(mut frame: &[u8]) -> Option<Forwarded<'_>> {
-        let [kind] = take(&mut frame)?;
+        let [kind, index] = take(&mut frame)?;
         if kind == RETURNED {
-            return Some(Forwarded::Returned(InviteKey {
+            let key = InviteKey {
                 dialog: u128::from_be_bytes(take(&mut frame)?),
                 branch: u64::from_be_bytes(frame.try_into().ok()?),
-            }));
+            };
+            let is_full = index != 0;
+            return Some(Forwarded::Returned { key, is_full });
         }
-        let [index] = take(&mut frame)?;
         if kind == ENDED {
             let side = *Side::BOTH.get(usize::from(index))?;
             let at = WallTime(i64::from_be_bytes(take(&mut frame)?));
@@ -239,11 +240,12 @@ mod tests {
         assert_eq!(Forwarded::decode(&frame), Some(begin));
         assert!((0..frame.len() - 3).all(|len| Forwarded::decode(&frame[..len]).is_none()));
 
-        let returned = Forwarded::Returned(InviteKey {
+        let key = InviteKey {
             dialog: 1,
             branch: 2,
-        });
-        let frame = [&[9][..], &[0; 15], &[1], &[0; 7], &[2]].concat();
+        };
+        let returned = Forwarded::Returned { key, is_full: true };
+        let frame = [&[9, 1][..], &[0; 15], &[1], &[0; 7], &[2]].concat();
         assert_eq!(returned.encode(), frame);
         assert_eq!(Forwarded::decode(&frame), Some(returned));
     }

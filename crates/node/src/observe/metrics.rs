@@ -75,7 +75,7 @@ pub struct Metrics {
     pub forwarded: AtomicU64,
     /// New calls that were handed to another node.
     pub spread: AtomicU64,
-    /// Those of them for which that node had no room.
+    /// Those of them that the other node has returned.
     pub spread_returned: AtomicU64,
     /// Nodes that were declared dead or left.
     pub evictions: AtomicU64,
@@ -209,7 +209,7 @@ impl Metrics {
             counter messages_forwarded_total = &self.forwarded;
             /// new calls that this node has handed to another
             counter calls_spread_total = &self.spread;
-            /// those of them for which the other node had no room
+            /// new calls that another node has returned to this one, mostly for lack of room
             counter calls_spread_returned_total = &self.spread_returned;
             /// nodes that were evicted or left, as seen by this node
             counter evictions_total = &self.evictions;

@@ -36,7 +36,7 @@ impl Switch {
             }
             Some(Forwarded::Declined(flow, bytes)) => self.receive_declined(flow, bytes),
             Some(Forwarded::Begin(flow, call)) => self.invites.carry(from, flow, call),
-            Some(Forwarded::Returned(key)) => self.take_back(from, &key),
+            Some(Forwarded::Returned { key, is_full }) => self.take_back(from, &key, is_full),
             Some(Forwarded::Ended(call, side, at)) => {
                 self.calls.send(call, Msg::input(Input::HungUp(side, at)));
             }

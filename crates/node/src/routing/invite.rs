@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use call::{
-    Arrival, CallId, CallRecord, Context, Entry, Findings, Input, InviteKey, PartyAssertion, Proof,
-    SecondInvite, route,
+    Arrival, CallId, CallRecord, Context, Entry, Findings, Input, InviteKey, NodeId,
+    PartyAssertion, Proof, SecondInvite, route,
 };
 use machine::museum::planted;
 use sip::{Framing, Message};
@@ -57,6 +57,8 @@ pub(super) struct Pass {
     pub(super) is_declined: bool,
     /// The number of homes to which it has been handed.
     pub(super) handed: u8,
+    /// The node of the last of those.
+    pub(super) last_node: Option<NodeId>,
     /// Why this node refuses it, unless another takes it.
     pub(super) shed: Option<ShedReason>,
     /// Whether it is an emergency call that begins without a majority.
@@ -381,11 +383,7 @@ impl Invites {
     }
 
     /// The reason to shed this INVITE, now or when it was first received.
-    pub(super) fn shed_reason(
-        &self,
-        incoming: &Incoming<'_>,
-        key: &InviteKey,
-    ) -> Option<ShedReason> {
+    fn shed_reason(&self, incoming: &Incoming<'_>, key: &InviteKey) -> Option<ShedReason> {
         let reason = if incoming.flow.is_internal() && !key.is_placed() {
             self.overload.linked_shed_reason()
         } else {

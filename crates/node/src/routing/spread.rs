@@ -10,7 +10,7 @@ use call::{CallId, Flow, InviteKey, NodeId, PartyAssertion, Proof, route};
 use sip::{Message, Method};
 use transport::SourceStatus;
 
-use crate::admission::candidates::{Candidate, Needs};
+use crate::admission::candidates::{Candidate, Needs, is_callback};
 use crate::lock;
 use crate::messages::forwarded::{Forwarded, HandedCall};
 use crate::observe::metrics::add;
@@ -56,6 +56,11 @@ impl Invites {
             return entry;
         };
         needs.avoids_this_node = pass.shed.is_some();
+        needs.avoided_node = pass.last_node;
+        // Without a majority, only the entry can keep an emergency service's callback. But another node beats a 503.
+        if is_callback(incoming) && pass.shed.is_none() && incoming.home.ports.room() > 0 {
+            return entry;
+        }
         while let Some(chosen) = self.candidates.choose(incoming, &needs) {
             if chosen.node == self.site.cluster.node() {
                 return self.homes.get(chosen.home).map_or(entry, Start::Here);
@@ -155,13 +160,13 @@ impl Invites {
             return;
         };
         let context = home.context().entered_at(flow.local);
-        let Some(entry) = &context.entry else { return };
-        let holder = self
-            .site
-            .cluster
-            .read(|state| state.home(entry.home)?.holder);
+        let entry = context.entry.as_ref().map(|entry| entry.home);
+        let is_from_holder = |entry| {
+            let holder = self.site.cluster.read(|state| state.home(entry)?.holder);
+            holder == Some(from)
+        };
         // The entry's next holder decides about the INVITE anew.
-        if holder != Some(from) {
+        if !entry.is_none_or(is_from_holder) {
             return;
         }
         let Some(message) = parse(flow, call.invite) else {
@@ -192,31 +197,36 @@ impl Invites {
                 again: call.challenge.to_vec(),
             }),
         };
-        // Older resources may lack the caller, or the number.
-        if context.resources.version >= call.resources && self.has_room(&incoming, &key, &caller) {
+        // A node whose file lacks the entry's address can carry none of its calls.
+        let is_full = entry.is_none() || self.is_full(&home);
+        // Under other resources, the caller's trunk may be unknown, or another tenant's.
+        let takes_call = !is_full
+            && context.resources.version == call.resources
+            && !self.overload.has_refused(&key)
+            && self
+                .flood_reason(&incoming, &caller.party, caller.strip)
+                .is_none();
+        if takes_call {
             let spread = Some(context.clone());
             return self.start(&incoming, key, caller, home.clone(), spread, false);
         }
         // A late copy of the frame must be returned too, because the entry chooses again.
         self.overload.note(&incoming);
-        let frame = Forwarded::Returned(key).encode();
+        let frame = Forwarded::Returned { key, is_full }.encode();
         self.site.cluster.forward(from, frame);
     }
 
-    fn has_room(&self, incoming: &Incoming<'_>, key: &InviteKey, caller: &Caller) -> bool {
-        !self.lease.is_cut_off()
-            && self.shed_reason(incoming, key).is_none()
-            && self
-                .flood_reason(incoming, &caller.party, caller.strip)
-                .is_none()
-            && incoming.home.ports.room() > 0
-            && !incoming.home.awaits_address()
+    fn is_full(&self, home: &Home) -> bool {
+        self.lease.is_cut_off()
+            || self.overload.shed_reason().is_some()
+            || home.ports.room() == 0
+            || home.awaits_address()
     }
 }
 
 impl Switch {
     /// Chooses again for an INVITE that a node has returned.
-    pub(super) fn take_back(&self, from: NodeId, key: &InviteKey) {
+    pub(super) fn take_back(&self, from: NodeId, key: &InviteKey, is_full: bool) {
         let mut all = lock(&self.invites.handed);
         // A node returns each copy of the frame, and the INVITE may be at the next one by now.
         if all.get(key).is_none_or(|handed| handed.node != from) {
@@ -225,7 +235,10 @@ impl Switch {
         let handed = all.remove(key).expect("it was just found");
         drop(all);
         add(&self.site.metrics.spread_returned);
-        self.invites.candidates.note_full(from);
+        // One tenant's flood must not close the node to the others.
+        if is_full {
+            self.invites.candidates.note_full(from);
+        }
         self.route_again(handed);
     }
 
@@ -250,7 +263,6 @@ impl Switch {
                     continue;
                 }
                 Step::Lost => {
-                    self.invites.candidates.note_full(handed.node);
                     finished.push(handed);
                     continue;
                 }
@@ -292,6 +304,7 @@ impl Switch {
         if let Some(unanswered) = &handed.unanswered {
             let pass = Pass {
                 handed: handed.tries,
+                last_node: Some(handed.node),
                 ..Pass::default()
             };
             self.with_request(handed.flow, &unanswered.invite, |invite| {

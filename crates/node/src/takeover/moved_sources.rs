@@ -1,10 +1,10 @@
 //! Notifies the calls of this node when another home, through which one of their legs passes, changes hands or is lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use call::{CallRecord, Connection, Epoch, HomeId, Input, NodeId, Phase, Side};
+use call::{CallId, CallRecord, Connection, Epoch, HomeId, Input, NodeId, Phase, Side};
 use cluster::{HomeKind, State};
 use machine::museum::planted;
 use trunk::{Target, Transport};
@@ -13,9 +13,14 @@ use crate::calls::actor::call::Msg;
 use crate::routing::switch::Switch;
 use crate::site::networks::SipSocket;
 
-/// The epoch and holder of each home at the last check.
+/// Finds the homes that have moved, and notifies the calls.
 #[derive(Default)]
-pub(crate) struct MovedSources(BTreeMap<HomeId, (Epoch, Option<NodeId>)>);
+pub(crate) struct MovedSources {
+    /// The epoch and holder of each home at the last check.
+    homes: BTreeMap<HomeId, (Epoch, Option<NodeId>)>,
+    /// The legs that are still to be notified.
+    pending: VecDeque<(CallId, Side)>,
+}
 
 /// A home whose holder has gone.
 struct MovedHome {
@@ -26,8 +31,18 @@ struct MovedHome {
 }
 
 impl MovedSources {
-    /// Compares the homes with those of the last check.
+    /// Compares the homes with those of the last check, and notifies the next legs.
     pub(crate) fn check(&mut self, switch: &Switch) {
+        self.find_legs(switch);
+        let count = self.pending.len().min(LEGS_MAX);
+        for (call, side) in self.pending.drain(..count) {
+            switch
+                .calls
+                .send(call, Msg::input(Input::SourceMoved(side)));
+        }
+    }
+
+    fn find_legs(&mut self, switch: &Switch) {
         let cluster = &switch.site.cluster;
         let moved = cluster.read(|state| self.update(state, switch));
         if moved.is_empty() {
@@ -48,9 +63,7 @@ impl MovedSources {
                             .iter()
                             .any(|moved| moved.concerns(state, &record, side))
                     }) {
-                        switch
-                            .calls
-                            .send(record.id, Msg::input(Input::SourceMoved(side)));
+                        self.pending.push_back((record.id, side));
                     }
                 }
             }
@@ -61,7 +74,7 @@ impl MovedSources {
         let mut moved = Vec::new();
         for (id, home) in state.homes() {
             let present = (home.epoch, home.holder);
-            if let Some(before @ (_, Some(_))) = self.0.insert(id, present)
+            if let Some(before @ (_, Some(_))) = self.homes.insert(id, present)
                 && before != present
             {
                 moved.push(MovedHome {
@@ -140,3 +153,6 @@ impl MovedHome {
         }
     }
 }
+
+/// The legs that one check notifies. Each may probe its peer, and the probes of all nodes' spread calls pass one thread.
+const LEGS_MAX: usize = 64;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tests::baresip::Telephone;
 use tests::sipp::{Running, Sipp, Transport};
 use tests::tone_calls::{Addresses, ToneCalls};
@@ -69,14 +70,17 @@ fn calls_at(trio: &Trio, id: u8) -> u32 {
     trio.node(id).metric("banyan_media_sessions").unwrap_or(0.0) as u32
 }
 
-/// Waits until the running nodes carry this many calls, all answered and acknowledged.
+/// Waits until the running nodes carry this many calls, all answered.
 #[track_caller]
 fn await_calls(trio: &Trio, calls: u32) {
     wait::until("the nodes carry all calls", || {
         let carried: u32 = trio.running().map(|node| calls_at(trio, node.id())).sum();
         carried == calls
     });
-    trio.running().next().unwrap().await_acks(calls);
+    wait::until("all are answered", || {
+        let all = trio.running().next().and_then(|node| node.calls());
+        all.is_some_and(|all| all.iter().all(|call| call["state"] == "answered"))
+    });
 }
 
 /// Waits until each telephone has received a further second of the other's tone.
@@ -190,6 +194,12 @@ fn the_audio_of_other_nodes_has_no_gap_when_the_entry_dies() {
     let elsewhere = 12 - calls_at(&trio, entry) as usize;
     assert!(elsewhere > 0);
 
+    // A guard would report a killed process at once. A machine that fails is silent until `cluster.detect` has passed.
+    trio.node(entry).process().unwrap().signal(Signal::STOP);
+    let standby = 3 - entry;
+    wait::until("the address has moved", || {
+        trio.holder(trio.node(standby), 1) == Some(standby)
+    });
     trio.node_mut(entry).kill();
     await_calls(&trio, 12);
     calls.hang_up(0..12);
@@ -198,7 +208,7 @@ fn the_audio_of_other_nodes_has_no_gap_when_the_entry_dies() {
         outcomes.iter().all(|call| call.failure.is_none()),
         "{outcomes:?}"
     );
-    // The entry's own calls are silent for `cluster.detect`. A BYE may overtake the last packets.
+    // Only the entry's own calls have a gap. A BYE may overtake the last packets.
     let is_whole = |party| {
         move |call: &&tests::tone_calls::Outcome| {
             call.not_relayed(party) <= Duration::from_millis(200)
