@@ -29,7 +29,7 @@ section! {
         unanswered_calls: u32 = 10_000, Within(1, 1_000_000);
         /// The load of the media relay's busiest thread at which the relay is full, so that further calls would cost all
         /// calls audio. 0 turns this off. Reason: `media`.
-        relay_percent: u32 = 90, Within(0, 100);
+        relay_percent: u32 = 95, Within(0, 100);
     }
 }
 

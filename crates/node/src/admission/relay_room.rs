@@ -110,7 +110,7 @@ const SCALED_CALLS_MIN: usize = 20;
 mod tests {
     use super::*;
 
-    /// A node with the default threshold, in virtual time.
+    /// A node whose relay is full at 90 %, in virtual time.
     struct Node {
         room: RelayRoom,
         now: Instant,

@@ -31,7 +31,7 @@ impl Default for OverloadLimits {
             calls: 200_000,
             // 500 calls a second that ring for 20 s.
             unanswered_calls: 10_000,
-            relay_percent: 90,
+            relay_percent: 95,
         }
     }
 }

@@ -121,7 +121,7 @@ const USAGE: &str = "usage: cargo xtask bench                measures everything
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
-       cargo xtask bench capacity [--nodes 1,3,6] [--spread nodes|off] [--quota-us 1000] [--relay-percent 90]
+       cargo xtask bench capacity [--nodes 1,3,6] [--spread nodes|off] [--quota-us 1000] [--relay-percent 95]
                                   [--ramp 20] [--ring 1] [--seconds 20] [--rounds 3]
        cargo xtask bench centre [--parts nodes,queue,media] [--rate 30] [--seconds 10] [--rounds 3] [--beside PROGRAM]
            [--clusters three,nine,shards] [--recording on|off] [--kinds waiting,g722,opus,recorded,siprec,bot,plain]
