@@ -109,7 +109,7 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
             middle(|report| report.answered as f64),
             middle(|report| refused(report) as f64),
             middle(|report| (report.failures() - refused(report)) as f64),
-            whole / *first.get_or_insert(whole),
+            whole / *first.get_or_insert(whole.max(1.0)),
             middle(lost_percent),
             outcomes.iter().map(lost_percent).fold(0.0, f64::max),
         );
