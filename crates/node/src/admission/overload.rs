@@ -13,16 +13,16 @@ use crate::admission::floods::Floods;
 use crate::admission::gate::{Gate, Load};
 use crate::admission::recent_invites::RecentInvites;
 use crate::admission::refusals;
-use crate::admission::relay_room::{Calls, RelayRoom};
+use crate::admission::relay_room::{Calls, RelayRoom, ScaledFrom};
 use crate::admission::responder::Responder;
 use crate::calls::dispatcher::Dispatcher;
-use crate::lock;
 use crate::observe::metrics::Drop;
 use crate::observe::refused_sources::Rule;
 use crate::observe::shed_reason::ShedReason;
 use crate::sip::incoming::Incoming;
 use crate::sip::sending::transport_layer::TransportLayer;
 use crate::site::Site;
+use crate::{Spread, lock};
 
 /// Decides whether there is capacity for a call, and rejects it otherwise.
 pub(crate) struct Overload {
@@ -46,7 +46,16 @@ impl Overload {
         responder: Arc<Responder>,
     ) -> Overload {
         let gate = Mutex::new(Gate::new(site.config.overload));
-        let relay_room = Mutex::new(RelayRoom::new(site.config.overload.relay_percent));
+        let mut networks = site.config.home_networks.values();
+        let scaled_from = if networks.any(|network| network.spread != Spread::Off) {
+            ScaledFrom::SPREAD
+        } else {
+            ScaledFrom::ALONE
+        };
+        let relay_room = Mutex::new(RelayRoom::new(
+            site.config.overload.relay_percent,
+            scaled_from,
+        ));
         Overload {
             site,
             calls,

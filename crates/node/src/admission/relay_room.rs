@@ -15,6 +15,7 @@ use machine::Instant;
 pub(crate) struct RelayRoom {
     /// The load from which the relay is full; 0 if it never is.
     full_percent: u8,
+    scaled_from: ScaledFrom,
     /// The calls at the last measurements, the oldest first.
     history: VecDeque<Calls>,
     /// The mean number of unanswered calls in about the last minute.
@@ -22,6 +23,26 @@ pub(crate) struct RelayRoom {
     /// When the relay was last full, and the calls at that time.
     last_full: Option<(Instant, usize)>,
     calls_max: Option<usize>,
+}
+
+/// The least load and calls that say something about the next calls.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ScaledFrom {
+    percent: u8,
+    calls: usize,
+}
+
+impl ScaledFrom {
+    /// A lower load is mostly that of waking, so scaling it would refuse bursts that the relay can carry.
+    pub(crate) const ALONE: ScaledFrom = ScaledFrom {
+        percent: 50,
+        calls: 20,
+    };
+    /// The last node with room gets the whole cluster's new calls, and a call that one node turns down goes to another.
+    pub(crate) const SPREAD: ScaledFrom = ScaledFrom {
+        percent: 20,
+        calls: 4,
+    };
 }
 
 /// The calls of the node.
@@ -33,9 +54,10 @@ pub(crate) struct Calls {
 
 impl RelayRoom {
     /// The room of a relay that has not been measured.
-    pub(crate) fn new(full_percent: u8) -> RelayRoom {
+    pub(crate) fn new(full_percent: u8, scaled_from: ScaledFrom) -> RelayRoom {
         RelayRoom {
             full_percent,
+            scaled_from,
             history: VecDeque::new(),
             usually_unanswered: 0.0,
             last_full: None,
@@ -86,7 +108,7 @@ impl RelayRoom {
             .unanswered
             .saturating_sub(self.usually_unanswered.round() as usize);
         let calls = measured.live.saturating_sub(surge);
-        if percent < SCALED_PERCENT_MIN || calls < SCALED_CALLS_MIN {
+        if percent < self.scaled_from.percent || calls < self.scaled_from.calls {
             return None;
         }
         Some((calls * usize::from(self.full_percent)).div_ceil(usize::from(percent)))
@@ -101,10 +123,6 @@ const HISTORY: usize = 4;
 const MINUTE: f64 = 300.0;
 /// For this long after the relay was full, new calls only replace ended ones.
 const HOLD: Duration = Duration::from_secs(5);
-/// A lower load is mostly that of waking, which does not grow with the calls.
-const SCALED_PERCENT_MIN: u8 = 50;
-/// Fewer calls say nothing about the next ones.
-const SCALED_CALLS_MIN: usize = 20;
 
 #[cfg(test)]
 mod tests {
@@ -119,7 +137,7 @@ mod tests {
     impl Node {
         fn new() -> Node {
             Node {
-                room: RelayRoom::new(90),
+                room: RelayRoom::new(90, ScaledFrom::ALONE),
                 now: Instant::ZERO,
             }
         }
@@ -152,6 +170,14 @@ mod tests {
     fn a_low_load_or_a_few_calls_set_no_limit() {
         assert_eq!(Node::new().after(5, load(49), 500, 0), None);
         assert_eq!(Node::new().after(5, load(80), 19, 0), None);
+    }
+
+    #[test]
+    fn a_node_that_takes_spread_calls_has_a_limit_from_a_lower_load() {
+        let mut node = Node::new();
+        node.room = RelayRoom::new(90, ScaledFrom::SPREAD);
+        assert_eq!(node.after(5, load(19), 6, 0), None);
+        assert_eq!(node.after(5, load(30), 6, 0), Some(18));
     }
 
     #[test]
@@ -200,7 +226,7 @@ mod tests {
     #[test]
     fn a_threshold_of_zero_sets_no_limit() {
         let mut node = Node::new();
-        node.room = RelayRoom::new(0);
+        node.room = RelayRoom::new(0, ScaledFrom::ALONE);
         assert_eq!(node.after(5, load(100), 800, 0), None);
     }
 

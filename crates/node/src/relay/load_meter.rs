@@ -1,8 +1,10 @@
 //! Measures the load of a relay thread: the share of the time that it could not have given to further packets.
 //!
-//! CPU time would not do. A thread whose core is shared, or whose cgroup is throttled, is full at a fraction of a core.
-//! The meter therefore adds up the time that the thread has chosen to wait, and takes all the rest as load.
+//! CPU time alone would not do, since a thread whose core is shared is full at a fraction of it. The meter therefore
+//! takes all time as load in which the thread has not waited for packets. Under a CPU quota that time says nothing until
+//! the quota is used up, so there the used share of the quota counts too.
 
+use std::mem;
 use std::time::Duration;
 
 use machine::Instant;
@@ -11,16 +13,27 @@ use machine::Instant;
 #[derive(Debug)]
 pub(super) struct LoadMeter {
     window_began_at: Instant,
-    /// The spare time in this window.
-    spare: Duration,
     /// The loads of the last windows, the newest last.
     percents: [u8; WINDOWS],
-    /// Until this time, waits are short enough to show whether the thread wakes late.
-    watches_until: Instant,
+    /// The spare time in this window.
+    spare: Duration,
+    /// The part of it that went to floods.
+    flooded: Duration,
+    /// The thread's CPU time at the start of this window.
+    cpu_before: Duration,
     round_began_at: Instant,
     /// The sockets of this round and of the previous one; none if that round was large.
     sockets: Vec<u64>,
     previous_sockets: Vec<u64>,
+}
+
+/// The CPU of a thread.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cpu {
+    /// Its CPU time so far.
+    pub(super) used: Duration,
+    /// The cores that its cgroups allow it, if they set a quota.
+    pub(super) quota: Option<f64>,
 }
 
 impl LoadMeter {
@@ -30,7 +43,8 @@ impl LoadMeter {
             window_began_at: now,
             spare: Duration::ZERO,
             percents: [0; WINDOWS],
-            watches_until: now,
+            flooded: Duration::ZERO,
+            cpu_before: Duration::ZERO,
             round_began_at: now,
             sockets: Vec::with_capacity(LARGE_ROUND),
             previous_sockets: Vec::with_capacity(LARGE_ROUND),
@@ -44,23 +58,10 @@ impl LoadMeter {
         sorted[WINDOWS / 2]
     }
 
-    /// The timeout for a wait that could last `left`.
-    ///
-    /// A thread that a packet wakes can't tell how long it has then waited for a CPU, except by a timeout that has
-    /// passed. Timers cost CPU too, so they are short only after many sockets were ready at once.
-    pub(super) fn timeout(&self, now: Instant, left: Duration) -> Duration {
-        if now < self.watches_until {
-            left.min(WATCHED_WAIT_MAX)
-        } else {
-            left
-        }
-    }
-
-    /// The thread has waited for `elapsed`, and had asked for at most `planned`.
-    pub(super) fn waited(&mut self, planned: Duration, elapsed: Duration) {
-        if !planned.is_zero() {
-            self.spare += elapsed.min(planned + TIMER_SLACK);
-        }
+    /// The thread has waited for packets. Its wait for a CPU afterwards counts as spare too: a thread that finds its
+    /// sockets empty keeps up, however busy the machine is.
+    pub(super) fn waited(&mut self, elapsed: Duration) {
+        self.spare += elapsed;
     }
 
     /// The thread begins to serve these sockets.
@@ -70,23 +71,29 @@ impl LoadMeter {
         sockets: impl ExactSizeIterator<Item = u64>,
     ) {
         self.round_began_at = now;
-        std::mem::swap(&mut self.sockets, &mut self.previous_sockets);
+        mem::swap(&mut self.sockets, &mut self.previous_sockets);
         self.sockets.clear();
-        if sockets.len() >= LARGE_ROUND {
-            self.watches_until = now + WATCH;
-        } else {
+        if sockets.len() < LARGE_ROUND {
             self.sockets.extend(sockets);
         }
     }
 
-    /// The round is over. Returns whether that has completed a window.
-    pub(super) fn end_round(&mut self, now: Instant) -> bool {
-        self.spare += self.spent_on_floods(now);
+    /// The round is over. Returns whether that has completed a window; only then is `cpu` read.
+    pub(super) fn end_round(&mut self, now: Instant, cpu: impl FnOnce() -> Cpu) -> bool {
+        let flooded = self.spent_on_floods(now);
+        self.spare += flooded;
+        self.flooded += flooded;
         let elapsed = now.since(self.window_began_at);
         if elapsed < WINDOW {
             return false;
         }
-        let loaded = elapsed.saturating_sub(std::mem::take(&mut self.spare));
+        let Cpu { used, quota } = cpu();
+        let loaded = elapsed.saturating_sub(mem::take(&mut self.spare));
+        let worked = used
+            .saturating_sub(mem::replace(&mut self.cpu_before, used))
+            .saturating_sub(mem::take(&mut self.flooded));
+        let of_quota = quota.map_or(Duration::ZERO, |cores| worked.div_f64(cores));
+        let loaded = loaded.max(of_quota).min(elapsed);
         self.percents.rotate_left(1);
         self.percents[WINDOWS - 1] = (100 * loaded.as_nanos() / elapsed.as_nanos()) as u8;
         self.window_began_at = now;
@@ -116,10 +123,6 @@ const WINDOWS: usize = 5;
 const LARGE_ROUND: usize = 16;
 /// A smaller round that takes longer than this has waited for a CPU.
 const SMALL_ROUND_MAX: Duration = Duration::from_millis(1);
-const WATCH: Duration = Duration::from_secs(1);
-const WATCHED_WAIT_MAX: Duration = Duration::from_millis(2);
-/// How late a timer wakes a thread on a machine with a free core.
-const TIMER_SLACK: Duration = Duration::from_micros(250);
 
 #[cfg(test)]
 mod tests {
@@ -131,6 +134,7 @@ mod tests {
     struct Thread {
         meter: LoadMeter,
         now: Instant,
+        cpu: Cpu,
     }
 
     impl Thread {
@@ -138,20 +142,21 @@ mod tests {
             Thread {
                 meter: LoadMeter::new(Instant::ZERO),
                 now: Instant::ZERO,
+                cpu: Cpu::default(),
             }
         }
 
         /// Waits for a packet, and runs again after this time.
         fn waits(&mut self, us: u64) {
-            let planned = self.meter.timeout(self.now, Duration::from_millis(250));
             self.now += Duration::from_micros(us);
-            self.meter.waited(planned, Duration::from_micros(us));
+            self.meter.waited(Duration::from_micros(us));
         }
 
         fn serves(&mut self, sockets: Range<u32>, us: u64) {
             self.meter.begin_round(self.now, sockets.map(u64::from));
             self.now += Duration::from_micros(us);
-            self.meter.end_round(self.now);
+            self.cpu.used += Duration::from_micros(us);
+            self.meter.end_round(self.now, || self.cpu);
         }
 
         /// Repeats some steps for two seconds, and returns the load.
@@ -179,13 +184,21 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_that_wakes_late_is_loaded_although_it_runs_little() {
-        // Of each 25 ms it runs for one, and chooses to wait for 2.25.
-        let throttled = Thread::new().load(|thread| {
-            thread.waits(24_000);
+    fn a_thread_that_only_wakes_late_has_time_to_spare() {
+        let on_a_busy_machine = Thread::new().load(|thread| {
+            thread.waits(9_000);
             thread.serves(0..200, 1_000);
         });
-        assert_eq!(throttled, 91);
+        assert_eq!(on_a_busy_machine, 10);
+    }
+
+    #[test]
+    fn under_a_quota_its_used_share_counts() {
+        for (cores, expected) in [(0.5, 50), (0.25, 100), (0.1, 100), (2.0, 25)] {
+            let mut thread = Thread::new();
+            thread.cpu.quota = Some(cores);
+            assert_eq!(thread.load(a_quarter), expected, "{cores}");
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@
 
 mod attachments;
 mod batch;
+mod cpu_quota;
 mod free_ports;
 mod kernel;
 mod load_meter;

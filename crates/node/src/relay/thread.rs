@@ -18,6 +18,7 @@ use rustix::event::{EventfdFlags, epoll, eventfd};
 use syscall::Ring;
 
 use super::batch::{BATCH_MAX, Batch};
+use super::cpu_quota::Quota;
 use super::kernel::SIDES;
 use super::load_meter::LoadMeter;
 use super::socket_pool::SocketPool;
@@ -264,6 +265,7 @@ impl Worker {
         let mut play_at = sweep_at;
         let mut is_busy = false;
         let mut meter = LoadMeter::new(clock.now());
+        let mut quota = Quota::default();
         loop {
             let is_playing = !self.playing.is_empty();
             // A playback that was posted just now relies on one more round.
@@ -274,7 +276,7 @@ impl Worker {
                 sweep_at.min(play_at)
             };
             let began = clock.now();
-            if meter.end_round(began) {
+            if meter.end_round(began, || quota.cpu(began)) {
                 let percent = meter.percent();
                 self.mailbox.load_percent.store(percent, Ordering::Relaxed);
             }
@@ -282,7 +284,7 @@ impl Worker {
             let left = if is_busy || !self.draining.is_empty() {
                 Duration::ZERO
             } else {
-                meter.timeout(began, next.since(began).min(SWEEP))
+                next.since(began).min(SWEEP)
             };
             let timeout = rustix::event::Timespec {
                 tv_sec: 0,
@@ -295,15 +297,14 @@ impl Worker {
                 meter.begin_round(began, std::iter::empty());
                 continue;
             }
-            let mut planned = left;
-            if is_busy && events.is_empty() {
+            let pauses = is_busy && events.is_empty();
+            if pauses {
                 std::thread::sleep(PAUSE);
-                planned = PAUSE;
             }
             let now = clock.now();
             // With a full list of events, the time went into collecting them.
-            if events.len() < EVENTS_MAX {
-                meter.waited(planned, now.since(began));
+            if pauses || (!left.is_zero() && events.len() < EVENTS_MAX) {
+                meter.waited(now.since(began));
             }
             meter.begin_round(now, events.iter().map(|event| event.data.u64()));
             is_busy = !events.is_empty() && now.since(began) < PAUSE / 4;
