@@ -109,7 +109,7 @@ fn spreading_over_nodes_needs_each_nodes_own_media_address() {
     assert_eq!(
         spread_advice(Spread::Nodes).as_deref(),
         Some(
-            "let PBXs and carriers admit RTP from and to 203.0.113.11, 203.0.113.12, 203.0.113.13, 203.0.113.100, UDP ports 10000-40000"
+            "give each node's file the same `spread`, and let PBXs and carriers admit RTP from and to 203.0.113.11, 203.0.113.12, 203.0.113.13, 203.0.113.100, UDP ports 10000-40000"
         )
     );
 }
@@ -118,7 +118,9 @@ fn spreading_over_nodes_needs_each_nodes_own_media_address() {
 fn spreading_over_homes_needs_only_the_virtual_ips() {
     assert_eq!(
         spread_advice(Spread::Homes).as_deref(),
-        Some("let PBXs and carriers admit RTP from and to 203.0.113.100, UDP ports 10000-40000")
+        Some(
+            "give each node's file the same `spread`, and let PBXs and carriers admit RTP from and to 203.0.113.100, UDP ports 10000-40000"
+        )
     );
 }
 

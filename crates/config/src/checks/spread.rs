@@ -42,7 +42,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
             {
                 let span = item.span_or_name(&["media", "reinvite"]);
                 let message = format!(
-                    "gateway `{}` takes no re-INVITE, so `spread = \"nodes\"` spreads no outgoing call",
+                    "gateway `{}` takes no re-INVITE, so `spread = \"nodes\"` spreads neither its calls nor any outgoing call",
                     gateway.name
                 );
                 problems.warning(item.file, &span, message, Some(REINVITE_HINT.to_owned()));

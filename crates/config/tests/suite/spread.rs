@@ -102,7 +102,7 @@ fn nodes_needs_an_own_address_that_the_peers_of_the_home_reach() {
 fn a_gateway_without_reinvites_keeps_outgoing_calls_from_the_nodes() {
     let gateway =
         "[[gateway]]\nname = 'g'\ntargets = ['sip:198.51.100.1']\nmedia.reinvite = 'never'";
-    let text = "r.toml:4:18: warning: gateway `g` takes no re-INVITE, so `spread = \"nodes\"` spreads no outgoing call";
+    let text = "r.toml:4:18: warning: gateway `g` takes no re-INVITE, so `spread = \"nodes\"` spreads neither its calls nor any outgoing call";
     assert_warned(&node("nodes"), gateway, text);
     assert_accepted(&node("nodes"), &gateway.replace("never", "failover"));
     assert_accepted(&node("homes"), gateway);

@@ -17,6 +17,7 @@ use crate::sip::forwarding::socket_directory::SocketDirectory;
 use crate::sip::incoming::Incoming;
 use crate::site::Site;
 use crate::site::home::Homes;
+use crate::site::replica::takes_reinvites;
 use crate::{Spread, lock};
 
 /// The homes to which this node can give calls.
@@ -176,11 +177,8 @@ impl Candidates {
         }
         let sockets = self.sockets.of_home(candidate.home, &home.kind);
         let interfaces = || sockets.iter().map(|socket| &socket.interface);
-        let has_counterpart = |wanted: &Interface| {
-            interfaces().any(|interface| {
-                interface.name == wanted.name && interface.media.is_ipv4() == wanted.media.is_ipv4()
-            })
-        };
+        let has_counterpart =
+            |wanted: &Interface| interfaces().any(|interface| can_stand_for(interface, wanted));
         let is_listed_by = |region: &&Region| {
             interfaces().any(|interface| region.media.contains(&interface.public_media()))
         };
@@ -228,24 +226,22 @@ pub(crate) fn is_callback(invite: &Incoming<'_>) -> bool {
 /// Whether both parties of a call take re-INVITEs. The callee of an outgoing call may be any gateway.
 fn both_take_reinvites(resources: &Resources, caller: &Party, callee: Option<&Party>) -> bool {
     let callee_takes = match callee {
-        Some(callee) => takes_reinvites(resources, callee),
+        Some(callee) => takes_reinvites(callee, resources),
         None => {
             let mut gateways = resources.gateways.values();
             gateways.all(|gateway| gateway.settings.media.reinvite != Reinvite::Never)
         }
     };
-    callee_takes && takes_reinvites(resources, caller)
+    callee_takes && takes_reinvites(caller, resources)
 }
 
-fn takes_reinvites(resources: &Resources, party: &Party) -> bool {
-    let settings = match party {
-        Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
-        Party::Gateway { name } => resources
-            .gateways
-            .get(name)
-            .map(|gateway| &gateway.settings),
-    };
-    settings.is_none_or(|settings| settings.media.reinvite != Reinvite::Never)
+/// Whether an interface can have the media of the calls that come to one of the entry.
+fn can_stand_for(interface: &Interface, of_entry: &Interface) -> bool {
+    // The peers of another machine would get no audio from a loopback address.
+    let is_reached = !interface.public_media().is_loopback() || of_entry.media.is_loopback();
+    interface.name == of_entry.name
+        && interface.media.is_ipv4() == of_entry.media.is_ipv4()
+        && is_reached
 }
 
 /// The region of a home, or else that of its holder.

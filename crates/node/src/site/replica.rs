@@ -503,19 +503,22 @@ fn must_stay(record: &CallRecord, resources: &Resources) -> bool {
 
 /// Whether a party of a call forbids re-INVITEs.
 fn forbids_reinvite(record: &CallRecord, resources: &Resources) -> bool {
-    let forbids = |party: &Party| {
-        let settings = match party {
-            Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
-            Party::Gateway { name } => resources
-                .gateways
-                .get(name)
-                .map(|gateway| &gateway.settings),
-        };
-        settings.is_some_and(|settings| settings.media.reinvite == Reinvite::Never)
-    };
+    let forbids = |party| !takes_reinvites(party, resources);
     forbids(&record.admit.party)
         || record
             .attempts
             .last()
             .is_some_and(|tried| forbids(&tried.party))
+}
+
+/// Whether a party takes re-INVITEs. One that has been deleted does.
+pub(crate) fn takes_reinvites(party: &Party, resources: &Resources) -> bool {
+    let settings = match party {
+        Party::Trunk { name, .. } => resources.trunks.get(name).map(|trunk| &trunk.settings),
+        Party::Gateway { name } => resources
+            .gateways
+            .get(name)
+            .map(|gateway| &gateway.settings),
+    };
+    settings.is_none_or(|settings| settings.media.reinvite != Reinvite::Never)
 }

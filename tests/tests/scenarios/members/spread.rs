@@ -63,6 +63,7 @@ fn sipp_calls(trio: &Trio, last: u8, calls: u32) -> Running {
         Transport::Udp,
     )
     .load(50, calls, Duration::ZERO, SIPP_NUMBER)
+    .answer_options()
     .start()
 }
 
@@ -99,8 +100,9 @@ fn no_call_is_lost_while_nodes_join_drain_and_die() {
     let standby = 3 - entry;
     let dir = trio.node(standby).dir().to_owned();
     let callee_at = trio.peer(SIPP_CALLEE);
-    let mut callees =
-        Sipp::callee(&dir, "rehomed_callee_passive", callee_at, Transport::Udp).start();
+    let mut callees = Sipp::callee(&dir, "rehomed_callee_passive", callee_at, Transport::Udp)
+        .answer_options()
+        .start();
     let mut telephones = [
         Telephone::new(&dir, "caller", 5_300, 33_000, Transport::Udp, HERTZ[0]),
         Telephone::new(&dir, "callee", 5_304, 33_040, Transport::Udp, HERTZ[1]),

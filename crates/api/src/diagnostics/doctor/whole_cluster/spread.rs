@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use config::node::Spread;
 use node::{NodeHandle, Published};
+use trunk::settings::Reinvite;
 
 use super::{Finding, Outcome, listed};
 
@@ -39,9 +40,28 @@ pub(super) fn finding(node: &NodeHandle) -> Option<Finding> {
             format!("{}, UDP ports {first}-{last}", addresses.join(", "))
         })
         .collect();
-    let found = format!("{carriers} carry the calls of home {}", listed(&homes));
+    // Only the holder's key counts, and this node knows no other file than its own.
+    let mut found = format!(
+        "this node's file lets {carriers} carry the calls of home {}",
+        listed(&homes)
+    );
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let restricted: Vec<_> = resources
+        .gateways
+        .values()
+        .filter(|gateway| gateway.settings.media.reinvite == Reinvite::Never)
+        .map(|gateway| &gateway.name)
+        .collect();
+    if uses_own_addresses && !restricted.is_empty() {
+        found += &format!(
+            "; but gateway {} takes no re-INVITE, so its calls and all outgoing calls stay at the holder",
+            listed(&restricted)
+        );
+    } else if !uses_own_addresses && node.config().floating.len() < 2 {
+        found += "; but there is only one, so no call is spread";
+    }
     let advice = format!(
-        "let PBXs and carriers admit RTP from and to {}",
+        "give each node's file the same `spread`, and let PBXs and carriers admit RTP from and to {}",
         media.join(", and ")
     );
     Some(Finding::new("spread", Outcome::Todo, found, advice))
