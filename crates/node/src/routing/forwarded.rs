@@ -7,7 +7,9 @@ use transport::SourceStatus;
 
 use crate::calls::actor::call::Msg;
 use crate::messages::forwarded::Forwarded;
+use crate::routing::invite::Pass;
 use crate::routing::switch::{Switch, sender_of};
+use crate::sip::forwarding::handed_invites::HandedInvite;
 use crate::sip::incoming::Incoming;
 use crate::site::place::Place;
 
@@ -36,7 +38,11 @@ impl Switch {
             }
             Some(Forwarded::Declined(flow, bytes)) => self.receive_declined(flow, bytes),
             Some(Forwarded::Begin(flow, call)) => self.invites.carry(from, flow, call),
-            Some(Forwarded::Returned { key, is_full }) => self.take_back(from, &key, is_full),
+            Some(Forwarded::Returned { key, is_full }) => {
+                if let Some(handed) = self.invites.take_back(from, &key, is_full) {
+                    self.route_again(handed);
+                }
+            }
             Some(Forwarded::Ended(call, side, at)) => {
                 self.calls.send(call, Msg::input(Input::HungUp(side, at)));
             }
@@ -54,6 +60,45 @@ impl Switch {
         );
         for (flow, bytes) in local {
             self.receive_forwarded(flow, &bytes);
+        }
+    }
+
+    /// Routes again the handed INVITEs that are decided or lost.
+    pub(crate) fn follow_handed_invites(&self) {
+        for handed in self.invites.follow_handed() {
+            self.route_again(handed);
+        }
+    }
+
+    /// Routes the requests of a handed INVITE that have had no response, as if they had just arrived.
+    fn route_again(&self, handed: HandedInvite) {
+        if let Some(unanswered) = &handed.unanswered {
+            let pass = Pass {
+                handed: handed.tries,
+                last_node: Some(handed.node),
+                ..Pass::default()
+            };
+            self.with_request(handed.flow, &unanswered.invite, |invite| {
+                self.invites.screen(invite, pass);
+            });
+        }
+        if let Some((flow, cancel)) = &handed.cancel {
+            self.with_request(*flow, cancel, |cancel| self.cancel(cancel));
+        }
+    }
+
+    /// Passes a kept request to `route`, unless its home has left or its caller has closed the connection.
+    fn with_request(&self, flow: Flow, bytes: &[u8], route: impl FnOnce(&Incoming<'_>)) {
+        if flow.is_reliable() && !self.transport.is_open(flow.connection) {
+            return;
+        }
+        if let Some((message, home)) = parse(flow, bytes).zip(self.homes.at(flow.local)) {
+            route(&Incoming {
+                message,
+                flow,
+                home: &home,
+                context: &home.context(),
+            });
         }
     }
 

@@ -16,7 +16,6 @@ use crate::messages::forwarded::{Forwarded, HandedCall};
 use crate::observe::metrics::add;
 use crate::routing::forwarded::parse;
 use crate::routing::invite::{Caller, Invites, Pass};
-use crate::routing::switch::Switch;
 use crate::sip::forwarding::handed_invites::{HandedInvite, Step, Unanswered};
 use crate::sip::incoming::Incoming;
 use crate::site::home::Home;
@@ -222,31 +221,34 @@ impl Invites {
             || home.ports.room() == 0
             || home.awaits_address()
     }
-}
 
-impl Switch {
-    /// Chooses again for an INVITE that a node has returned.
-    pub(super) fn take_back(&self, from: NodeId, key: &InviteKey, is_full: bool) {
-        let mut all = lock(&self.invites.handed);
+    /// Lets go of an INVITE that a node has returned, so that it can be routed again.
+    pub(super) fn take_back(
+        &self,
+        from: NodeId,
+        key: &InviteKey,
+        is_full: bool,
+    ) -> Option<HandedInvite> {
+        let mut all = lock(&self.handed);
         // A node returns each copy of the frame, and the INVITE may be at the next one by now.
-        if all.get(key).is_none_or(|handed| handed.node != from) {
-            return;
+        if all.get(key)?.node != from {
+            return None;
         }
-        let handed = all.remove(key).expect("it was just found");
+        let handed = all.remove(key);
         drop(all);
         add(&self.site.metrics.spread_returned);
         // One tenant's flood must not close the node to the others.
         if is_full {
-            self.invites.candidates.note_full(from);
+            self.candidates.note_full(from);
         }
-        self.route_again(handed);
+        handed
     }
 
-    /// Repeats the frames of handed INVITEs, and lets go of those that the state has decided.
-    pub(crate) fn follow_handed_invites(&self) {
+    /// Repeats the frames of handed INVITEs, and returns those that are decided or lost, to be routed again.
+    pub(super) fn follow_handed(&self) -> Vec<HandedInvite> {
         let now = self.site.now();
         let mut finished = Vec::new();
-        let all = std::mem::take(&mut *lock(&self.invites.handed));
+        let all = std::mem::take(&mut *lock(&self.handed));
         for (key, mut handed) in all {
             match self
                 .site
@@ -268,11 +270,9 @@ impl Switch {
                 }
                 Step::Expired => continue,
             }
-            lock(&self.invites.handed).insert(key, handed);
+            lock(&self.handed).insert(key, handed);
         }
-        for handed in finished {
-            self.route_again(handed);
-        }
+        finished
     }
 
     fn repeat(&self, handed: &mut HandedInvite) {
@@ -296,38 +296,6 @@ impl Switch {
             lock(&self.transport.connection_calls).insert(flow, call, is_live);
         } else {
             self.forwarding.report_closed(call, flow);
-        }
-    }
-
-    /// Routes the requests of a handed INVITE that have had no response, as if they had just arrived.
-    fn route_again(&self, handed: HandedInvite) {
-        if let Some(unanswered) = &handed.unanswered {
-            let pass = Pass {
-                handed: handed.tries,
-                last_node: Some(handed.node),
-                ..Pass::default()
-            };
-            self.with_request(handed.flow, &unanswered.invite, |invite| {
-                self.invites.screen(invite, pass);
-            });
-        }
-        if let Some((flow, cancel)) = &handed.cancel {
-            self.with_request(*flow, cancel, |cancel| self.cancel(cancel));
-        }
-    }
-
-    /// Passes a kept request to `route`, unless its home has left or its caller has closed the connection.
-    fn with_request(&self, flow: Flow, bytes: &[u8], route: impl FnOnce(&Incoming<'_>)) {
-        if flow.is_reliable() && !self.transport.is_open(flow.connection) {
-            return;
-        }
-        if let Some((message, home)) = parse(flow, bytes).zip(self.homes.at(flow.local)) {
-            route(&Incoming {
-                message,
-                flow,
-                home: &home,
-                context: &home.context(),
-            });
         }
     }
 }
