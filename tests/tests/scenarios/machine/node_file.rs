@@ -148,6 +148,11 @@ const ELSEWHERE: &[(&str, &[&str], &str)] = &[
     ),
     (
         "[[home]]",
+        &["spread"],
+        "no_call_is_lost_while_nodes_join_drain_and_die",
+    ),
+    (
+        "[[home]]",
         &["defend"],
         "a_holder_wins_its_address_back_only_if_it_is_defended",
     ),
