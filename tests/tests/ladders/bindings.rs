@@ -237,7 +237,7 @@ fn a_pbx_that_is_down_and_registers_again_is_probed_at_once() {
 fn rounds(ladder: &Ladder) -> f64 {
     let of_node = |node| {
         let metrics = ladder.at(node, node::NodeHandle::metrics);
-        tests::metrics::sum(&metrics, "banyan_log_rounds_total").unwrap()
+        tests::metrics::sum(&metrics, "banyan_log_rounds_total").expect("a node counts its rounds")
     };
     (1..=3).map(of_node).sum()
 }

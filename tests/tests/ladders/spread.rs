@@ -36,7 +36,7 @@ fn spreading(mut config: NodeConfig) -> NodeConfig {
     let network = config.home_networks.entry(home.name.clone()).or_default();
     network.spread = Spread::Nodes;
     if config.id.0 == CARRYING {
-        config.seat.weight = NonZeroU32::new(1_000).unwrap();
+        config.seat.weight = NonZeroU32::new(1_000).expect("it is not zero");
     }
     config
 }
