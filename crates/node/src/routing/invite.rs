@@ -197,6 +197,10 @@ impl Invites {
             .shed_reason(incoming, &key)
             .filter(|_| !self.is_exempt(incoming, &key, &admission));
         match pass.shed {
+            // The transferred call is about to move, and its successor sends this INVITE again.
+            Some(ShedReason::Stopping) if !key.is_placed() && self.site.readiness.is_closing() => {
+                self.site.metrics.dropped(Drop::Ignored);
+            }
             Some(why) if !(key.is_placed() && self.may_spread(incoming, &key, why)) => {
                 self.refuse(incoming, &key, why);
             }

@@ -64,6 +64,10 @@ impl Readiness {
         self.closing.store(closing, Ordering::Relaxed);
     }
 
+    pub(crate) fn is_closing(&self) -> bool {
+        self.closing.load(Ordering::Relaxed)
+    }
+
     /// Sets whether commands are being committed. Returns whether that has changed.
     pub(crate) fn set_writable(&self, writable: bool) -> bool {
         self.writable.swap(writable, Ordering::Relaxed) != writable
@@ -101,7 +105,7 @@ impl Readiness {
 
     /// Whether a live call may begin another during a drain. The answer of its target needs an open address.
     pub(crate) fn takes_linked_calls(&self) -> bool {
-        self.has_started() && self.is_writable() && !self.closing.load(Ordering::Relaxed)
+        self.has_started() && self.is_writable() && !self.is_closing()
     }
 }
 
