@@ -220,7 +220,7 @@ pub(crate) struct SentRequest {
     pub(in crate::dialogs) client: Client,
     /// The body that it carried.
     pub(in crate::dialogs) body: Bytes,
-    /// The ACK of the 2xx to a re-INVITE, for its repetitions.
+    /// The ACK of the 2xx to a re-INVITE, for its repetitions. Of a BYE: the ACK that was sent before it.
     pub(in crate::dialogs) ack: Option<Bytes>,
     /// A 2xx to a re-INVITE came.
     pub(super) succeeded: bool,

@@ -377,7 +377,13 @@ impl Exchanges {
                         cx.send(sent.flow, bytes)
                     }
                     Tx::Send(bytes) if sent.is_abandoned(cx) && bytes == sent.bytes => {}
-                    Tx::Send(bytes) => cx.send(sent.flow, bytes),
+                    Tx::Send(bytes) => {
+                        // What has lost a BYE has lost its ACK too, and the callee stops asking for that at the BYE.
+                        if let (Client::Other(_), Some(ack)) = (&sent.client, &sent.ack) {
+                            cx.send(sent.flow, ack.clone());
+                        }
+                        cx.send(sent.flow, bytes);
+                    }
                     Tx::TimedOut(_) | Tx::TransportFailed => {
                         timeouts.unanswered.push(exchange.number)
                     }

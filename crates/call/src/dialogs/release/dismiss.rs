@@ -141,7 +141,8 @@ impl Dialogs {
         let key = (Method::Bye, cseq, branch_of(&view)?.try_into().ok()?);
         let to = (Side::Egress, flow);
         let bye = SentRequest::start(cx.now(), cx.times(), to, key, request.clone(), Bytes::new());
-        cx.send(flow, ack?);
+        let ack = ack?;
+        cx.send(flow, ack.clone());
         let known = self
             .exchanges
             .all_sent()
@@ -153,7 +154,13 @@ impl Dialogs {
             // it was lost too.
             Some(false) if flow.is_reliable() => cx.send(bye.flow, bye.bytes),
             Some(_) => {}
-            None => self.exchanges.open_own(cx, Kind::Bye, bye),
+            None => {
+                self.exchanges.open_own(cx, Kind::Bye, bye);
+                // It is set after the BYE has left, so that only retransmissions repeat it.
+                if let Some(sent) = self.exchanges.all_sent().find(|sent| sent.bytes == request) {
+                    sent.ack = Some(ack);
+                }
+            }
         }
         Some(())
     }
