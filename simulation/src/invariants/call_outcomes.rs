@@ -268,6 +268,15 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         {
             Some(Exception::FixedHomeLost)
         }
+        // Or it goes to a lost entry. A peer judges its fork at the first BYE, which may precede the next copy.
+        Outcome::Broken(
+            Violation::ForkLeft
+            | Violation::Missing {
+                header: "ACK of a second answer",
+            },
+        ) if !cx.plan.spread.is_off() && is_soon_after_answer_and_loss(end, *at, cx) => {
+            Some(Exception::Unavailable)
+        }
         Outcome::Broken(violation) if !follows_from_loss(violation) => lost,
         // A request outlasts a storm, so recovery must bring its response.
         Outcome::TimedOut("answer to BYE") => cx.effects.lost_transaction(cx.number, "BYE", *at),
@@ -283,6 +292,13 @@ fn was_adopted_at_answer(end: &End, cx: &Context<'_>) -> bool {
         return false;
     };
     (answered..answered + FORK_DISMISSED_WITHIN).contains(&adoption.at)
+}
+
+/// Whether a call ends while a second fork retransmits its 2xx, and a node was lost around the answer.
+fn is_soon_after_answer_and_loss(end: &End, at: Instant, cx: &Context<'_>) -> bool {
+    end.answered.is_some_and(|answered| {
+        at < answered + FORK_DISMISSED_WITHIN && cx.effects.was_node_lost_near(answered)
+    })
 }
 
 /// Whether a caller gave up long after its callee's answer was acknowledged.
