@@ -44,7 +44,9 @@ pub use model::connections::{Connection, ConnectionUpdate};
 pub use model::health::{Down, ProbeAssignment, Turn, Turned};
 pub use model::home::{FloatingHome, HomeKind};
 pub use model::join_token::{JoinClaim, JoinOrder, JoinToken};
-pub use model::member::{Activity, MemberStatus, Presence, SetPresence};
+pub use model::member::{
+    Activity, AgentDay, MemberStatus, Pause, Presence, PresenceChanged, SetPresence,
+};
 pub use model::outbound_registration::{
     OutboundRegistration, RegistrationRoute, RegistrationStep, RegistrationUpdate,
 };
@@ -83,8 +85,8 @@ pub use replica::proposer::{Backlog, Pace, Proposer, Urgency};
 pub use seams::Seams;
 pub use services::lease_service::LeaseStatus;
 pub use state::{
-    Calendar, ClaimError, Delta, Demand, LiveCall, LiveCallCounts, LiveCalls, Owners, QueueFigures,
-    QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
+    AgentDays, Calendar, ClaimError, Delta, Demand, LiveCall, LiveCallCounts, LiveCalls, Owners,
+    QueueFigures, QueueHistory, QueueInterval, Restore, SavedDeed, SnapshotError, State, Usage,
 };
 
 pub use state::{Placement, Prompt, Prompts};

@@ -249,7 +249,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Exhausted(_) => "exhausted",
         Command::AddressFailed(..) => "address-failed",
         Command::Unbind(..) => "unbind",
-        Command::Presence(_) => "presence",
+        Command::Presence(_) | Command::Pause(_) => "presence",
         Command::Blocklist(_) => "blocklist",
         Command::DeletePrompt(_) => "delete-prompt",
         Command::Stage(_) => "stage",

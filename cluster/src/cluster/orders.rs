@@ -271,6 +271,12 @@ impl Cluster {
             .await
     }
 
+    /// Pauses a member with a reason. `None` if this process was fenced off meanwhile.
+    pub async fn pause_member(&self, pause: crate::Pause) -> Option<Result<(), Refused>> {
+        self.execute(self.with_tenant_ids(TenantCommand::Pause(pause)))
+            .await
+    }
+
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.
     pub async fn unbind(&self, trunk: trunk::Name, account: u8, device: Option<u32>) -> Option<()> {
         self.ask(TenantCommand::Unbind(trunk, account, device))

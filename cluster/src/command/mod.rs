@@ -188,6 +188,8 @@ pub enum Command {
     Presence(crate::SetPresence),
     /// Whether the proposer has failed to bring up the address of this floating home. Since version 18.
     AddressFailed(Name, bool),
+    /// Pauses a member with a reason. Since version 18.
+    Pause(crate::Pause),
 }
 
 impl Command {
@@ -216,6 +218,7 @@ impl Command {
             | Command::AddressFailed(..)
             | Command::Unbind(..)
             | Command::Presence(_)
+            | Command::Pause(_)
             | Command::Blocklist(_)
             | Command::Stage(_)
             | Command::DeletePrompt(_)

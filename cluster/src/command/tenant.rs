@@ -51,6 +51,8 @@ pub enum TenantCommand {
     DeletePrompt(PromptKey),
     /// See [`Command::Presence`].
     Presence(crate::SetPresence),
+    /// See [`Command::Pause`].
+    Pause(crate::Pause),
 }
 
 impl From<TenantCommand> for Command {
@@ -71,6 +73,7 @@ impl From<TenantCommand> for Command {
             TenantCommand::Blocklist(change) => Command::Blocklist(change),
             TenantCommand::DeletePrompt(key) => Command::DeletePrompt(key),
             TenantCommand::Presence(change) => Command::Presence(change),
+            TenantCommand::Pause(pause) => Command::Pause(pause),
         }
     }
 }

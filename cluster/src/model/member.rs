@@ -1,8 +1,10 @@
 //! Whether a member of a group takes calls, and what it does now.
 
-use machine::ClusterTime;
+use std::collections::BTreeMap;
+
+use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
-use trunk::Name;
+use trunk::{Name, TenantId};
 
 /// Whether a member is offered calls. An agent begins logged out, and any other member ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,8 +37,17 @@ pub struct SetPresence {
     pub presence: Presence,
 }
 
+/// Pauses a member, and says why.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pause {
+    /// The member.
+    pub member: Name,
+    /// Free text, such as `lunch`.
+    pub reason: String,
+}
+
 /// What a member does. One with a call is ringing or talking, whatever its presence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Activity {
     /// It is logged out.
     LoggedOut,
@@ -50,7 +61,7 @@ pub enum Activity {
     Talking,
     /// It rests after an answered call.
     WrapUp,
-    /// It rests after a call that it has missed or refused.
+    /// It rests after a call that it has missed or refused. A PBX is tried last meanwhile.
     Missed,
     /// It waits for a call.
     Idle,
@@ -85,7 +96,7 @@ impl Activity {
 }
 
 /// The present state of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
     /// Whether it is offered calls.
     pub presence: Presence,
@@ -93,8 +104,48 @@ pub struct MemberStatus {
     pub activity: Activity,
     /// Its calls, ringing or answered.
     pub calls: u32,
+    /// One of them.
+    pub call: Option<record::CallId>,
     /// When a call last began or ended, or its presence changed.
     pub since: Option<ClusterTime>,
     /// The end of its wrap-up, or of its rest after a missed call.
     pub rests_until: Option<ClusterTime>,
+    /// Why it is paused, or else how its last call has failed.
+    pub reason: Option<String>,
+}
+
+/// A member has another presence, or an agent another activity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PresenceChanged {
+    /// The member.
+    pub member: Name,
+    /// The tenant of its trunk.
+    pub tenant: Option<TenantId>,
+    /// Its new presence.
+    pub presence: Presence,
+    /// Its new activity.
+    pub activity: Activity,
+    /// Why it is paused.
+    pub reason: Option<String>,
+    /// When.
+    pub at: WallTime,
+}
+
+/// What an agent has done on one day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentDay {
+    /// The calls to it or its groups that it has answered.
+    pub answered: u32,
+    /// Those that it has missed or refused.
+    pub missed: u32,
+    /// The pauses that it has begun.
+    pub pauses: u32,
+    /// Its time at work, which includes the others.
+    pub logged_in_ms: u64,
+    /// Its time in answered calls, also its own.
+    pub talk_ms: u64,
+    /// Its time in wrap-up.
+    pub wrap_up_ms: u64,
+    /// Its time in pauses, by their reasons. The empty one stands for none.
+    pub paused_ms: BTreeMap<String, u64>,
 }

@@ -238,7 +238,9 @@ gates! {
         /// Whether `Change::Retry` can be proposed.
         records_retries,
         /// Whether a call's record and CDR have its takeovers.
-        records_call_takeovers
+        records_call_takeovers,
+        /// Whether groups learn from their calls: the setbacks of PBXs, and the misses, own calls and days of agents.
+        follows_members
     }
 }
 
@@ -277,6 +279,7 @@ impl Version {
             bills_delivering_trunks: self.bills_delivering_trunks(),
             separates_forks: self.separates_forks(),
             records_changed_ports: self.records_changed_ports(),
+            follows_members: self.follows_members(),
             matching: self.matching(),
         }
     }

@@ -114,6 +114,9 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     if let Some(trunk) = cdr.member_trunk.as_deref() {
         field(out, ",\"member_trunk\":", &trunk);
     }
+    if let Some(at) = cdr.transferred_at {
+        field(out, ",\"transferred_at\":", &Timestamp(at));
+    }
     out.push(b'}');
 }
 

@@ -71,7 +71,7 @@ impl Decider {
             if target.party.trunk() != own_trunk
                 || target.forwarded.is_some()
                 || target.redirected.is_some()
-                || target.needs_member()
+                || target.concerns_members()
             {
                 return Decider::Main;
             }

@@ -613,7 +613,7 @@ fn takes_nothing_new(record: &CallRecord, attempt: &Attempt) -> bool {
         .any(|owner| Some(&owner.trunk) != target.party.trunk());
     matches!(record.phase, Phase::Ringing { .. })
         && !adds_trunks
-        && !target.needs_member()
+        && !target.concerns_members()
         && record
             .attempts
             .last()

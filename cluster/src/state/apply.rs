@@ -26,6 +26,7 @@ use super::{self_service, tenant_shares};
 use crate::command::{Batch, Command, ForTenants, Outcome, Refused, Stamped, Verdict};
 use crate::model::access::{AccessOrder, AccountChange, Edit};
 use crate::model::balance::BalanceOrder;
+use crate::model::member::{Pause, Presence, SetPresence};
 use crate::model::sink::SinkReport;
 use crate::model::skipped::{Sequence, Skipped};
 use crate::model::takeover::{Eviction, HomeOpened};
@@ -53,7 +54,7 @@ impl State {
         if self.bindings.forget(self.time) {
             self.prune_health();
         }
-        MemberWriter::follow_reachability(self);
+        MemberWriter::follow_tables(self, deltas);
         Staging {
             state: self,
             deltas,
@@ -68,7 +69,7 @@ impl State {
             .iter()
             .map(|command| self.command(batch, command, deltas))
             .collect();
-        MemberWriter::follow_reachability(self);
+        MemberWriter::follow_tables(self, deltas);
         self.calls
             .queues_mut()
             .check_limits(|scope| self.slots.free(scope, &self.resources));
@@ -99,7 +100,12 @@ impl State {
                 Outcome::Done
             }
             Command::Tick => Outcome::Done,
-            Command::Presence(change) => outcome(MemberWriter::of(self).set_presence(change)),
+            Command::Presence(SetPresence { member, presence }) => {
+                outcome(MemberWriter::of(self).set_presence(member, *presence, None))
+            }
+            Command::Pause(Pause { member, reason }) => {
+                outcome(MemberWriter::of(self).set_presence(member, Presence::Paused, Some(reason)))
+            }
             Command::Evict {
                 node,
                 incarnation,

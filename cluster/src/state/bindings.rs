@@ -134,6 +134,12 @@ impl Bindings {
         keys.filter_map(|key| Some((&key.0.0, self.bound.get(key)?)))
     }
 
+    /// The accounts of these bindings.
+    pub(super) fn accounts_at(&self, target: &SipTarget) -> impl Iterator<Item = &AccountKey> {
+        let keys = self.asked.get(target).into_iter().flatten();
+        keys.map(|(account, _)| account)
+    }
+
     pub(super) fn take_changed(&mut self) -> Vec<AccountKey> {
         std::mem::take(&mut self.changed)
     }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use machine::WallTime;
-use record::{CallId, CallRecord};
+use record::{CallId, CallRecord, OwnCall};
 use trunk::{Name, Scope, Slot, SmolStr};
 
+use super::own_calls::OwnCalls;
 use super::party_calls::PartyCalls;
 use super::queues::Queues;
 use super::{LiveCall, LiveCallCounts, LiveCalls, digest};
@@ -22,6 +23,7 @@ pub(super) struct Calls {
     callers: OrdMap<(SmolStr, Name), u32>,
     by_party: PartyCalls,
     queues: Queues,
+    own: OwnCalls,
     digest: u64,
 }
 
@@ -48,6 +50,15 @@ impl Calls {
 
     pub(super) fn queues_mut(&mut self) -> &mut Queues {
         &mut self.queues
+    }
+
+    pub(super) fn own(&self) -> &OwnCalls {
+        &self.own
+    }
+
+    /// The agents whose own calls have changed since the last time.
+    pub(super) fn take_changed_agents(&mut self) -> Vec<Name> {
+        self.own.take_changed()
     }
 
     /// At least the calls that name one of these trunks and gateways.
@@ -99,7 +110,9 @@ impl Calls {
         let was_answered = LiveCall::Full(record).answered_at().is_some();
         let parties = PartyCalls::parties(LiveCall::Full(record));
         self.queues.remove(LiveCall::Full(record));
+        let own = OwnCall::of(record);
         change(Arc::make_mut(record));
+        self.own.change(id, own, OwnCall::of(record));
         self.by_party.update(LiveCall::Full(record), parties);
         self.queues.add(LiveCall::Full(record));
         self.call_counts
@@ -166,12 +179,17 @@ impl Calls {
         rebuilt.call_counts == self.call_counts
             && rebuilt.callers == self.callers
             && rebuilt.by_party == self.by_party
+            && rebuilt.own.has_same_calls(&self.own)
             && rebuilt.queues.has_same_callers(&self.queues)
     }
 
     fn count(&mut self, call: LiveCall<'_>) {
         self.call_counts.add(call);
         self.by_party.add(call);
+        if let LiveCall::Full(record) = call {
+            self.own
+                .change(record.id, [None, None], OwnCall::of(record));
+        }
         self.queues.add(call);
         if let Some(key) = caller_and_callee(call) {
             *self.callers.entry(key).or_default() += 1;
@@ -181,6 +199,10 @@ impl Calls {
     fn uncount(&mut self, call: LiveCall<'_>) {
         self.call_counts.remove(call);
         self.by_party.remove(call);
+        if let LiveCall::Full(record) = call {
+            self.own
+                .change(record.id, OwnCall::of(record), [None, None]);
+        }
         self.queues.remove(call);
         let Some(key) = caller_and_callee(call) else {
             return;

@@ -31,6 +31,7 @@ mod nodes;
 mod nonce_uses;
 mod numbering;
 mod outbound_registrations;
+mod own_calls;
 mod owners;
 mod party_calls;
 mod pins;
@@ -93,7 +94,7 @@ pub use closing::ClosingCalls;
 pub use invites::Placement;
 pub use join_tokens::{ClaimError, JoinTokens};
 pub use live::{LiveCall, LiveCalls};
-pub use members::Demand;
+pub use members::{AgentDays, Demand};
 pub use nodes::Node;
 pub(crate) use nonce_uses::NonceUses;
 pub use numbering::SavedDeed;
@@ -177,6 +178,8 @@ pub enum Delta {
     ClosingMoved(HomeId),
     /// A CDR was made, with its number.
     Cdr(u64, Arc<Cdr>),
+    /// A member has another presence, or an agent another activity.
+    Presence(Arc<crate::PresenceChanged>),
     /// The resources changed.
     Resources(Arc<Resources>),
     /// Resources that are not used any more. They may take long to free.

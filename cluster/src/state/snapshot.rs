@@ -272,7 +272,7 @@ impl SectionReader {
         resources.former_tenants = self.former_tenants;
         state.slots.follow(&trunk::Resources::default(), &resources);
         state.resources = Arc::new(resources);
-        super::members::MemberWriter::of(&mut state).index_all();
+        super::members::MemberWriter::index_all(&mut state);
         let window_time = state.window_time();
         state.balances.spending_mut().set_time(window_time);
         state.balances.set_matching(state.version().matching());

@@ -36,8 +36,9 @@ fn owner_of_object<'a>(state: &'a State, command: &TenantCommand) -> Option<&'a 
     let trunks = &state.resources.trunks;
     match command {
         TenantCommand::Register(register) => Some(&trunks.get(&register.trunk)?.tenant),
-        TenantCommand::Presence(change) => {
-            let member = state.resources.members.get(&change.member)?;
+        TenantCommand::Presence(crate::SetPresence { member, .. })
+        | TenantCommand::Pause(crate::Pause { member, .. }) => {
+            let member = state.resources.members.get(member)?;
             Some(&trunks.get(&member.trunk)?.tenant)
         }
         TenantCommand::Unbind(trunk, ..) => Some(&trunks.get(trunk)?.tenant),

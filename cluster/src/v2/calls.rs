@@ -34,7 +34,7 @@ frozen_enum! { Change = record::Change {
 frozen! { Admit = record::Admit {
     ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Facts,
     emergency: bool, ports: Option<Ports>, started_at: WallTime, proof: Option<auth::Use>
-} + placed_by, has_changed_ports, carried_in }
+} + placed_by, has_changed_ports, carried_in, calling_agent, passes_pause }
 
 frozen! { Refuse = record::Refuse {
     key: InviteKey, party: Party, tenant: Option<Name>, facts: Facts, status: u16, reason: String, started_at: WallTime,
@@ -49,7 +49,7 @@ frozen! { Plan = trunk::Plan {
 frozen! { Target = trunk::Target {
     party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
-} + forwards, service, headers, restricted, from_former_source, delivered_by }
+} + forwards, service, headers, restricted, from_former_source, delivered_by, agent }
 
 frozen! { Registration = trunk::Registration { route: Vec<String>, user: String } + local }
 
@@ -72,7 +72,7 @@ frozen! { Details = record::Details {
 frozen! { Attempt = record::Attempt {
     number: u16, from_target: u16, ended: AttemptEnd, session_expires: Option<u32>, challenge: Option<Box<Challenged>>,
     onward: Vec<Target>
-} + order, owners }
+} + order, owners, setback }
 
 frozen! { Challenged = record::Challenged {
     by_proxy: bool, realm: String, nonce: String, algorithm: Option<String>, opaque: Option<String>, counts: bool, answers: u8
@@ -120,7 +120,7 @@ frozen! { CallRecord = record::CallRecord {
 
 frozen! { Tried = record::Tried {
     target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
-} + keys, member, delivered_by }
+} + keys, member, delivered_by, agent, transferred_at }
 
 frozen_enum! { Phase = record::Phase {
     Ringing { early: Vec<Progress>, cancelled: bool }, Answered { confirm: Box<Confirm>, acked: bool }
@@ -133,7 +133,7 @@ frozen! { Cdr = record::Cdr {
     reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
     codec_a: Option<String>, codec_b: Option<String>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
-} + callee, cost, later_tenant, owners, queues, member_trunk }
+} + callee, cost, later_tenant, owners, queues, member_trunk, transferred_at }
 
 frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
 + gateway, ringing_at, forwarded_by, keys, member }

@@ -277,6 +277,7 @@ pub fn target(gateway: &str) -> Target {
         restricted: None,
         from_former_source: None,
         delivered_by: None,
+        agent: None,
     }
 }
 
@@ -296,6 +297,8 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
         placed_by: None,
         has_changed_ports: None,
         carried_in: None,
+        calling_agent: None,
+        passes_pause: None,
         invite: Bytes::from_static(b"INVITE sip:+31201234567@example.net SIP/2.0\r\n\r\n"),
         key: InviteKey {
             dialog: u128::from(n),

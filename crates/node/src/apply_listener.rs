@@ -54,6 +54,10 @@ impl Applied for ApplyListener {
                     .site
                     .call_watch
                     .publish(|| CallChange::Summary(summary.clone())),
+                Delta::Presence(change) => parts
+                    .site
+                    .call_watch
+                    .publish(|| CallChange::Presence(change.clone())),
                 Delta::Cdr(seq, cdr) => {
                     parts
                         .site

@@ -227,6 +227,7 @@ impl Base {
             silent_contacts: Arc::new(SilentContacts::new(site.world.clock.clone())),
             responding_gateways: RespondingGateways::new(site.world.clock.clone()),
             reconnections: Arc::default(),
+            failing_pbxs: ExpiringAddresses::new(site.world.clock.clone()),
             overloaded: ExpiringAddresses::new(site.world.clock.clone()),
         };
         let calls = Arc::new(Dispatcher::new(&site, common, &transport));

@@ -58,6 +58,12 @@ pub struct Admit {
     /// home that received the INVITE, whichever home carries the call. Since version 18.
     #[serde(index = 15, skip_serializing_if = "Option::is_none")]
     pub carried_in: Option<HomeId>,
+    /// The agent that has dialled it, and that is busy meanwhile. Since version 18, as is the next.
+    #[serde(index = 16, skip_serializing_if = "Option::is_none")]
+    pub calling_agent: Option<Name>,
+    /// Present if the API has placed it, and calls its member also in a pause or a wrap-up.
+    #[serde(index = 17, skip_serializing_if = "Option::is_none")]
+    pub passes_pause: Option<()>,
 }
 
 impl Admit {

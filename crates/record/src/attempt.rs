@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::{Target, Transport};
 
+use crate::setback::Setback;
 use crate::{Admit, TrunkOwner};
 
 /// One egress INVITE is about to be sent.
@@ -39,6 +40,9 @@ pub struct Attempt {
     /// The owners of the trunks of `onward`, as the call's node knew them. Since version 17.
     #[serde(index = 8, skip_serializing_if = "Vec::is_empty")]
     pub owners: Vec<TrunkOwner>,
+    /// Why the call leaves the member of the previous attempt. Since version 18.
+    #[serde(index = 9, skip_serializing_if = "Option::is_none")]
+    pub setback: Option<Setback>,
 }
 
 impl Attempt {
@@ -53,6 +57,7 @@ impl Attempt {
             onward: Vec::new(),
             owners: Vec::new(),
             order: None,
+            setback: None,
         }
     }
 

@@ -166,6 +166,9 @@ pub struct Cdr {
     /// The trunk of the member that the last attempt has called. Since version 18.
     #[serde(index = 74, skip_serializing_if = "Option::is_none")]
     pub member_trunk: Option<Name>,
+    /// When the member that answered it transferred it. Since version 18.
+    #[serde(index = 75, skip_serializing_if = "Option::is_none")]
+    pub transferred_at: Option<WallTime>,
 }
 
 impl Cdr {
@@ -350,6 +353,8 @@ impl Cdr {
         if planted("bill-negative") {
             cdr.ended_at = end.at;
         }
+        let transferred_at = record.attempts.last().and_then(|last| last.transferred_at);
+        cdr.transferred_at = transferred_at.map(|at| at.min(cdr.ended_at));
         cdr.sip_status = end.status;
         cdr.reason = end.reason.clone();
         cdr.hangup_by = end.by;
@@ -532,6 +537,7 @@ impl Cdr {
             callee: None,
             queues: QueueVisits::default(),
             member_trunk: None,
+            transferred_at: None,
             events: pause::for_later_start(&cdr.events, cdr.started_at, started_at),
             ..cdr.clone()
         })
@@ -634,6 +640,7 @@ impl Cdr {
             owners: None,
             queues: QueueVisits::default(),
             member_trunk: None,
+            transferred_at: None,
             price: None,
             cost: None,
         }

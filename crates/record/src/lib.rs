@@ -27,6 +27,7 @@ mod leg;
 pub mod limit;
 mod live;
 mod mark;
+mod own_call;
 mod owners;
 mod pause;
 mod queue;
@@ -35,6 +36,7 @@ mod relay;
 mod retry;
 mod services;
 mod session;
+mod setback;
 pub mod suspension;
 mod transfers;
 
@@ -59,6 +61,7 @@ pub use crate::ivr::IvrState;
 pub use crate::leg::{LegState, Ports, Side};
 pub use crate::live::{CallRecord, Moments, Phase, Tried, slots_for, uncounted};
 pub use crate::mark::{Count, Mark};
+pub use crate::own_call::OwnCall;
 pub use crate::owners::{AdmittedOwners, CalledTenant, CdrOwners, TrunkOwner};
 pub use crate::pause::TakeoverPause;
 pub use crate::queue::{
@@ -70,6 +73,7 @@ pub use crate::services::{
     RecorderContact, RecorderLeg, RecorderSession, ServiceRecord, recording_name,
 };
 pub use crate::session::{Confirm, OwnInvite, PendingInvite, Rehome, Update};
+pub use crate::setback::Setback;
 pub use crate::transfers::{
     AddedLeg, Dialling, FormerLeg, Link, PassedRefer, Replacement, Subscription, TransferRecord,
 };

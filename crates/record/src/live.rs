@@ -74,6 +74,12 @@ pub struct Tried {
     /// As in [`Target::delivered_by`]. Since version 18.
     #[serde(index = 31, skip_serializing_if = "Option::is_none")]
     pub delivered_by: Option<Name>,
+    /// As in [`Target::agent`]. Since version 18, as is the next.
+    #[serde(index = 32, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<Name>,
+    /// When its member transferred the call.
+    #[serde(index = 33, skip_serializing_if = "Option::is_none")]
+    pub transferred_at: Option<WallTime>,
 }
 
 impl Tried {
@@ -600,6 +606,8 @@ impl CallRecord {
                 forwarded: chosen.forwarded.clone(),
                 member: chosen.member().cloned(),
                 delivered_by: chosen.delivered_by.clone(),
+                agent: chosen.agent.clone(),
+                transferred_at: None,
                 started_at: at,
                 ended: None,
                 keys: None,
@@ -690,6 +698,7 @@ impl CallRecord {
             link,
             anchor,
             joined_at,
+            transferred_at,
         } = replacement;
         let released = self.slots_released_by(*side, transfers);
         let Some(current) = self.leg(*side) else {
@@ -699,6 +708,11 @@ impl CallRecord {
         if let (Phase::Answered { confirm, .. }, Side::Egress) = (&mut self.phase, side) {
             confirm.delayed_offer = false;
             self.replaced_call_id.get_or_insert(old.dialog.call_id);
+        }
+        if let Some(tried) = self.attempts.last_mut()
+            && tried.member.is_some()
+        {
+            tried.transferred_at = tried.transferred_at.or(*transferred_at);
         }
         *self.moments.leg(*side) = at;
         self.marks.retain(|mark| mark.side != *side);
@@ -739,6 +753,8 @@ impl CallRecord {
             uri: format!("call:{other}"),
             member: None,
             delivered_by: None,
+            agent: None,
+            transferred_at: None,
             started_at: at,
             ended: Some(AttemptEnd { status: 200, at }),
             redirected: None,

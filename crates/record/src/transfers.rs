@@ -147,6 +147,9 @@ pub struct Replacement {
     /// Present if the new leg takes the place of a flow or a bot: the time of its answer. Since version 17.
     #[serde(index = 6, skip_serializing_if = "Option::is_none")]
     pub joined_at: Option<WallTime>,
+    /// Present if the callee leaves the call: the time of that. Since version 18.
+    #[serde(index = 7, skip_serializing_if = "Option::is_none")]
+    pub transferred_at: Option<WallTime>,
 }
 
 /// The call that was transferred to this one.

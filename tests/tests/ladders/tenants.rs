@@ -90,6 +90,7 @@ fn tenant_delivers_to(ladder: &Ladder, target: &str) {
 
 fn tenant_places(ladder: &Ladder, from: &str, caller_id: &str) {
     let placing = call::Placing {
+        passes_pause: false,
         party: Party::Trunk {
             name: Name::new("shop").expect("a name"),
             account: None,

@@ -10,7 +10,9 @@ use record::{CallId, Limited, LimitedBy};
 use trunk::{Kind, Member, Name, Scope, Side, Slot};
 
 use super::free::Availability;
+use super::inputs::Inputs;
 use super::status::is_usable;
+use crate::model::member::Presence;
 use crate::state::State;
 use crate::state::queues::Rank;
 use crate::state::tenant_limit::TenantLimit;
@@ -36,6 +38,10 @@ pub(in crate::state) struct Claimant<'a> {
     pub(in crate::state) held: &'a [Slot],
     /// The members that it does not want again.
     pub(in crate::state) tried: &'a [&'a Name],
+    /// Whether it would fail without a member, so that it takes one that is down.
+    pub(in crate::state) takes_down: bool,
+    /// Whether it takes the member that it names also in a pause or rest.
+    pub(in crate::state) passes_pause: bool,
 }
 
 impl<'a> Allotment<'a> {
@@ -171,6 +177,8 @@ impl<'a> Allotment<'a> {
             rank: Some(rank),
             held: call.slots(),
             tried: &[],
+            takes_down: false,
+            passes_pause: false,
         };
         let Some(member) = wanted.find_map(|scope| self.choose(scope, &claimant)) else {
             return;
@@ -213,14 +221,20 @@ impl<'a> Allotment<'a> {
             !claimant.tried.contains(&name) && self.has_room(&Scope::Member(name.clone()), 0)
         };
         let name = if let Scope::Group(group) = wanted {
-            state.members.free.first(group, is_open, is_wanted)?
+            match state.members.first_free(group, is_open, is_wanted) {
+                None if claimant.takes_down => state.members.free.down(group).find(|name| {
+                    let member = state.resources.members.get(*name);
+                    member.is_some_and(|member| is_open(&member.trunk)) && is_wanted(name)
+                })?,
+                first => first?,
+            }
         } else {
-            let name = wanted.name();
-            let is_free = state.members.free.availability(name) == Some(Availability::Free);
-            if !is_free || !is_open(&state.resources.members.get(name)?.trunk) || !is_wanted(name) {
+            let member: &Member = state.resources.members.get(wanted.name())?;
+            if !self.takes(member, claimant) || !is_open(&member.trunk) || !is_wanted(&member.name)
+            {
                 return None;
             }
-            name
+            &member.name
         };
         let member: &Member = state.resources.members.get(name)?;
         // A search for another member could read all agents. The crowd is served within a few turns.
@@ -230,6 +244,22 @@ impl<'a> Allotment<'a> {
                 .iter()
                 .any(|group| self.crowded.contains(group));
         (!is_kept).then_some(member)
+    }
+
+    /// Whether a member takes a call that names it.
+    fn takes(&self, member: &Member, claimant: &Claimant<'_>) -> bool {
+        let members = &self.state.members;
+        let availability =
+            if claimant.passes_pause && members.presence(member) != Presence::LoggedOut {
+                Some(Inputs::of(self.state).availability(member, false))
+            } else {
+                members.free.availability(&member.name)
+            };
+        match availability {
+            Some(Availability::Free) => true,
+            Some(Availability::Down) => claimant.takes_down,
+            Some(Availability::Busy | Availability::Unreachable) | None => false,
+        }
     }
 
     fn has_channel(&self, trunk: &Name, claimant: &Claimant<'_>) -> bool {

@@ -30,7 +30,7 @@ impl Demand {
         let absent: BTreeSet<&Scope> = awaited
             .iter()
             .copied()
-            .filter(|scope| !is_attended(state, scope))
+            .filter(|scope| !Demand::is_attended(state, scope))
             .collect();
         let mut all = BTreeMap::new();
         for scope in awaited {
@@ -48,30 +48,32 @@ impl Demand {
         }
         all
     }
-}
 
-/// Whether a member, or any member of a group, takes calls once it is free. Those who are away are not read.
-fn is_attended(state: &State, scope: &Scope) -> bool {
-    let members = &state.resources.members;
-    let Scope::Group(group) = scope else {
-        return members
-            .get(scope.name())
-            .is_some_and(|member| takes_calls(state, member, scope));
-    };
-    let free = &state.members.free;
-    let is_open = |trunk: &Name| is_usable(state, trunk, scope);
-    if free.has_busy(group) || free.first(group, is_open, |_| true).is_some() {
-        return true;
+    /// Whether a member, or any member of a group, takes calls once it is free. Those who are away are not read.
+    pub fn is_attended(state: &State, scope: &Scope) -> bool {
+        let members = &state.resources.members;
+        let Scope::Group(group) = scope else {
+            return members
+                .get(scope.name())
+                .is_some_and(|member| takes_calls(state, member, scope));
+        };
+        let free = &state.members.free;
+        let is_open = |trunk: &Name| is_usable(state, trunk, scope);
+        if free.has_busy(group) || free.first(group, is_open, |_| true).is_some() {
+            return true;
+        }
+        // One that has just missed a call is neither free nor busy.
+        let resting = state.members.rests.iter().map(|(_, name)| name);
+        resting
+            .filter_map(|name| members.get(name))
+            .any(|member| member.groups.contains(group) && takes_calls(state, member, scope))
     }
-    // One that has just missed a call is neither free nor busy.
-    let resting = state.members.rests.iter().map(|(_, name)| name);
-    resting
-        .filter_map(|name| members.get(name))
-        .any(|member| member.groups.contains(group) && takes_calls(state, member, scope))
 }
 
 fn takes_calls(state: &State, member: &Member, scope: &Scope) -> bool {
-    state.members.presence(member) == Presence::Ready && can_be_called(state, member, scope)
+    state.members.presence(member) == Presence::Ready
+        && !state.members.notes.was_not_called(&member.name)
+        && can_be_called(state, member, scope)
 }
 
 /// A caller whom nobody can answer soon is among the first, since the others leave.

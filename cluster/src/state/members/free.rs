@@ -14,6 +14,8 @@ pub(super) struct FreeMembers {
     heads: OrdMap<(Name, Position), Lane>,
     /// Each group with its busy members.
     busy: OrdSet<(Name, Name)>,
+    /// The members of each group that have room, and that only their probes have marked down.
+    down: OrdSet<(Name, Position)>,
     by_address: OrdSet<(Address, Name)>,
     /// What the others have of each member.
     entries: OrdMap<Name, Entry>,
@@ -29,6 +31,8 @@ struct Lane {
 /// A member's place in one group. The least is chosen.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Position {
+    /// Whether it is a PBX that has just been silent, or has sent Retry-After.
+    pub(super) is_failing: bool,
     pub(super) priority: u32,
     /// Its weighted calls, past or present, if the strategy counts any.
     pub(super) load: u64,
@@ -52,6 +56,8 @@ pub(super) enum Availability {
     Free,
     /// It is full, or in wrap-up.
     Busy,
+    /// It would be free, but fails its probes.
+    Down,
     Unreachable,
 }
 
@@ -74,7 +80,11 @@ impl FreeMembers {
             self.by_address.remove(&(old.address, member.clone()));
             for (group, position) in old.positions {
                 self.busy.remove(&(group.clone(), member.clone()));
-                self.change_lane(&group, &old.trunk, position, false);
+                if old.availability == Availability::Down {
+                    self.down.remove(&(group, position));
+                } else {
+                    self.change_lane(&group, &old.trunk, position, false);
+                }
             }
         }
         let Some(entry) = entry else { return };
@@ -85,6 +95,9 @@ impl FreeMembers {
                 Availability::Free => self.change_lane(group, &entry.trunk, position.clone(), true),
                 Availability::Busy => {
                     self.busy.insert((group.clone(), member.clone()));
+                }
+                Availability::Down => {
+                    self.down.insert((group.clone(), position.clone()));
                 }
                 Availability::Unreachable => {}
             }
@@ -124,7 +137,7 @@ impl FreeMembers {
         group: &Name,
         mut is_open: impl FnMut(&Name) -> bool,
         mut is_wanted: impl FnMut(&Name) -> bool,
-    ) -> Option<&Name> {
+    ) -> Option<&Position> {
         let mut best: Option<&Position> = None;
         for ((of, head), lane) in self.heads.range((group.clone(), Position::least())..) {
             if of != group || best.is_some_and(|best| best < head) {
@@ -135,7 +148,14 @@ impl FreeMembers {
                 best = best.into_iter().chain(found).min();
             }
         }
-        best.map(|position| &position.member)
+        best
+    }
+
+    /// The members of a group that are down, in the order of its strategy.
+    pub(super) fn down<'a>(&'a self, group: &Name) -> impl Iterator<Item = &'a Name> {
+        let from = self.down.range((group.clone(), Position::least())..);
+        from.take_while(move |(of, _)| of == group)
+            .map(|(_, position)| &position.member)
     }
 
     fn lane(&self, lane: &Lane) -> impl Iterator<Item = &Position> {
@@ -179,8 +199,14 @@ impl Address {
 }
 
 impl Position {
+    /// Whether only the strategy decides between two members.
+    pub(super) fn has_rank_of(&self, other: &Position) -> bool {
+        (self.is_failing, self.priority) == (other.is_failing, other.priority)
+    }
+
     fn least() -> Position {
         Position {
+            is_failing: false,
             priority: 0,
             load: 0,
             change: 0,
@@ -235,10 +261,8 @@ mod tests {
             members += 1;
             member.as_str() != unwanted
         };
-        assert_eq!(
-            free.first(&name("g"), is_open, is_wanted),
-            Some(&name(expected))
-        );
+        let first = free.first(&name("g"), is_open, is_wanted);
+        assert_eq!(first.map(|first| &*first.member), Some(expected));
         assert_eq!([trunks, members], reads);
     }
 

@@ -3,28 +3,34 @@
 //! Their present calls are not stored here. Those are the holders of their slots.
 
 mod allotment;
+mod days;
 mod demand;
 mod free;
+mod inputs;
+mod notes;
 mod status;
+mod writer;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
+use machine::museum::planted;
 use serde::{Deserialize, Serialize};
-use trunk::{Kind, Member, Name, Resources, Strategy, changed_keys};
+use trunk::{Member, Name, Strategy};
 
-use self::free::{Address, Availability, Entry, FreeMembers, Position};
-use super::bindings::Bindings;
-use super::health::Healths;
-use super::slots::Slots;
+use self::days::Spell;
+use self::free::{Address, Entry, FreeMembers, Position};
+use self::inputs::Inputs;
+use self::notes::{Note, Notes};
 use super::{APPLY_VERSION, State, digest};
-use crate::command::Refused;
-use crate::model::member::{Presence, SetPresence};
+use crate::model::member::{AgentDay, Presence, PresenceChanged};
 
 pub(super) use allotment::{Allotment, Claimant};
+pub use days::AgentDays;
 pub use demand::Demand;
 pub(super) use status::{has_callee, status};
+pub(super) use writer::{MemberWriter, Release};
 
 /// The table of members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,6 +46,10 @@ pub(super) struct Members {
     /// The ends of the rests in `rows`.
     rests: OrdSet<(ClusterTime, Name)>,
     free: FreeMembers,
+    notes: Notes,
+    days: AgentDays,
+    /// The changes of the present batch.
+    announced: Vec<PresenceChanged>,
 }
 
 /// What is stored of one member.
@@ -56,7 +66,7 @@ pub(super) struct Row {
     due: BTreeMap<Name, u64>,
 }
 
-/// The time after a call in which an agent gets no other.
+/// The time after a call in which an agent gets no other, or a PBX is tried last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Rest {
     until: ClusterTime,
@@ -69,20 +79,17 @@ pub(super) enum MemberPart {
     Row(Name, Row),
     Clock(Name, u64),
     Changes(u64),
-}
-
-/// How a call has left a member.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Release {
-    Answered,
-    Missed,
-    /// The caller or the cluster has ended it while it rang.
-    Withdrawn,
+    /// Since version 18, as are those that follow.
+    Note(Name, Note),
+    Spell(Name, Spell),
+    Day(Name, i32, AgentDay),
 }
 
 impl Members {
     pub(super) fn digest(&self) -> u64 {
-        self.digest.wrapping_add(self.changes)
+        [self.changes, self.notes.digest(), self.days.digest()]
+            .into_iter()
+            .fold(self.digest, u64::wrapping_add)
     }
 
     /// When the next agent's rest ends.
@@ -100,7 +107,20 @@ impl Members {
             .into_iter()
             .map(|(group, time)| MemberPart::Clock(group, time));
         let changes = (self.changes > 0).then_some(MemberPart::Changes(self.changes));
-        rows.chain(clocks).chain(changes)
+        let notes = self.notes.into_all();
+        let (spells, days) = self.days.into_tables();
+        rows.chain(clocks)
+            .chain(changes)
+            .chain(notes.map(|(member, note)| MemberPart::Note(member, note)))
+            .chain(
+                spells
+                    .into_iter()
+                    .map(|(agent, spell)| MemberPart::Spell(agent, spell)),
+            )
+            .chain(
+                days.into_iter()
+                    .map(|((agent, day), figures)| MemberPart::Day(agent, day, figures)),
+            )
     }
 
     /// Takes a part of a snapshot. [`MemberWriter::index_all`] must follow the last.
@@ -109,6 +129,9 @@ impl Members {
             MemberPart::Row(member, row) => self.put_row(&member, row),
             MemberPart::Clock(group, time) => self.put_clock(&group, time),
             MemberPart::Changes(changes) => self.changes = changes,
+            MemberPart::Note(member, note) => self.notes.update(&member, |own| *own = note),
+            MemberPart::Spell(agent, spell) => self.days.put_spell(&agent, Some(spell)),
+            MemberPart::Day(agent, day, figures) => self.days.put_day(&agent, day, figures),
         }
     }
 
@@ -136,32 +159,61 @@ impl Members {
         }
     }
 
+    /// The free member that a group chooses among the wanted ones on open trunks.
+    fn first_free(
+        &self,
+        group: &Name,
+        is_open: impl Fn(&Name) -> bool,
+        is_wanted: impl Fn(&Name) -> bool,
+    ) -> Option<&Name> {
+        let first = self.free.first(group, &is_open, &is_wanted)?;
+        if !self.notes.is_skipping(group, &first.member) {
+            return Some(&first.member);
+        }
+        let is_due = |name: &Name| is_wanted(name) && !self.notes.is_skipping(group, name);
+        // A refusal may be the caller's fault, so it sends no call to a standby.
+        let other = self.free.first(group, is_open, is_due);
+        Some(
+            &other
+                .filter(|other| other.has_rank_of(first))
+                .unwrap_or(first)
+                .member,
+        )
+    }
+
     fn index(&mut self, name: &Name, inputs: Inputs<'_>) {
         let entry = self.entry(name, inputs);
         self.free.set(name, entry);
     }
 
-    /// `None` unless the member is ready, and has not just missed a call.
+    /// `None` unless the member is ready, and is no agent that has just missed a call.
     fn entry(&self, name: &Name, inputs: Inputs<'_>) -> Option<Entry> {
-        let Inputs {
-            resources, slots, ..
-        } = inputs;
+        let resources = inputs.resources;
         let member = resources.members.get(name)?;
         let unused = Row::default();
         let row = self.rows.get(name).unwrap_or(&unused);
-        if self.presence(member) != Presence::Ready || row.rest.is_some_and(|rest| !rest.is_wrap_up)
-        {
+        let setback = self.notes.setback(name);
+        let mut is_failing = setback.is_some_and(|setback| setback.lasts().is_some());
+        let has_missed = !is_failing && row.rest.is_some_and(|rest| !rest.is_wrap_up);
+        if self.presence(member) != Presence::Ready || has_missed {
             return None;
         }
-        let calls = slots.used(&member.slot().scope) as u64;
+        if planted("failing-pbx-keeps-its-place") {
+            is_failing = false;
+        }
         let position = |group: &Name| {
             let (load, change) = match resources.groups.get(group)?.strategy {
                 Strategy::InOrder => (0, 0),
                 Strategy::ByWeight => (row.due.get(group).copied().unwrap_or(0), row.change),
-                Strategy::FewestCalls => (calls * stride(member), row.change),
+                Strategy::FewestCalls if planted("fewest-calls-takes-turns") => (0, row.change),
+                Strategy::FewestCalls => (
+                    inputs.count_calls(member) as u64 * stride(member),
+                    row.change,
+                ),
                 Strategy::LongestIdle => (0, row.change),
             };
             let position = Position {
+                is_failing,
                 priority: member.priority,
                 load,
                 change,
@@ -169,21 +221,11 @@ impl Members {
             };
             Some((group.clone(), position))
         };
-        let is_full = member
-            .limit()
-            .is_some_and(|limit| calls >= u64::from(limit));
-        let address = Address::of(member);
-        let availability = if !inputs.is_reachable(&address) {
-            Availability::Unreachable
-        } else if is_full || row.rest.is_some() {
-            Availability::Busy
-        } else {
-            Availability::Free
-        };
+        let is_in_wrap_up = row.rest.is_some_and(|rest| rest.is_wrap_up);
         Some(Entry {
             trunk: member.trunk.clone(),
-            address,
-            availability,
+            address: Address::of(member),
+            availability: inputs.availability(member, is_in_wrap_up),
             positions: member.groups.iter().filter_map(position).collect(),
         })
     }
@@ -215,206 +257,6 @@ impl Members {
     fn put_clock(&mut self, group: &Name, time: u64) {
         self.digest = self.digest.wrapping_add(digest_of(group, &time));
         self.clocks.insert(group.clone(), time);
-    }
-}
-
-/// The other tables on which the index depends.
-#[derive(Clone, Copy)]
-struct Inputs<'a> {
-    resources: &'a Resources,
-    slots: &'a Slots,
-    bindings: &'a Bindings,
-    health: &'a Healths,
-}
-
-impl<'a> Inputs<'a> {
-    fn of(state: &'a State) -> Inputs<'a> {
-        Inputs {
-            resources: &state.resources,
-            slots: &state.slots,
-            bindings: &state.bindings,
-            health: &state.health,
-        }
-    }
-
-    /// Whether a host, or a registered device of an account, is not known to be down.
-    fn is_reachable(self, address: &Address) -> bool {
-        match address {
-            Address::Account(trunk, account) => {
-                self.bindings.of(trunk, *account).iter().any(|binding| {
-                    let target = binding.place.probe_target();
-                    target.is_none_or(|target| !self.health.is_down(&target))
-                })
-            }
-            Address::Peer(peer) => !self.health.is_down(peer),
-            Address::Outside => true,
-        }
-    }
-}
-
-/// Changes the table, and keeps its index in step with the other tables.
-pub(super) struct MemberWriter<'a> {
-    members: &'a mut Members,
-    inputs: Inputs<'a>,
-    now: ClusterTime,
-}
-
-impl<'a> MemberWriter<'a> {
-    pub(super) fn of(state: &'a mut State) -> MemberWriter<'a> {
-        MemberWriter {
-            members: &mut state.members,
-            inputs: Inputs {
-                resources: &state.resources,
-                slots: &state.slots,
-                bindings: &state.bindings,
-                health: &state.health,
-            },
-            now: state.time,
-        }
-    }
-
-    pub(super) fn index_all(&mut self) {
-        self.members.index_all(self.inputs);
-    }
-
-    /// Follows the changes of registrations and of the health of targets.
-    pub(super) fn follow_reachability(state: &mut State) {
-        let mut accounts = state.bindings.take_changed();
-        let peers = state.health.take_changed();
-        if state.resources.members.is_empty() {
-            return;
-        }
-        for (trunk, _) in peers.iter().flat_map(|peer| state.bindings.at(peer)) {
-            accounts.extend([(trunk.clone(), 1), (trunk.clone(), 2)]);
-        }
-        let accounts = accounts
-            .into_iter()
-            .map(|(trunk, account)| Address::Account(trunk, account));
-        let MemberWriter {
-            members, inputs, ..
-        } = MemberWriter::of(state);
-        for address in accounts.chain(peers.into_iter().map(Address::Peer)) {
-            for name in members.free.at(&address) {
-                members.index(&name, inputs);
-            }
-        }
-    }
-
-    pub(super) fn set_presence(&mut self, change: &SetPresence) -> Result<(), Refused> {
-        let name = &change.member;
-        let member = self
-            .inputs
-            .resources
-            .members
-            .get(name)
-            .ok_or(Refused::Stale)?;
-        // A repeated log-in must not cost an agent its place.
-        if self.members.presence(member) != change.presence {
-            let mut row = self.changed_row(name);
-            row.presence = Some(change.presence);
-            self.put(name, row);
-        }
-        if change.presence == Presence::Ready {
-            self.end_rest(name);
-        }
-        Ok(())
-    }
-
-    /// A call has taken a member's slot, by the choice of `group` if there is one.
-    pub(super) fn note_call(&mut self, name: &Name, group: Option<&str>) {
-        let resources = self.inputs.resources;
-        let Some(member) = resources.members.get(name) else {
-            return;
-        };
-        let mut row = self.changed_row(name);
-        if let Some(group) = group.and_then(|group| resources.groups.get(group))
-            && group.strategy == Strategy::ByWeight
-        {
-            // A member that was away starts at the group's time, so it does not get all the calls that it has missed.
-            let due = row.due.entry(group.name.clone()).or_default();
-            let time = self.members.take_clock(&group.name).unwrap_or(0).max(*due);
-            self.members.put_clock(&group.name, time);
-            *due = time.saturating_add(stride(member));
-        }
-        self.put(name, row);
-    }
-
-    /// A call has released a member's slot.
-    pub(super) fn note_release(&mut self, name: &Name, release: Release) {
-        let resources = self.inputs.resources;
-        let Some(member) = resources.members.get(name) else {
-            return;
-        };
-        let mut row = self.changed_row(name);
-        let rest_ms = match release {
-            Release::Answered => member.wrap_up.as_millis(),
-            Release::Missed => member.retry.max(Member::RETRY_MIN).as_millis(),
-            Release::Withdrawn => 0,
-        };
-        if member.agent && rest_ms > 0 {
-            let rest_ms = u64::try_from(rest_ms).unwrap_or(u64::MAX);
-            row.rest = Some(Rest {
-                until: ClusterTime(self.now.0.saturating_add(rest_ms)),
-                is_wrap_up: release == Release::Answered,
-            });
-        }
-        self.put(name, row);
-    }
-
-    /// Ends the rests whose time is over.
-    pub(super) fn end_rests(&mut self) {
-        while let Some((until, name)) = self.members.rests.get_min().cloned()
-            && until <= self.now
-        {
-            self.end_rest(&name);
-        }
-    }
-
-    /// Follows a change of the resources.
-    pub(super) fn follow(&mut self, before: &Resources) {
-        let after = self.inputs.resources;
-        let mut changed: BTreeSet<&Name> = changed_keys(&before.members, &after.members).collect();
-        for group in changed_keys(&before.groups, &after.groups) {
-            changed.extend(
-                after
-                    .members_of(Kind::Group, group)
-                    .map(|member| &member.name),
-            );
-            if !after.groups.contains_key(group) {
-                self.members.take_clock(group);
-            }
-        }
-        for name in changed {
-            if let Some(mut row) = self.members.take_row(name)
-                && let Some(member) = after.members.get(name)
-            {
-                row.due.retain(|group, _| member.groups.contains(group));
-                self.members.put_row(name, row);
-            }
-            self.members.index(name, self.inputs);
-        }
-    }
-
-    fn end_rest(&mut self, name: &Name) {
-        if let Some(row) = self.members.take_row(name) {
-            self.put(name, Row { rest: None, ..row });
-        }
-    }
-
-    /// Takes a member's row out, marked as the last one changed.
-    fn changed_row(&mut self, name: &Name) -> Row {
-        let row = self.members.take_row(name).unwrap_or_default();
-        self.members.changes += 1;
-        Row {
-            since: self.now,
-            change: self.members.changes,
-            ..row
-        }
-    }
-
-    fn put(&mut self, name: &Name, row: Row) {
-        self.members.put_row(name, row);
-        self.members.index(name, self.inputs);
     }
 }
 

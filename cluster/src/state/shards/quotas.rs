@@ -44,7 +44,7 @@ impl Quotas<'_> {
             .plan
             .targets
             .first()
-            .is_some_and(trunk::Target::needs_member)
+            .is_some_and(trunk::Target::concerns_members)
         {
             return;
         }
@@ -314,7 +314,8 @@ pub(crate) fn may_admit(
         && admit.facts.psap_callback.is_none()
         && tokens.keys().filter_map(|scope| grants.get(scope)).all(|grant| grant.recalled_at.is_none())
         && !admit.key.is_placed()
-        && !target.needs_member()
+        && !target.concerns_members()
+        && admit.calling_agent.is_none()
         && PlacedChannel::passing_to(state, admit).is_none()
         && target.redirected.is_none() && target.forwarded.is_none()
 // A summary can't record that its caller is withheld.

@@ -4,7 +4,8 @@ use machine::museum::planted;
 use record::{Admit, Attempt, CallId, CallRecord, Limited, LimitedBy, Phase};
 use trunk::{Rating, Scope, Side, Slot, Target};
 
-use super::{CallStep, members, rated};
+use super::members::{self, Reach};
+use super::{CallStep, rated};
 use crate::model::windows::Windows;
 use crate::state::members::Allotment;
 use crate::state::placed_channel::PlacedChannel;
@@ -69,6 +70,24 @@ impl CallStep<'_> {
         ongoing: Ongoing<'_>,
         grants: Grants,
     ) -> Result<u16, Limited> {
+        let first_within = |reach| self.first_within(admit, from, ongoing, grants, reach);
+        first_within(Reach::Up).or_else(|limited| {
+            match members::last_resort(self, ongoing.map(|(record, _)| record)) {
+                // A PBX that fails its probes may take calls all the same, as in a list (I-24).
+                Reach::Any => first_within(Reach::Any).map_err(|_| limited),
+                Reach::Up => Err(limited),
+            }
+        })
+    }
+
+    fn first_within(
+        &self,
+        admit: &Admit,
+        from: u16,
+        ongoing: Ongoing<'_>,
+        grants: Grants,
+        reach: Reach,
+    ) -> Result<u16, Limited> {
         let record = ongoing.map(|(record, _)| record);
         let passed = if record.is_none() {
             PlacedChannel::passing_to(self.state, admit)
@@ -83,7 +102,7 @@ impl CallStep<'_> {
         for (at, target) in targets.skip(usize::from(from)) {
             let Ok(at) = u16::try_from(at) else { break };
             let mut wanted = record::slots_for(&admit.plan, at);
-            match members::member_slots(self, admit, at, record) {
+            match members::member_slots(self, admit, at, record, reach) {
                 Ok(slots) => wanted.extend(slots),
                 Err(_) if is_exempt(admit) => {}
                 Err(limited) => {

@@ -1,6 +1,9 @@
 //! The member that a target gets, and the effect of a call's command on the table of members.
 
-use record::{Admit, CallCommand, CallRecord, Change, HangupBy, Limited, Outcome};
+use std::time::Duration;
+
+use machine::ClusterTime;
+use record::{Admit, CallCommand, CallRecord, Change, HangupBy, Limited, Outcome, Setback};
 use trunk::{Name, Scope, Side, Slot, Target};
 
 use super::CallStep;
@@ -12,6 +15,16 @@ pub(super) struct HeldMember {
     name: Name,
     has_answered: bool,
     is_cancelled: bool,
+    /// When its attempt began. `None` while a group has only chosen it.
+    called_at: Option<ClusterTime>,
+}
+
+/// The members that a call takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    Up,
+    /// Also those that fail their probes.
+    Any,
 }
 
 /// The slots of the member that the target with the index `at` chooses, beyond those in the plan; none unless it is
@@ -21,6 +34,7 @@ pub(super) fn member_slots(
     admit: &Admit,
     at: u16,
     record: Option<&CallRecord>,
+    reach: Reach,
 ) -> Result<Vec<Slot>, Limited> {
     let Some((earlier, [target, ..])) = admit.plan.targets.split_at_checked(usize::from(at)) else {
         return Ok(Vec::new());
@@ -37,6 +51,8 @@ pub(super) fn member_slots(
         rank: record.and_then(|record| Some((record.queue()?.since, record.id))),
         held: &assured_slots(step, admit, record),
         tried: &tried,
+        takes_down: reach == Reach::Any,
+        passes_pause: admit.passes_pause.is_some(),
     };
     let mut slots = Allotment::claim(step.state, &wanted, &claimant).or_else(|limited| {
         let exempt = step.callback_scope(admit);
@@ -58,7 +74,39 @@ pub(super) fn granted_member_slots(
     at: u16,
     record: Option<&CallRecord>,
 ) -> Vec<Slot> {
-    member_slots(step, admit, at, record).unwrap_or_default()
+    member_slots(step, admit, at, record, last_resort(step, record)).unwrap_or_default()
+}
+
+/// The members that a call takes before it fails. A caller in a flow waits, or has a next step.
+pub(super) fn last_resort(step: &CallStep<'_>, record: Option<&CallRecord>) -> Reach {
+    let state = &step.state;
+    let has_members_down = state.targets_down() > 0 && !state.resources.members.is_empty();
+    let is_in_flow = record.is_some_and(|record| record.ivr.is_some());
+    if has_members_down && !is_in_flow && state.version().follows_members() {
+        Reach::Any
+    } else {
+        Reach::Up
+    }
+}
+
+/// Notes that the member of a call's current attempt has failed.
+pub(super) fn note_setback(step: &mut CallStep<'_>, record: &CallRecord, setback: Setback) {
+    let Some(member) = record.member() else {
+        return;
+    };
+    // A group's own attempt precedes those at the member that it has chosen.
+    let attempts = record.attempts.iter().rev();
+    let group = attempts
+        .take_while(|tried| tried.member.as_ref() == Some(member))
+        .find_map(|tried| {
+            record
+                .admit
+                .plan
+                .targets
+                .get(usize::from(tried.target))?
+                .group()
+        });
+    MemberWriter::of(step.state).note_setback(member, group, setback);
 }
 
 /// The slots that a call has, or gets regardless of their limits.
@@ -101,7 +149,15 @@ pub(super) fn held_member(step: &CallStep<'_>) -> Option<HeldMember> {
         name: record.member()?.clone(),
         has_answered: has_callee(record),
         is_cancelled: is_cancelled(record),
+        called_at: (!is_at_group(record)).then_some(record.moments.attempt),
     })
+}
+
+/// Whether the current attempt is a group's choice of a member.
+pub(super) fn is_at_group(record: &CallRecord) -> bool {
+    record
+        .target()
+        .is_some_and(|target| target.group().is_some())
 }
 
 /// Whether an order or `max_wait` has ended the last attempt. A callee that refuses with 487 is owed no CANCEL.
@@ -119,25 +175,45 @@ pub(super) fn follow_member(
     let record = record_with_member(step);
     let after = record.and_then(CallRecord::member).cloned();
     if before.as_ref().map(|held| &held.name) == after.as_ref() {
+        if let Some(held) = before
+            && !held.has_answered
+            && record.is_some_and(has_callee)
+        {
+            MemberWriter::of(step.state).note_answer(&held.name);
+        }
         return;
     }
-    let group = record
-        .and_then(|record| record.target()?.group())
-        .map(str::to_owned);
-    let mut members = MemberWriter::of(step.state);
+    let target = record.and_then(CallRecord::target);
+    let group = target.and_then(Target::group).map(str::to_owned);
+    let earlier_choices = target.map_or(0, Target::earlier_choices);
     if let Some(before) = before {
-        let release = match command {
-            _ if before.has_answered => Release::Answered,
-            _ if before.is_cancelled => Release::Withdrawn,
-            CallCommand::Change(Change::End(end)) if end.by != HangupBy::Callee => {
-                Release::Withdrawn
-            }
-            _ => Release::Missed,
-        };
-        members.note_release(&before.name, release);
+        let release = before.release(step, command);
+        MemberWriter::of(step.state).note_release(&before.name, release);
     }
     if let Some(after) = after {
-        members.note_call(&after, group.as_deref());
+        MemberWriter::of(step.state).note_call(&after, group.as_deref(), earlier_choices);
+    }
+}
+
+impl HeldMember {
+    /// How a command has taken the call from it.
+    fn release(&self, step: &CallStep<'_>, command: &CallCommand) -> Release {
+        let ended_by = match command {
+            CallCommand::Change(Change::End(end)) => Some(end.by),
+            _ => None,
+        };
+        let has_rung_long = step.state.version().follows_members()
+            && self
+                .called_at
+                .is_some_and(|at| step.state.time.since(at) >= LONG_RING);
+        match ended_by {
+            _ if self.has_answered => Release::Answered,
+            Some(HangupBy::Caller) if has_rung_long => Release::Missed,
+            Some(HangupBy::Caller | HangupBy::System) => Release::Withdrawn,
+            _ if self.is_cancelled => Release::Withdrawn,
+            _ if self.called_at.is_none() => Release::NotCalled,
+            _ => Release::Missed,
+        }
     }
 }
 
@@ -167,3 +243,6 @@ fn chosen_in_round<'a>(group: &Target, earlier: &'a [Target]) -> Vec<&'a Name> {
         .take(group.earlier_choices())
         .collect()
 }
+
+/// An agent that lets a call ring so long has missed it, also if the caller is the first to give up.
+const LONG_RING: Duration = Duration::from_secs(15);

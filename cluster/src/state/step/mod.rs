@@ -9,10 +9,11 @@ use std::sync::Arc;
 use machine::museum::planted;
 use record::{
     Admit, Attempt, CallCommand, CallId, CallRecord, Cdr, Change, Closing, End, Epoch, HomeId,
-    InviteKey, IvrState, NodeId, Phase, QueueId, Refuse,
+    InviteKey, IvrState, NodeId, Phase, QueueId, Refuse, Setback,
 };
 use trunk::{Direction, Forwarded, Name, Rated, Slot};
 
+use super::members::MemberWriter;
 use super::placed_channel::PlacedChannel;
 use super::shards::{Ledger, borrower};
 use super::{Delta, State};
@@ -46,6 +47,7 @@ impl CallStep<'_> {
             CallCommand::InShard(_) => record::Outcome::Stale,
         };
         members::follow_member(self, member, command);
+        MemberWriter::follow_own_calls(self.state);
         outcome
     }
 
@@ -323,6 +325,9 @@ impl CallStep<'_> {
         self.state
             .former_owners
             .note_attempt(self.call, &attempt.owners, &self.state.resources);
+        if let Some(setback) = attempt.setback {
+            members::note_setback(self, record, setback);
+        }
         let admit = attempt.admit(&record.admit);
         let free = self.choose(|grants| {
             self.first_free(&admit, attempt.from_target, Some((record, attempt)), grants)
@@ -332,6 +337,9 @@ impl CallStep<'_> {
         let target = match paid {
             Ok(target) => target,
             Err(limited) => {
+                if members::is_at_group(record) && limited.kind != record::LimitedBy::NoMember {
+                    members::note_setback(self, record, Setback::NotCalled(Some(limited.kind)));
+                }
                 if self.state.allows_hunting() {
                     self.update(change, None);
                 }

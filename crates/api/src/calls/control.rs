@@ -377,6 +377,22 @@ pub(crate) fn parse_target(
     let spec = TargetSpec::parse(&text)
         .map_err(|error| Problem::field(field, format!("{}: {error}", trunk::clipped(&text))))?;
     let resources = node.cluster().read(|state| state.resources().clone());
+    // Another tenant's name gets the same answer as one that nobody has.
+    if let TargetSpec::Group(name) | TargetSpec::Member(name) = &spec {
+        let chosen = trunk::Chosen {
+            spec: &spec,
+            is_restricted: true,
+        };
+        if !chosen.is_allowed(&resources, trunk, "") {
+            let kind = if matches!(spec, TargetSpec::Group(_)) {
+                "group"
+            } else {
+                "member"
+            };
+            let detail = format!("the trunk {} has no {kind} {name} to call", trunk.name);
+            return Err(Problem::field(field, detail));
+        }
+    }
     match client.tenant.as_ref().and_then(|_| {
         reserved::refused_target(node, &spec, trunk, &resources, &OwnAddresses::of(node))
     }) {

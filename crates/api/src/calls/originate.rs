@@ -11,7 +11,8 @@ use trunk::{Chosen, Party, Routing, TargetSpec};
 use utoipa::ToSchema;
 
 use super::control::{
-    Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_version, parse_target,
+    Ordered, POLL_INTERVAL, POLLS_MAX, POLLS_PER_RESEND, UNDECIDED, check_gate, check_version,
+    parse_target,
 };
 use crate::access::Client;
 use crate::cdrs;
@@ -31,6 +32,9 @@ pub(crate) struct Place {
     to: String,
     /// The number that both are shown. Default: the trunk's
     caller_id: Option<String>,
+    /// true: a `member:` in `from` is called also in its pause or wrap-up
+    #[serde(default)]
+    ignore_pause: bool,
 }
 
 pub(crate) async fn originate(
@@ -59,6 +63,9 @@ pub(crate) async fn originate(
         Problem::not_found(format!("there is no trunk {}", trunk::clipped(&body.trunk)))
     })?;
     check_version(&node)?;
+    if body.ignore_pause {
+        check_gate(&node, |state| state.version().follows_members())?;
+    }
     let party = Party::Trunk {
         name: trunk.name.clone(),
         account: None,
@@ -110,6 +117,7 @@ pub(crate) async fn originate(
             .map(|name| client.tenant_ids.present_id(name)),
         targets,
         is_restricted,
+        passes_pause: body.ignore_pause,
         caller_id,
         key,
         fingerprint: idempotency.fingerprint(&node),

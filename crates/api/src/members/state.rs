@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cluster::MemberStatus;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Member, Scope};
+use trunk::Member;
 use utoipa::ToSchema;
 
 use crate::calls::live;
@@ -32,6 +32,10 @@ pub struct MemberState {
     pub presence: String,
     /// ringing or talking while it has a call; else logged-out, paused, unreachable, wrap-up, missed or idle
     pub activity: String,
+    /// Why it is paused. Or how its last call has failed: silent, retry-after, refused:STATUS, limited:LIMIT or
+    /// forward-refused
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// Its calls, on all nodes
     pub calls: u32,
     /// The most calls that it gets
@@ -70,15 +74,11 @@ impl MemberState {
         status: &MemberStatus,
     ) -> MemberState {
         let now = node.cluster().time();
-        let mut call = None;
-        if member.agent && status.calls > 0 {
-            let scope = Scope::Member(member.name.clone());
-            let holder = node.cluster().read(|state| state.holders(&scope).next());
-            // The call of a trunk's former tenant is not shown to the next one.
-            call = holder
-                .and_then(|id| visible.live.get(id))
-                .filter(|call| visible.has(*call));
-        }
+        // The call of a trunk's former tenant is not shown to the next one.
+        let call = status
+            .call
+            .and_then(|id| visible.live.get(id))
+            .filter(|call| member.agent && visible.has(*call));
         let tenant = visible.owners.resources().tenant_of_member(member);
         MemberState {
             name: member.name.to_string(),
@@ -90,6 +90,7 @@ impl MemberState {
             agent: member.agent,
             presence: status.presence.word().to_owned(),
             activity: status.activity.word().to_owned(),
+            reason: status.reason.clone(),
             calls: status.calls,
             limit: member.limit(),
             weight: member.weight,

@@ -22,6 +22,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .gives(Content::File("text/event-stream"))
             .also_describes::<events::CallEnded>()
             .also_describes::<events::QueueEvent>()
+            .also_describes::<events::PresenceEvent>()
             .also_describes::<events::HealthChange>()
             .also_describes::<events::AlertChange>(),
         Route::get("/metrics", Cluster(Read), probes::metrics)

@@ -147,6 +147,8 @@ fields! {
     cost_band: Option<String> => Provider,
     /// The trunk of the member that the last attempt has called; left out if that was no member
     member_trunk: Option<String> => Targets,
+    /// When the member that answered it transferred it; left out if none did
+    transferred_at: Option<String> => Targets,
     /// The routing number (LRN) by which it was routed and rated in place of `to`
     routing_number: Option<String> => Payer,
     /// Of a call from one trunk to another: the called trunk's tenant

@@ -14,6 +14,7 @@ pub(crate) struct Source {
     pub(super) answered_at: Option<Time>,
     /// Absent in a live call.
     pub(super) ended_at: Option<Time>,
+    pub(super) transferred_at: Option<Time>,
     pub(super) sip_status: u16,
     pub(super) reason: String,
     pub(super) hangup_by: Option<HangupBy>,

@@ -24,7 +24,7 @@ pub(super) fn steps(source: &Source) -> Vec<CallStep> {
     if answered_at.is_some() {
         let last = source.attempts.last();
         steps.push(CallStep {
-            duration_ms: Time::between(answered_at, source.ended_at),
+            duration_ms: Time::between(answered_at, source.transferred_at.or(source.ended_at)),
             name: last.and_then(|attempt| attempt.member.clone()),
             target: last.map(|attempt| attempt.target.clone()),
             ..CallStep::new(StepKind::Talk, answered_at)

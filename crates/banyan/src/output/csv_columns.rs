@@ -32,7 +32,7 @@ fn sort(output: &str, names: &mut [String]) {
 /// The same with the fields that an item has only if they are set, which the first may lack.
 pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
     let sparse: &[&str] = match output {
-        "cdrs" => &["band", "cost_band", "member_trunk"],
+        "cdrs" => &["band", "cost_band", "member_trunk", "transferred_at"],
         "tariffs" => &[
             "country_increments",
             "minimum",

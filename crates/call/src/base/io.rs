@@ -261,7 +261,7 @@ pub enum RelayChange {
 }
 
 /// An event that the shell logs and counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The call was admitted.
     Admitted,
@@ -277,6 +277,8 @@ pub enum Event {
     PeerError(&'static str),
     /// A host sent 503 with Retry-After: send it no requests for this many seconds.
     RetryAfterReceived(SocketAddr, u32),
+    /// A PBX has failed an INVITE, so that lists try it last for a while.
+    PbxFailed(Box<trunk::SipTarget>, record::Setback),
     /// A carrier's host has failed an INVITE, so it may have lost our registration.
     HostFailed(SocketAddr, HostFailure),
     /// The host of a recorder or of a redirect's Contact has not responded to an INVITE.

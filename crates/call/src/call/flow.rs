@@ -46,10 +46,9 @@ impl Call {
                 if self.cx.is_answered() {
                     self.open_dialer();
                 }
-                let hunt = self
-                    .application
-                    .as_ref()
-                    .and_then(|application| application.hunt());
+                let application = self.application.as_ref();
+                let hunt = application.and_then(|application| application.hunt());
+                self.cx.queue = application.and_then(|application| application.queue_name());
                 let dialer = self
                     .dialer
                     .as_mut()

@@ -451,6 +451,7 @@ impl CallProfile {
             "call.from" if hides_caller() => Some("anonymous".to_owned()),
             "call.from" => Some(self.number(Side::Ingress).to_owned()),
             "call.to" => Some(self.number(Side::Egress).to_owned()),
+            "queue.name" => self.queue.as_ref().map(ToString::to_string),
             "trunk.name" => Some(trunk()?.to_string()),
             "tenant.name" => Some(tenant()?.name.to_string()),
             "tenant.account_sid" => tenant()?.account_sid.clone(),

@@ -210,8 +210,15 @@ impl Application {
     }
 
     /// Gives a dialer the rules of the current step.
-    pub fn configure(&self, dialer: &mut Dialer) {
+    pub fn configure(&self, cx: &mut CallContext, dialer: &mut Dialer) {
         dialer.set_rules(self.ivr.ring(), self.hunt());
+        cx.queue = self.queue_name();
+    }
+
+    /// The name of the queue that the caller is in, or else that of its flow.
+    pub fn queue_name(&self) -> Option<trunk::Name> {
+        let name = self.ivr.queue()?.name.as_ref();
+        Some(name.unwrap_or(&self.ivr.state.flow).clone())
     }
 
     pub fn hunt(&self) -> Option<Hunt> {

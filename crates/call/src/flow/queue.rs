@@ -28,6 +28,8 @@ pub(super) struct Wait {
     round: usize,
     /// When the members that the caller waits for are determined again. Schedules and registrations change them.
     review_at: Option<Instant>,
+    /// Since when nobody attends to a queue that then overflows.
+    empty_since: Option<Instant>,
     /// When the next announcement is due.
     announce_at: Option<Instant>,
     /// Whether the music must be started.
@@ -42,6 +44,7 @@ impl Wait {
             retry_at: now,
             round: 0,
             review_at: None,
+            empty_since: None,
             announce_at: None,
             is_silent: true,
         }
@@ -232,7 +235,9 @@ impl Runner<'_> {
             return None;
         }
         let round = self.app.admit.plan.targets.len();
-        self.waiting()?.round = round;
+        let wait = self.waiting()?;
+        wait.round = round;
+        wait.empty_since = None;
         self.app.ivr.state.connecting = true;
         self.record(Waiting::Lazy);
         self.dial(targets, connect.ring)
@@ -253,6 +258,15 @@ impl Runner<'_> {
         self.advance(action)
     }
 
+    /// Whether one of the targets is no member, or takes calls once it is free.
+    fn is_attended(&self, targets: &[Target]) -> bool {
+        let calls = &self.cx.context().calls;
+        targets.iter().any(|target| match scope_of(target) {
+            Some(scope) if scope.is_of_members() => calls.is_attended(&scope),
+            _ => true,
+        })
+    }
+
     /// Plays the announcement that is due, or ends a wait that is too long.
     pub(super) fn drive_queue(&mut self) -> Option<Next> {
         let now = self.cx.now();
@@ -264,9 +278,17 @@ impl Runner<'_> {
         }
         if wait.review_at.is_some_and(|at| now >= at) {
             let connect = queue.connect.clone();
+            let may_overflow = queue.overflows_when_empty;
             let targets = self
                 .in_flow(false)
                 .connected_by(self.cx.resources(), &connect);
+            let is_empty = may_overflow && !self.is_attended(&targets);
+            let wait = self.waiting()?;
+            wait.empty_since = is_empty.then(|| wait.empty_since.unwrap_or(now));
+            if wait.empty_since.is_some_and(|since| now >= since + GRACE) {
+                self.cx.note(CdrEvent::QueueEmpty);
+                return self.overflow();
+            }
             self.wait_for(&targets);
             return self.drive_queue();
         }
@@ -329,5 +351,7 @@ fn has_only_agents(round: &[Target], resources: &Resources) -> bool {
 const LIMITED: Duration = Duration::from_secs(1);
 /// The interval at which a caller determines the members that it waits for.
 const REVIEW: Duration = Duration::from_secs(1);
+/// A change of shift, or a telephone that registers anew, empties no queue.
+const GRACE: Duration = Duration::from_secs(4);
 /// Each attempt stays in the call's record.
 const ATTEMPTS_MAX: u16 = 200;

@@ -7,7 +7,7 @@ use machine::WallTime;
 use record::{Admit, AdmittedOwners, Change, Facts, InviteKey, Link, Ports, Side};
 use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
-use trunk::{Caller, DialPlan, Lookups, Name, Party, Plan, Resources, Routing};
+use trunk::{Agents, Caller, DialPlan, Lookups, Name, Party, Plan, Resources, Routing};
 
 use crate::base::call_context::CallContext;
 use crate::base::io::{Arrival, TakePorts};
@@ -94,6 +94,9 @@ pub(crate) fn screen(
     if arrival.findings.has_changed_ports && context.features().records_changed_ports {
         admit.has_changed_ports = Some(true);
     }
+    if !context.resources.members.is_empty() && context.features().follows_members {
+        note_agent(context, &message, &mut admit);
+    }
     if let Some(entry) = context.entry_address() {
         admit.carried_in = Some(context.home);
         if admit.ingress.is_internal() {
@@ -102,6 +105,20 @@ pub(crate) fn screen(
         }
     }
     Screened::Admit(Arc::new(admit))
+}
+
+/// Notes the agent that dials a call, or that the API calls an agent in its pause.
+fn note_agent(context: &Context, message: &Message<'_>, admit: &mut Admit) {
+    // The call of a transfer has the transferor's party, but no leg to it.
+    if admit.ingress.is_internal() {
+        admit.passes_pause = placing::passes_pause(message).then_some(());
+        return;
+    }
+    let user = message.from().map(|from| named(&from)).unwrap_or_default();
+    let source = admit.ingress.remote.ip();
+    admit.calling_agent = Agents(&context.resources)
+        .calling(&admit.party, &user, source, &*context.known_addresses)
+        .cloned();
 }
 
 /// The key under which an INVITE for this number is decided. RFC 3261 §8.2.2.2 merges the copies that reach
@@ -177,6 +194,8 @@ fn admit(
         placed_by,
         has_changed_ports: None,
         carried_in: None,
+        calling_agent: None,
+        passes_pause: None,
         ingress: arrival.flow,
         invite: arrival.invite.bytes().clone(),
         key,

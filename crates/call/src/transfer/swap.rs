@@ -160,7 +160,11 @@ impl Transferring<'_> {
             sides: vec![side.other(), side],
             first: Step::Unchecked,
         };
+        let has_callee_left = side == Side::Egress
+            && old != End::Application
+            && self.cx.context().features().follows_members;
         let replacement = Replacement {
+            transferred_at: has_callee_left.then(|| self.cx.wall()),
             side,
             leg: state,
             transfers: self.record(),

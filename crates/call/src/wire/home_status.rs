@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use machine::Instant;
 use record::{CallId, Connection, HomeId, NodeId};
-use trunk::{Features, Name, PartyResource, TenantId, Transport};
+use trunk::{Features, Name, PartyResource, Scope, TenantId, Transport};
 
 use crate::wire::context::Context;
 use crate::wire::entry::Entry;
@@ -75,6 +75,9 @@ pub trait LiveCalls: Debug + Send + Sync {
 
     /// Whether a trunk has made an emergency call so recently that the service may call back.
     fn awaits_callback(&self, trunk: &Name) -> bool;
+
+    /// Whether a member, or any member of a group, takes calls once it is free.
+    fn is_attended(&self, members: &Scope) -> bool;
 
     /// The tenants whose recordings are paused in a call, or in one that a transfer has linked to it. `None` is the provider.
     fn paused_tenants(&self, call: CallId) -> Vec<Option<Name>>;
@@ -158,6 +161,10 @@ impl LiveCalls for Standalone {
 
     fn awaits_callback(&self, _: &Name) -> bool {
         false
+    }
+
+    fn is_attended(&self, _: &Scope) -> bool {
+        true
     }
 
     fn paused_tenants(&self, _: CallId) -> Vec<Option<Name>> {

@@ -16,6 +16,7 @@ pub(crate) const INTERNAL: &[u8] = b"Banyan-";
 const TARGET: &str = "Banyan-Target";
 const CONNECT: &str = "Banyan-Connect";
 const PLACED_BY: &str = "Banyan-Placed-By";
+const PASSES_PAUSE: &str = "Banyan-Passes-Pause";
 const HOST: &str = "placed.invalid";
 
 /// A call to place.
@@ -29,6 +30,8 @@ pub struct Placing {
     pub targets: [TargetSpec; 2],
     /// Whether a tenant has chosen them.
     pub is_restricted: bool,
+    /// Whether the first is called also in its pause or wrap-up, if it is a member.
+    pub passes_pause: bool,
     /// The number that both are shown.
     pub caller_id: String,
     /// The same key gives the same call, on any node.
@@ -102,6 +105,9 @@ impl Placing {
             CONNECT.as_bytes(),
             &[written(second, self.is_restricted).as_bytes()],
         );
+        if self.passes_pause {
+            writer.named(PASSES_PAUSE.as_bytes(), &[b"yes"]);
+        }
         push_placed_by(writer.buffer(), placed_by);
         writer.body(b"application/sdp", offer(media).as_bytes());
         let invite = PartyAssertion::new(self.party.clone(), None).attach(
@@ -198,4 +204,9 @@ pub(crate) fn push_placed_by(out: &mut Vec<u8>, node: Option<NodeId>) {
 pub(crate) fn placed_by(invite: &Message<'_>) -> Option<NodeId> {
     let digits = std::str::from_utf8(invite.find(PLACED_BY.as_bytes())?).ok()?;
     digits.parse().ok().map(NodeId)
+}
+
+/// Whether an internal INVITE calls its member also in a pause or wrap-up.
+pub(crate) fn passes_pause(invite: &Message<'_>) -> bool {
+    invite.find(PASSES_PAUSE.as_bytes()).is_some()
 }

@@ -178,6 +178,7 @@ pub(crate) fn step_schema() -> serde_json::Value {
         "queue": table(json!({
             "targets": connect, "ring": time, "music": prompt, "announce": prompt, "every": time, "retry": time,
             "max_wait": time, "max_length": {"type": "integer", "minimum": 1}, "overflow": connect, "name": {"type": "string"},
+            "when_empty": {"enum": ["wait", "overflow"]},
         })),
         "fallout": nothing,
         "hangup": {"oneOf": [status, table(json!({"status": status}))]},

@@ -54,6 +54,8 @@ fn check_member(item: &Item, member: &Member, problems: &mut Problems<'_>) {
     for (key, is_set) in [
         ("wrap_up", member.wrap_up != default.wrap_up),
         ("retry", member.retry != default.retry),
+        ("pause_after", member.pause_after != default.pause_after),
+        ("time_zone", member.time_zone != default.time_zone),
     ] {
         if is_set && !member.agent {
             warn(key, "unless the member is an agent", "set `agent = true`");

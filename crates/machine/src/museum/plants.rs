@@ -312,6 +312,9 @@ pub static PLANTS: &[Plant] = &[
     plant("pause-forgotten", "a successor records a paused call", "I-69").within(CONVERSATIONS),
     plant("agent-gets-two-calls", "an agent has a second channel", "I-90"),
     plant("agent-stays-busy", "a waiting caller keeps the channel of the agent that missed it", "I-91"),
+    plant("own-call-leaves-agent-free", "an agent that dials out gets a queue's caller", "I-90"),
+    plant("failing-pbx-keeps-its-place", "a group offers its calls to a PBX that has just been silent", "I-97"),
+    plant("fewest-calls-takes-turns", "`fewest-calls` chooses the member that was idle longest", "I-97"),
     plant("free-agent-wakes-nobody", "an agent that becomes free gives no waiting caller a turn", "I-92"),
     plant("queue-tries-once", "a queue does not call a busy target again", "I-70").within(CONVERSATIONS),
     plant("longest-wait-ignored-while-ringing", "a queue does not overflow while a target rings", "I-70")

@@ -53,6 +53,10 @@ pub(super) fn log_event(metrics: &Metrics, id: CallId, event: Event) {
         Event::RetryAfterReceived(host, seconds) => {
             tracing::info!(call = %id, %host, seconds, "the host sent Retry-After; other hosts are tried first");
         }
+        Event::PbxFailed(pbx, setback) => {
+            let reason = setback.reason();
+            tracing::info!(call = %id, %pbx, reason, "a PBX has failed a call; other PBXs are tried first");
+        }
         Event::RecorderFailed(why) => {
             lock(&metrics.services).recorders.add(why);
             tracing::warn!(call = %id, why, "a SIPREC recorder has failed");

@@ -16,8 +16,8 @@ pub(crate) mod tenant_shares;
 pub(crate) mod thread_shares;
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
+use call::Setback;
 use call::{
     CachedResponse, CallCommand, CallId, CallRecord, Change, Closing, Context, Event, HomeId,
     Input, InviteKey, Phase,
@@ -67,6 +67,8 @@ pub(crate) struct Common {
     pub(crate) numbers: Arc<NumberLookups>,
     /// Hosts that have asked for a pause with Retry-After.
     pub(crate) overloaded: Arc<ExpiringAddresses>,
+    /// The PBXs that lists try last.
+    pub(crate) failing_pbxs: Arc<ExpiringAddresses<trunk::SipTarget>>,
     pub(crate) failed_hosts: Arc<FailedHosts>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
     pub(crate) responding_gateways: RespondingGateways,
@@ -420,8 +422,12 @@ impl Calls {
             }
             Event::Reconnected { from, to } => self.common.reconnections.insert(from, to),
             Event::RetryAfterReceived(host, seconds) => {
-                let pause = Duration::from_secs(u64::from(seconds)).min(RETRY_AFTER_MAX);
+                let pause = Setback::RetryAfter(seconds).lasts().unwrap_or_default();
                 self.common.overloaded.note(host, pause);
+            }
+            Event::PbxFailed(ref pbx, setback) => {
+                let pause = setback.lasts().unwrap_or_default();
+                self.common.failing_pbxs.note((**pbx).clone(), pause);
             }
             _ => {}
         }
@@ -583,5 +589,3 @@ impl Calls {
 
 /// Beyond this queue length, SIP messages for a thread are dropped, as a full socket would drop them.
 const QUEUED_MAX: usize = 65_536;
-/// The upper bound on a host's Retry-After.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);

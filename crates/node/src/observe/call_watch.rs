@@ -9,7 +9,7 @@ use cluster::shard::CallSummary;
 
 use crate::lock;
 
-/// A change of a call.
+/// A change of a call, or of those who take calls.
 #[derive(Clone, Debug)]
 pub enum CallChange {
     /// The call was admitted or has changed.
@@ -18,6 +18,8 @@ pub enum CallChange {
     Summary(Arc<CallSummary>),
     /// The call has ended or was rejected; its CDR has this sequence number.
     Recorded(u64, Arc<Cdr>),
+    /// A member has another presence, or an agent another activity.
+    Presence(Arc<cluster::PresenceChanged>),
 }
 
 /// Publishes changes of calls.

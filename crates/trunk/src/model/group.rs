@@ -5,6 +5,7 @@ use std::time::Duration;
 use machine::museum::planted;
 
 use crate::declare::{TextKind, settings};
+use crate::schedule::Zone;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
 use crate::value::target::TargetSpec;
@@ -63,6 +64,10 @@ settings! {
         10 wrap_up: Duration = Duration::ZERO, Any;
         /// The same after a call that an agent has missed or refused, at least 1 s.
         11 retry: Duration = Duration::from_secs(10), Any;
+        /// An agent is paused when it has missed or refused so many calls in a row. 0: never.
+        12 pause_after: u32 = 0, Within(0, 100), since 18;
+        /// The IANA time zone in which an agent's day begins, for its figures.
+        13 time_zone: Zone = Zone::utc(), Any, since 18;
     }
 }
 
@@ -84,6 +89,11 @@ impl Member {
     /// The slot that a call to it holds.
     pub fn slot(&self) -> Slot {
         Slot::of_member(self.name.clone())
+    }
+
+    /// Whether it is called at a number, through a carrier.
+    pub const fn is_outside(&self) -> bool {
+        matches!(self.target, TargetSpec::Number(_))
     }
 
     /// Whether its target is of a kind that a member can have.

@@ -178,6 +178,13 @@ impl Resource {
             {
                 Some("queue.name".to_owned())
             }
+            Resource::Flow(flow)
+                if version < 18
+                    && (0..flow.steps.len())
+                        .any(|position| flow.queue_key(position, "when_empty").is_some()) =>
+            {
+                Some("queue.when_empty".to_owned())
+            }
             Resource::Flow(flow) => flow.key_newer_than(version),
             Resource::Tariff(tariff) => tariff
                 .key_newer_than(version)

@@ -49,6 +49,8 @@ pub struct Features {
     pub separates_forks: bool,
     /// An admission records that a NAT changes the caller's ports.
     pub records_changed_ports: bool,
+    /// A call records the setbacks of members, the agents whose own call it is, and the time of a member's transfer.
+    pub follows_members: bool,
     /// How the rate of a call is chosen.
     pub matching: Matching,
 }
@@ -78,6 +80,7 @@ impl Features {
         bills_delivering_trunks: true,
         separates_forks: true,
         records_changed_ports: true,
+        follows_members: true,
         matching: Matching::ByForm,
     };
 }

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use machine::museum::planted;
 
+use crate::model::agents::Agents;
 use crate::model::flow::Connect;
 use crate::model::reject::Reject;
 use crate::model::resource::{FalloutVia, Flow, Number, Trunk};
@@ -11,7 +12,7 @@ use crate::model::resources::Resources;
 use crate::numbering::number::escape;
 use crate::policy::dial_plan::{Called, DialPlan};
 use crate::routing::forward::Forward;
-use crate::routing::order::Order;
+use crate::routing::order::{self, Order};
 use crate::routing::plan::{FLOW, GROUP, Registration, Target};
 use crate::routing::pstn_gate::Via;
 use crate::routing::registrations::Registered;
@@ -102,7 +103,11 @@ impl<'a> Expansion<'a> {
     /// The targets, in order, or why there are none.
     pub(crate) fn finish(self, called: &str) -> Result<Vec<Target>, Reject> {
         match (self.targets.is_empty(), self.has_loop) {
-            (false, _) => Ok(self.targets.into_targets(TARGETS_MAX)),
+            (false, _) => {
+                let mut targets = self.targets.into_targets(TARGETS_MAX);
+                order::put_failing_last(&mut targets, self.routing.health);
+                Ok(targets)
+            }
             (true, true) => Err(Reject::DeliveryLoop {
                 called: called.to_owned(),
             }),
@@ -341,6 +346,7 @@ impl<'a> Expansion<'a> {
         let mut added = std::mem::replace(&mut self.targets, earlier);
         for target in added.iter_mut() {
             target.slots.push(member.slot());
+            target.agent = None;
             if self.routing.features.bills_delivering_trunks {
                 target.delivered_by = Some(list.owner.name.clone());
             }
@@ -392,6 +398,7 @@ impl<'a> Expansion<'a> {
             restricted: None,
             from_former_source: None,
             delivered_by: None,
+            agent: None,
         };
         for _ in 0..owner.delivery.tries.max(1) {
             self.push(owner, target.clone(), is_down);
@@ -460,6 +467,7 @@ impl<'a> Expansion<'a> {
             restricted: None,
             from_former_source: None,
             delivered_by: None,
+            agent: None,
         };
         self.push(owner, target, false);
     }
@@ -515,9 +523,12 @@ impl<'a> Expansion<'a> {
         }]
     }
 
-    fn push(&mut self, owner: &Trunk, target: Target, is_down: bool) {
+    fn push(&mut self, owner: &Trunk, mut target: Target, is_down: bool) {
         if self.targets.len() >= TARGETS_MAX {
             return;
+        }
+        if !self.resources.members.is_empty() && self.routing.features.follows_members {
+            target.agent = Agents(self.resources).called(&target).cloned();
         }
         let mut target = if target.is_application() {
             target

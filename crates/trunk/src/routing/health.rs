@@ -13,6 +13,11 @@ pub trait TargetHealth: Debug + Send + Sync {
     /// Whether a target is known to be down, regardless of its user part.
     fn is_down(&self, target: &SipTarget) -> bool;
 
+    /// Whether a PBX has lately been silent in a call of this node, or has sent Retry-After.
+    fn is_failing(&self, _pbx: &SipTarget) -> bool {
+        false
+    }
+
     /// The demotion of a gateway, while it is in force.
     fn demotion(&self, gateway: &Name) -> Option<Demotion>;
 

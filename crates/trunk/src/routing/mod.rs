@@ -534,5 +534,6 @@ pub(crate) fn at(
         restricted: None,
         from_former_source: None,
         delivered_by: None,
+        agent: None,
     }
 }

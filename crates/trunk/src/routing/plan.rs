@@ -13,7 +13,7 @@ use crate::policy::forwarded::Forwarded;
 use crate::routing::redirect::Redirected;
 use crate::value::name::Name;
 use crate::value::party::{Direction, Party, Slot, Transport};
-use crate::value::target::Host;
+use crate::value::target::{Host, SipTarget};
 
 /// A call's routing and limits. Computed once, at admission, and stored in the call's record.
 #[derive(Debug, Clone, PartialEq, Eq, SerializeIndexed, DeserializeIndexed)]
@@ -99,6 +99,9 @@ pub struct Target {
     /// an incoming call, and records it. Since version 18.
     #[serde(index = 72, skip_serializing_if = "Option::is_none")]
     pub delivered_by: Option<Name>,
+    /// The agent that it leads to without naming it, and that is busy meanwhile. Since version 18.
+    #[serde(index = 73, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<Name>,
 }
 
 impl Target {
@@ -219,6 +222,17 @@ impl Target {
     /// Whether it is a group or leads to a member.
     pub fn needs_member(&self) -> bool {
         self.group().is_some() || self.member().is_some()
+    }
+
+    /// Whether only the main group can follow a call to it, because that makes a member busy.
+    pub fn concerns_members(&self) -> bool {
+        self.needs_member() || self.agent.is_some()
+    }
+
+    /// Its next hop, if it is a PBX that is sent the call as it is.
+    pub fn pbx(&self) -> Option<SipTarget> {
+        let is_pbx = self.party.trunk().is_some() && !self.is_application();
+        is_pbx.then(|| SipTarget::at(self.host.clone(), self.port, self.transport))
     }
 
     /// Adds those of the slots that it does not have.

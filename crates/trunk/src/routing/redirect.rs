@@ -236,6 +236,7 @@ impl Redirect {
             reauthorized: false,
         };
         Target {
+            agent: from.agent.clone(),
             party: from.party.clone(),
             host,
             port: contact.port,
@@ -370,6 +371,7 @@ mod tests {
             restricted: None,
             from_former_source: None,
             delivered_by: None,
+            agent: None,
         }
     }
 

@@ -103,6 +103,7 @@ pub const PLACEHOLDERS: &[&str] = &[
     "leg.id",
     "call.from",
     "call.to",
+    "queue.name",
     "trunk.name",
     "tenant.name",
     "tenant.account_sid",

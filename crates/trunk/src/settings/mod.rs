@@ -82,7 +82,7 @@ settings! {
         /// Dropped in both directions.
         1 drop: Vec<String> = Vec::new(), Text(TextKind::HeaderName);
         /// Added to new INVITEs to it. Values may contain `{call.id}`, `{leg.id}`, `{call.from}`, `{call.to}`,
-        /// `{trunk.name}`, `{tenant.name}`, `{tenant.account_sid}`.
+        /// `{queue.name}`, `{trunk.name}`, `{tenant.name}`, `{tenant.account_sid}`.
         2 add: BTreeMap<String, String> = BTreeMap::new(), Any;
         /// The field whose value goes into the record, at most 32 characters.
         3 tag: Option<String> = None, Text(TextKind::PolicyHeader);

@@ -38,6 +38,31 @@ pub(crate) struct AlertChange {
     alert: Alert,
 }
 
+/// A member has another presence, or an agent another activity.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct PresenceEvent {
+    member: String,
+    /// ready, paused or logged-out
+    presence: &'static str,
+    /// As in GET /v1/presence
+    activity: &'static str,
+    /// Why it is paused
+    reason: Option<String>,
+    at: String,
+}
+
+impl PresenceEvent {
+    fn of(change: &cluster::PresenceChanged) -> PresenceEvent {
+        PresenceEvent {
+            member: change.member.to_string(),
+            presence: change.presence.word(),
+            activity: change.activity.word(),
+            reason: change.reason.clone(),
+            at: change.at.to_rfc3339(),
+        }
+    }
+}
+
 /// The last known state, and the events that its changes have caused.
 #[derive(Default)]
 pub(super) struct Detector {
@@ -133,6 +158,11 @@ impl Detector {
                 self.on_forward_ended(seq, &cdr, &owners)
             }
             CallChange::Recorded(seq, cdr) => self.on_call_ended(seq, &cdr, &owners),
+            CallChange::Presence(change) => {
+                let event = PresenceEvent::of(&change);
+                self.events
+                    .push(Event::new("presence", change.tenant.clone(), &event));
+            }
         }
     }
 
@@ -214,16 +244,21 @@ impl Detector {
         let Some(visits) = call.queue_visits() else {
             return;
         };
+        let member = call.slots().iter().find_map(trunk::Slot::member);
         for change in self.visits.changes(call.id(), visits) {
             let for_tenant = owners
                 .of_trunk(call.id(), &change.visit.queue.trunk)
                 .map(|id| {
                     let view = TenantView::new(id.clone(), owners.clone());
-                    let event =
-                        change.event(call.id(), live::numbers(call, Some(&view)), Some(&view));
+                    let event = change.event(
+                        call.id(),
+                        live::numbers(call, Some(&view)),
+                        member,
+                        Some(&view),
+                    );
                     (id, Some(json(&event)))
                 });
-            let data = json(&change.event(call.id(), call.numbers(), None));
+            let data = json(&change.event(call.id(), call.numbers(), member, None));
             self.events.push(Event {
                 kind: "queue",
                 data,
@@ -234,16 +269,22 @@ impl Detector {
 
     /// The same for a call that has ended.
     fn push_last_visits(&mut self, seq: u64, cdr: &Cdr, owners: &Owners) {
+        let member = cdr.attempts.last().and_then(|last| last.member.as_ref());
         for change in self.visits.changes(cdr.id, &cdr.queues) {
             let for_tenant = change.visit.tenant.clone().map(|id| {
                 let view = TenantView::new(id.clone(), owners.clone());
                 let CallEnded { from, to, .. } = ended_for(&view, seq, cdr);
                 (
                     id,
-                    Some(json(&change.event(cdr.id, [&from, &to], Some(&view)))),
+                    Some(json(&change.event(
+                        cdr.id,
+                        [&from, &to],
+                        member,
+                        Some(&view),
+                    ))),
                 )
             });
-            let data = json(&change.event(cdr.id, [&cdr.facts.from, &cdr.facts.to], None));
+            let data = json(&change.event(cdr.id, [&cdr.facts.from, &cdr.facts.to], member, None));
             self.events.push(Event {
                 kind: "queue",
                 data,

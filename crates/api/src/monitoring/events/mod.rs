@@ -30,26 +30,27 @@ use crate::problem::Problem;
 use crate::view;
 
 pub(crate) use call_ended::CallEnded;
-pub(crate) use detector::{AlertChange, HealthChange};
+pub(crate) use detector::{AlertChange, HealthChange, PresenceEvent};
 pub(crate) use queues::QueueEvent;
 
 /// Which events are wanted.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EventQuery {
-    /// call, registration, health, alert, control, queue: some of them, with commas; left out: all
+    /// call, registration, health, alert, control, queue, presence: some of them, with commas; left out: all but presence
     kinds: Option<String>,
     /// The id of the last event that was read, as the header Last-Event-ID has it
     after: Option<String>,
 }
 
-const KINDS: [&str; 6] = [
+const KINDS: [&str; 7] = [
     "call",
     "registration",
     "health",
     "alert",
     "control",
     "queue",
+    "presence",
 ];
 
 /// The feed and its readers.
@@ -202,7 +203,11 @@ pub(crate) async fn stream(
 
 fn parse_kinds(wanted: Option<&str>) -> Result<Vec<&'static str>, Problem> {
     let Some(wanted) = wanted else {
-        return Ok(KINDS.to_vec());
+        // A client that is older than this kind does not expect it.
+        return Ok(KINDS
+            .into_iter()
+            .filter(|kind| *kind != "presence")
+            .collect());
     };
     let one = |word: &str| {
         let known = KINDS.into_iter().find(|kind| *kind == word.trim());

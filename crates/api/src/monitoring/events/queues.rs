@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use call::{CallId, QueueVisit, QueueVisits};
 use serde::Serialize;
+use trunk::Name;
 use utoipa::ToSchema;
 
 use crate::view::TenantView;
@@ -25,6 +26,9 @@ pub(crate) struct QueueEvent {
     to: String,
     /// The target that rings or has answered
     target: Option<String>,
+    /// Its name, if it is a member
+    #[serde(skip_serializing_if = "Option::is_none")]
+    member: Option<String>,
     joined_at: String,
     /// The wait, once the caller has left the queue
     wait_ms: Option<u64>,
@@ -37,11 +41,12 @@ pub(super) struct VisitChange<'a> {
 }
 
 impl VisitChange<'_> {
-    /// The event for a call with these numbers, as the provider or a tenant sees it.
+    /// The event for a call with these numbers and this member, as the provider or a tenant sees it.
     pub(super) fn event(
         &self,
         call: CallId,
         [from, to]: [&str; 2],
+        member: Option<&Name>,
         view: Option<&TenantView>,
     ) -> QueueEvent {
         let visit = self.visit;
@@ -70,6 +75,7 @@ impl VisitChange<'_> {
             from: from.to_owned(),
             to: to.to_owned(),
             target: target.map(|target| target.address.clone()),
+            member: target.and(member).map(ToString::to_string),
             joined_at: visit.joined_at.to_rfc3339(),
             wait_ms: has_left.then_some(visit.wait_ms),
         }

@@ -51,6 +51,8 @@ pub(crate) struct CallProfile {
     recording_forwarders: Box<[trunk::Name]>,
     /// The trunk that delivers the call to its callee, if that is a member.
     delivered_by: Option<Name>,
+    /// The name of the queue whose targets are being called, or else that of its flow.
+    pub queue: Option<Name>,
     /// Whether the API has chosen the target, so that the called number is only the trunk's default caller ID.
     is_chosen: bool,
     is_emergency: bool,
@@ -90,6 +92,7 @@ impl CallProfile {
             is_forwarded_outside: false,
             recording_forwarders: Box::default(),
             delivered_by: None,
+            queue: None,
             is_chosen: false,
             is_emergency: false,
             is_placed: false,

@@ -230,7 +230,7 @@ impl Call {
             self.media.restore_refusals(record);
             let dialer = self.dialer.as_mut().expect("it was just made");
             let application = self.application.as_ref().expect("it is dialling");
-            application.configure(dialer);
+            application.configure(&mut self.cx, dialer);
             dialer.restore(record);
             // The record of an answered call has no early dialogs. An agent that only its own connection reaches may be
             // ringing, and needs the time to register again.

@@ -81,7 +81,7 @@ impl Call {
             return self.run(|runner| runner.receive(IvrEvent::Begun));
         }
         if let (Some(application), Some(dialer)) = (&self.application, &mut self.dialer) {
-            application.configure(dialer);
+            application.configure(&mut self.cx, dialer);
         }
         let last_progress = early
             .iter()
@@ -124,7 +124,7 @@ impl Call {
                 media.propose_ports(cx, local, Waiting::Lazy);
                 return self.run(|runner| runner.receive(IvrEvent::Begun));
             }
-            application.configure(dialer);
+            application.configure(cx, dialer);
         }
         dialogs.cancel_previous_invite(cx, record);
         let ended = AttemptEnd {

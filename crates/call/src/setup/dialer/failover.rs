@@ -10,12 +10,13 @@ use trunk::settings::RingTimeoutResponse;
 use trunk::{Hop, LookedUp, Lookups, Party, Target, Unfollowed};
 
 use crate::base::call_context::CallContext;
+use crate::base::io::Event;
 use crate::base::profile::CallProfile;
 use crate::dialogs::attempt::failure_response::FailureResponse;
 use crate::media::Media;
 use crate::setup::dialer::former_source::Failure;
 use crate::setup::dialer::screening::is_trusted_redirect;
-use crate::setup::dialer::{AttemptState, Dialer, hunt, member_contact};
+use crate::setup::dialer::{AttemptState, Dialer, hunt, member_contact, setback};
 use crate::setup::portability;
 use crate::wire::challenge::{ANSWERS_MAX, AccountAt, is_stale, lines, topmost};
 use crate::wire::context::settings;
@@ -109,6 +110,9 @@ impl Dialer {
                 Some(target + 1)
             };
             next.from_target = after.unwrap_or(u16::MAX);
+            if next.onward.is_empty() {
+                self.report_setback(cx, &failure, has_rung, &mut next);
+            }
         }
         if next.from_target != u16::MAX {
             if next.onward.is_empty() && self.is_further_choice(next.from_target) {
@@ -126,10 +130,39 @@ impl Dialer {
             return None;
         }
         let failure = self.response_for(cx, failure, unfollowed);
-        if failure.status() != ended.status || keeps_status {
+        if failure.status() != ended.status || keeps_status || next.setback.is_some() {
             cx.lazy(Change::Attempt(next));
         }
         Some(failure)
+    }
+
+    /// Tells the next calls that the current target has failed: those of this node, and those of its groups.
+    fn report_setback(
+        &self,
+        cx: &mut CallContext,
+        failure: &Failure,
+        has_rung: bool,
+        next: &mut Attempt,
+    ) {
+        let (Some(attempt), Some(target)) = (&self.attempt, self.target()) else {
+            return;
+        };
+        let Some(setback) = setback::of(attempt, failure, has_rung) else {
+            return;
+        };
+        if let Some(pbx) = target.pbx()
+            && setback.lasts().is_some()
+        {
+            cx.report(Event::PbxFailed(Box::new(pbx), setback));
+        }
+        // A member has failed only when its last device or try has.
+        let following = self.admit.plan.targets.get(usize::from(next.from_target));
+        if target.member().is_some()
+            && following.and_then(Target::member) != target.member()
+            && cx.context().features().follows_members
+        {
+            next.setback = Some(setback);
+        }
     }
 
     /// The caller's response if no attempt follows a failure. `unfollowed`: why a redirect was not followed.
@@ -233,7 +266,8 @@ impl Dialer {
         fails_over
     }
 
-    /// Whether the current target is a Contact that the call skips: none of its hosts responds, and another target follows.
+    /// Whether the current target is a Contact that the call skips: each of its hosts is silent or has sent
+    /// Retry-After, and another target follows.
     pub(super) fn skips_contact(&self, cx: &CallContext, media: &Media, hops: &[Hop]) -> bool {
         let Some(attempt) = &self.attempt else {
             debug_assert!(false, "hosts are chosen for the current attempt");
@@ -241,9 +275,12 @@ impl Dialer {
         };
         // A predecessor may have sent this INVITE already.
         let is_new = self.series == Some((attempt.target, attempt.number)) && !media.is_resumed();
+        let health = &cx.context().health;
         is_new
             && self.is_at_contact()
-            && hops.iter().all(|hop| cx.context().health.is_silent(*hop))
+            && hops
+                .iter()
+                .all(|hop| health.is_silent(*hop) || health.is_overloaded(hop.address))
             && self
                 .next_after_failure(cx, attempt.target, 503, false)
                 .is_some()

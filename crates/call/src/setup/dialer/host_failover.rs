@@ -93,6 +93,7 @@ mod tests {
             started_at: WallTime(0),
             keys: None,
             delivered_by: None,
+            agent: None,
             ended: status.map(|status| AttemptEnd {
                 status,
                 at: WallTime(0),

@@ -12,6 +12,7 @@ mod member_contact;
 pub(crate) mod portability;
 mod redial;
 mod screening;
+mod setback;
 mod timers;
 
 use std::net::SocketAddr;

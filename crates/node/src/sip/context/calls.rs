@@ -20,6 +20,11 @@ impl LiveCalls for ClusterCalls {
         self.cluster.read(|state| state.awaits_callback(trunk))
     }
 
+    fn is_attended(&self, members: &trunk::Scope) -> bool {
+        self.cluster
+            .read(|state| cluster::Demand::is_attended(state, members))
+    }
+
     fn paused_tenants(&self, call: CallId) -> Vec<Option<Name>> {
         self.cluster.read(cluster::State::live).paused_tenants(call)
     }

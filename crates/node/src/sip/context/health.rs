@@ -18,6 +18,7 @@ pub(crate) struct NodeHealth {
     pub(crate) tcp_failures: Arc<ExpiringAddresses>,
     /// Hosts that have sent 503 with Retry-After.
     pub(crate) overloaded: Arc<ExpiringAddresses>,
+    pub(crate) failing_pbxs: Arc<ExpiringAddresses<SipTarget>>,
     pub(crate) silent_contacts: Arc<SilentContacts>,
     pub(crate) responding_gateways: RespondingGateways,
 }
@@ -26,6 +27,10 @@ impl TargetHealth for NodeHealth {
     fn is_down(&self, target: &SipTarget) -> bool {
         let is_overloaded = || target.address().is_some_and(|at| self.overloaded.has(at));
         self.cluster.read(|state| state.down(target).is_some()) || is_overloaded()
+    }
+
+    fn is_failing(&self, pbx: &SipTarget) -> bool {
+        self.failing_pbxs.has(pbx.clone())
     }
 
     fn demotion(&self, gateway: &Name) -> Option<trunk::Demotion> {

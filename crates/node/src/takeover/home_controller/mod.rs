@@ -327,6 +327,7 @@ impl HomeController {
             health: Arc::new(NodeHealth {
                 cluster: cluster.clone(),
                 tcp_failures: self.tcp_failures.clone(),
+                failing_pbxs: self.calls.common.failing_pbxs.clone(),
                 overloaded: self.calls.common.overloaded.clone(),
                 silent_contacts: self.calls.common.silent_contacts.clone(),
                 responding_gateways: self.calls.common.responding_gateways.clone(),

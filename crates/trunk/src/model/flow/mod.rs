@@ -81,6 +81,14 @@ impl Flow {
 
     /// The `name` of the step at a position, if it is a queue that has one. Its targets are not parsed.
     pub fn queue_name(&self, position: usize) -> Option<&str> {
+        match self.queue_key(position, "name")? {
+            FlowValue::Text(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// The value of a key of the step at a position, if that is a queue.
+    pub(crate) fn queue_key(&self, position: usize, key: &str) -> Option<&FlowValue> {
         fn entry<'a>(table: &'a FlowValue, key: &str) -> Option<&'a FlowValue> {
             let FlowValue::Table(entries) = table else {
                 return None;
@@ -88,10 +96,7 @@ impl Flow {
             let found = entries.iter().find(|(known, _)| known == key);
             found.map(|(_, value)| value)
         }
-        match entry(entry(self.steps.get(position)?, "queue")?, "name")? {
-            FlowValue::Text(name) => Some(name),
-            _ => None,
-        }
+        entry(entry(self.steps.get(position)?, "queue")?, key)
     }
 
     /// The position of the queue with this name.

@@ -157,11 +157,17 @@ impl<'a> Reader<'a> {
                     }
                     _ => self.report(&at, "`max_length` takes a number of callers", "1 or more"),
                 },
+                "when_empty" => match value {
+                    FlowValue::Text(word) if word == "wait" || word == "overflow" => {
+                        queue.overflows_when_empty = word == "overflow";
+                    }
+                    _ => self.report(&at, "`when_empty` takes a word", "\"wait\" or \"overflow\""),
+                },
                 "overflow" => queue.overflow = Some(self.connect(&at, value)),
                 _ => self.report_unknown_key(
                     &at,
                     key,
-                    "targets, ring, music, announce, every, retry, max_wait, max_length, overflow, name",
+                    "targets, ring, music, announce, every, retry, max_wait, max_length, when_empty, overflow, name",
                 ),
             }
         }

@@ -53,6 +53,8 @@ pub struct Queue {
     pub max_wait: Duration,
     /// The most callers; further ones overflow at once.
     pub max_length: Option<u32>,
+    /// Whether callers overflow while all its targets are members that are logged out, paused or unreachable.
+    pub overflows_when_empty: bool,
     /// The targets of a caller that overflows; absent: the next step follows.
     pub overflow: Option<Connect>,
 }
@@ -125,6 +127,7 @@ impl Default for Queue {
             retry: Duration::from_secs(5),
             max_wait: Duration::from_secs(600),
             max_length: None,
+            overflows_when_empty: false,
             overflow: None,
         }
     }
