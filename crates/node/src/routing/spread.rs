@@ -100,6 +100,7 @@ impl Invites {
         let (now, times) = (self.site.now(), self.site.config.times);
         let invite = Bytes::copy_from_slice(incoming.message.bytes());
         let handed = HandedInvite {
+            entry: (incoming.home.id, incoming.home.epoch),
             node: to.node,
             home: to.home,
             epoch: to.epoch,
@@ -250,12 +251,18 @@ impl Invites {
         let mut finished = Vec::new();
         let all = std::mem::take(&mut *lock(&self.handed));
         for (key, mut handed) in all {
+            let has_lost_entry = self
+                .homes
+                .in_epoch(handed.entry.0, handed.entry.1)
+                .is_none();
             match self
                 .site
                 .cluster
                 .read(|state| handed.step(now, &key, state))
             {
                 Step::Wait => {}
+                // The entry's next holder may have refused a copy, also if this node holds the entry again by now.
+                Step::Repeat | Step::Lost if has_lost_entry => continue,
                 Step::Repeat => self.repeat(&mut handed),
                 Step::Decided(call) => {
                     self.note_connection(call, handed.flow);

@@ -16,6 +16,8 @@ pub(crate) type HandedInvites = BTreeMap<InviteKey, HandedInvite>;
 /// One of them.
 #[derive(Debug)]
 pub(crate) struct HandedInvite {
+    /// The home that has received it, in the epoch in which it did.
+    pub(crate) entry: (HomeId, Epoch),
     pub(crate) node: NodeId,
     pub(crate) home: HomeId,
     pub(crate) epoch: Epoch,
