@@ -34,6 +34,15 @@ pub const ALL: &[KnownFailure] = &[
         circumstances: &["unrecorded-connection"],
         faults: &[],
     },
+    // An INVITE without a response can't be cancelled (RFC 3261 §9.1), and a copy could ring beside the next target.
+    KnownFailure {
+        name: "silent-attempt-left-at-lost-entry",
+        plans: &["silent-attempt-left-at-lost-entry"],
+        invariant: "I-44",
+        texts: &["an absent agent is not released"],
+        circumstances: &["redirected-by-order", "cluster-changed"],
+        faults: &[Kind::Isolation],
+    },
     // A witness is not probed, so neither node can tell whose link has failed, and no home moves.
     KnownFailure {
         name: "dead-link-of-two-nodes",

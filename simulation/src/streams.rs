@@ -540,7 +540,14 @@ impl Drop for MemoryStream {
         {
             connection.state = State::Orphaned;
             let now = self.wire.clock.now();
-            if now.since(connection.opened_at) < RECORDED_WITHIN {
+            // A node that is cut off drops its connections only when it learns of its successor.
+            let failed_at = self.wire.effects.unavailability_at(now).start;
+            let is_failed = self
+                .wire
+                .effects
+                .was_unavailable_at(self.process.node(), now);
+            let vanished_at = if is_failed { failed_at } else { now };
+            if vanished_at.since(connection.opened_at) < RECORDED_WITHIN {
                 connection.orphaned_young_at = Some(now);
             }
             return;
