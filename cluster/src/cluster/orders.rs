@@ -220,7 +220,7 @@ impl Cluster {
 
     /// Changes users or sessions. `None` if this process was fenced off meanwhile.
     pub async fn order_users(&self, order: crate::UserOrder) -> Option<Result<(), Refused>> {
-        if let crate::UserOrder::Create(user) = &order
+        if let Some(user) = order.new_user()
             && let Some(tenant) = &user.tenant
             && let Err(why) = self.read(|state| check_user_share(state, tenant))
         {
@@ -278,7 +278,12 @@ impl Cluster {
     }
 
     /// Ends the binding with this id of an account, or all its bindings. `None`: this node has stopped.
-    pub async fn unbind(&self, trunk: trunk::Name, account: u8, device: Option<u32>) -> Option<()> {
+    pub async fn unbind(
+        &self,
+        trunk: trunk::Name,
+        account: u16,
+        device: Option<u32>,
+    ) -> Option<()> {
         self.ask(TenantCommand::Unbind(trunk, account, device))
             .await
             .map(drop)

@@ -157,7 +157,7 @@ pub enum Command {
     /// Whether the proposer is out of disk, files or memory. Since version 14.
     Exhausted(bool),
     /// Ends the binding with this id of a trunk's account, or all its bindings. Since version 14.
-    Unbind(Name, u8, Option<u32>),
+    Unbind(Name, u16, Option<u32>),
     /// A step of a change that is too large for one command. Since version 14.
     Stage(StageOrder),
     /// Changes a block list. Since version 14.

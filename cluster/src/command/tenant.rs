@@ -36,7 +36,7 @@ pub enum TenantCommand {
     /// See [`Command::Register`].
     Register(Box<Register>),
     /// See [`Command::Unbind`].
-    Unbind(Name, u8, Option<u32>),
+    Unbind(Name, u16, Option<u32>),
     /// See [`Command::Balance`].
     Balance(Box<BalanceOrder>),
     /// See [`Command::Billing`].

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resource, TenantId, Word};
 
 /// The permissions of a token. Each role includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     /// Read-only access.
     Read,
@@ -16,9 +16,26 @@ pub enum Role {
     Operate,
     /// Configuration changes.
     Admin,
+    /// Less than all others: a user who sees and changes only one agent's presence. Since version 18.
+    Agent,
+}
+
+impl Ord for Role {
+    fn cmp(&self, other: &Role) -> std::cmp::Ordering {
+        // The variants have the order of the stored format.
+        let rank = |role: &Role| (*role != Role::Agent, *role as u8);
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Role {
+    fn partial_cmp(&self, other: &Role) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Word for Role {
+    /// The roles that any user or token can have.
     const ALL: &'static [Role] = &[Role::Read, Role::Operate, Role::Admin];
 
     fn word(self) -> &'static str {
@@ -26,6 +43,7 @@ impl Word for Role {
             Role::Read => "read",
             Role::Operate => "operate",
             Role::Admin => "admin",
+            Role::Agent => "agent",
         }
     }
 }

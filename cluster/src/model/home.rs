@@ -83,7 +83,7 @@ pub struct FloatingHome {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Bound {
     pub(crate) trunk: Name,
-    pub(crate) account: u8,
+    pub(crate) account: u16,
     pub(crate) home: Home,
     pub(crate) binding: Arc<Binding>,
 }

@@ -15,7 +15,7 @@ pub struct Register {
     /// The trunk.
     pub trunk: Name,
     /// Which of its accounts, counted from one.
-    pub account: u8,
+    pub account: u16,
     /// That account's name.
     pub username: String,
     /// The REGISTER's Call-ID.

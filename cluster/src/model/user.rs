@@ -84,6 +84,18 @@ pub enum UserOrder {
     Use([u8; 32], WallTime),
     /// Ends the session with this digest.
     SignOut([u8; 32]),
+    /// Adds a user of the role `agent`, who signs in as this member. Since version 18.
+    CreateAgent(User, Name),
+}
+
+impl UserOrder {
+    /// The user that it adds.
+    pub const fn new_user(&self) -> Option<&User> {
+        match self {
+            UserOrder::Create(user) | UserOrder::CreateAgent(user, _) => Some(user),
+            _ => None,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -627,6 +627,8 @@ impl State {
                 }
                 self.follow_accounts(old);
             }
+            self.follow_member_accounts(before);
+            self.users.follow_members(before, &self.resources);
             self.windows.follow_gateways(before, &self.resources);
             if planted("windows-cleared-by-reload") {
                 self.windows = AllWindows::default();

@@ -23,6 +23,7 @@ use crate::model::access::{Principal, Right, Token};
 use crate::model::balance::Balance;
 use crate::model::billing::Journal;
 use crate::model::home::{Bound, Home};
+use crate::model::member::SetPresence;
 use crate::model::registration::{Binding, Device};
 use crate::model::seq_gap::SeqGap;
 use crate::model::skipped::Sequence;
@@ -41,7 +42,10 @@ pub struct Restore {
     pub(crate) bindings: Vec<Bound>,
     balances: Vec<(Name, Balance)>,
     tokens: Vec<Token>,
-    users: Vec<User>,
+    /// Each user, and its member if it is an agent.
+    users: Vec<(User, Option<Name>)>,
+    /// The members whose presence is not that of a new one.
+    presences: Vec<SetPresence>,
     rights: Vec<(Principal, Right)>,
     journals: Vec<(Name, Arc<Journal>)>,
     statements: Statements,
@@ -75,6 +79,9 @@ pub(crate) enum Kept {
     /// The next line gets a higher number. Since version 17, as is the next.
     Skip(Sequence, u64),
     Deed(SavedDeed),
+    /// A user and its member. Since version 18, as is the next.
+    Agent(Box<User>, Name),
+    Presence(SetPresence),
 }
 
 impl Restore {
@@ -150,7 +157,9 @@ impl Restore {
             .map(|(name, balance)| (name.clone(), balance.clone()))
             .collect();
         let tokens = state.tokens().cloned().collect();
-        let users = state.users.iter().cloned().collect();
+        let with_member = |user: &User| (user.clone(), state.users.member_of(&user.name).cloned());
+        let users = state.users.iter().map(with_member).collect();
+        let presences = state.members.presences(&state.resources);
         let journals = state.journals().clone().into_iter().collect();
         let progress = |sink: &Name| Some((sink.clone(), state.sink(sink)?.delivered));
         let delivered = state.resources.sinks.keys().filter_map(progress).collect();
@@ -168,6 +177,7 @@ impl Restore {
             balances,
             tokens,
             users,
+            presences,
             rights: state.rights.into_rows().collect(),
             journals,
             prompts: state.prompts,
@@ -191,6 +201,10 @@ impl Restore {
     pub(crate) fn into_items(mut self, version: Version) -> Box<dyn Iterator<Item = Item> + Send> {
         if !version.counts_gateway_calls() {
             self.gateway_windows.clear();
+        }
+        if !version.follows_members() {
+            self.users.retain(|(_, member)| member.is_none());
+            self.presences.clear();
         }
         if !version.has_rights() {
             self.rights.clear();
@@ -247,7 +261,11 @@ impl Restore {
                     .map(|(sink, seq)| Kept::Delivered(sink, seq)),
             )
             .chain(self.continuation)
-            .chain(self.users.into_iter().map(Box::new).map(Kept::User))
+            .chain(self.presences.into_iter().map(Kept::Presence))
+            .chain(self.users.into_iter().map(|(user, member)| match member {
+                Some(member) => Kept::Agent(Box::new(user), member),
+                None => Kept::User(Box::new(user)),
+            }))
             .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
             .chain(
                 self.rights
@@ -255,6 +273,11 @@ impl Restore {
                     .map(|(principal, right)| Kept::Right(principal, right)),
             );
         Box::new(rows.chain(kept.map(Item::Kept)))
+    }
+
+    /// Leaves the presence of members out. Returns the number of members that get another one for that.
+    pub fn forget_presence(&mut self) -> usize {
+        std::mem::take(&mut self.presences).len()
     }
 
     /// The balances of its tenants.
@@ -358,6 +381,11 @@ impl State {
             tokens: self.tokens.clone(),
             billing: self.billing.at_rest(),
             users: self.users.at_rest(),
+            members: if self.version().follows_members() {
+                self.members.at_rest(&self.resources)
+            } else {
+                Default::default()
+            },
             rights: self.rights.clone(),
             prompts: self.prompts.clone(),
             apply_version: self.apply_version,
@@ -438,6 +466,14 @@ impl State {
             Kept::User(user) => {
                 let order = UserOrder::Create(User::clone(user));
                 let _ = self.users.order(&order, &self.resources);
+            }
+            Kept::Agent(user, member) => {
+                let order = UserOrder::CreateAgent(User::clone(user), member.clone());
+                let _ = self.users.order(&order, &self.resources);
+            }
+            Kept::Presence(SetPresence { member, presence }) => {
+                let _ =
+                    super::members::MemberWriter::of(self).set_presence(member, *presence, None);
             }
             Kept::Right(principal, right) => {
                 let grant = (principal.clone(), *right);

@@ -1,7 +1,7 @@
 //! The registrations of trunk accounts: up to `access.bindings` each, and the newest replaces the oldest (RFC 3261 §10.3).
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use machine::ClusterTime;
 use machine::museum::planted;
 use record::NodeId;
 use serde::{Deserialize, Serialize};
-use trunk::{Claims, Name, SipTarget, Transport, Trunk};
+use trunk::{Accounts, Claims, Name, Resources, SipTarget, Transport, Trunk, changed_keys};
 
 use super::State;
 use super::digest::Mixer;
@@ -24,7 +24,7 @@ use crate::model::registration::{
 const CONNECTION_REPORTED_MS: u64 = 500;
 
 /// An account: its trunk, and which of its accounts it is.
-pub(super) type AccountKey = (Name, u8);
+pub(super) type AccountKey = (Name, u16);
 
 /// A binding: its account, and the id of its device.
 type Key = (AccountKey, u32);
@@ -104,7 +104,7 @@ impl Bindings {
     }
 
     /// The bindings of an account: by descending `q`, then the latest REGISTER first.
-    pub(super) fn of(&self, trunk: &Name, account: u8) -> Vec<Arc<Binding>> {
+    pub(super) fn of(&self, trunk: &Name, account: u16) -> Vec<Arc<Binding>> {
         let key = |id| ((trunk.clone(), account), id);
         let mut all: Vec<_> = self
             .bound
@@ -117,12 +117,19 @@ impl Bindings {
 
     /// The bindings of all accounts of a trunk.
     pub(super) fn of_trunk(&self, trunk: &Name) -> impl Iterator<Item = &Arc<Binding>> {
-        let keys = ((trunk.clone(), 0), 0)..=((trunk.clone(), u8::MAX), u32::MAX);
+        let keys = ((trunk.clone(), 0), 0)..=((trunk.clone(), u16::MAX), u32::MAX);
         self.bound.range(keys).map(|(_, binding)| binding)
     }
 
+    /// The accounts of a trunk that have a binding.
+    pub(super) fn accounts_of(&self, trunk: &Name) -> BTreeSet<u16> {
+        let keys = ((trunk.clone(), 0), 0)..=((trunk.clone(), u16::MAX), u32::MAX);
+        let bound = self.bound.range(keys);
+        bound.map(|(((_, account), _), _)| *account).collect()
+    }
+
     /// All of them, by trunk and account.
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Name, u8, &Arc<Binding>)> {
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Name, u16, &Arc<Binding>)> {
         self.bound
             .iter()
             .map(|(((trunk, account), _), binding)| (trunk, *account, binding))
@@ -249,12 +256,12 @@ impl Bindings {
 
 impl State {
     /// The preferred binding of a trunk's account, counted from one.
-    pub fn binding(&self, trunk: &Name, account: u8) -> Option<Arc<Binding>> {
+    pub fn binding(&self, trunk: &Name, account: u16) -> Option<Arc<Binding>> {
         self.bindings_of(trunk, account).into_iter().next()
     }
 
     /// The unexpired bindings of an account, the preferred one first.
-    pub fn bindings_of(&self, trunk: &Name, account: u8) -> Vec<Arc<Binding>> {
+    pub fn bindings_of(&self, trunk: &Name, account: u16) -> Vec<Arc<Binding>> {
         let mut all = self.bindings.of(trunk, account);
         all.retain(|binding| binding.expires > self.time);
         all
@@ -268,7 +275,7 @@ impl State {
     }
 
     /// All unexpired bindings, by trunk and account.
-    pub fn bindings(&self) -> impl Iterator<Item = (&Name, u8, &Arc<Binding>)> {
+    pub fn bindings(&self) -> impl Iterator<Item = (&Name, u16, &Arc<Binding>)> {
         self.bindings
             .iter()
             .filter(|(_, _, binding)| binding.expires > self.time)
@@ -330,15 +337,7 @@ impl State {
         if !self.use_nonce(&register.proof) {
             return Registered::Replayed;
         }
-        let accounts = self
-            .resources
-            .trunks
-            .get(&register.trunk)
-            .map(|trunk| &trunk.accounts);
-        let index = usize::from(register.account).checked_sub(1);
-        let account = accounts
-            .zip(index)
-            .and_then(|(accounts, at)| accounts.get(at));
+        let account = Accounts(&self.resources).get(&register.trunk, register.account);
         if account.is_none_or(|account| account.username != register.username) {
             return Registered::Unknown;
         }
@@ -426,7 +425,7 @@ impl State {
     /// Makes these the bindings of an account. Beyond the trunk's limit, those of `others` that were refreshed longest ago end.
     fn rebind(
         &mut self,
-        (trunk, account): (&Name, u8),
+        (trunk, account): (&Name, u16),
         mut added: Vec<Arc<Binding>>,
         mut others: Vec<Arc<Binding>>,
     ) {
@@ -457,7 +456,7 @@ impl State {
     }
 
     /// Ends one binding of an account, or all of them.
-    pub(super) fn unbind(&mut self, trunk: &Name, account: u8, device: Option<u32>) {
+    pub(super) fn unbind(&mut self, trunk: &Name, account: u16, device: Option<u32>) {
         let mut others = self.bindings.of(trunk, account);
         others.retain(|binding| device.is_some_and(|id| id != binding.device.id));
         self.rebind((trunk, account), Vec::new(), others);
@@ -467,25 +466,33 @@ impl State {
     /// lower `access.bindings` applies at once.
     pub(super) fn follow_accounts(&mut self, old: &Trunk) {
         let new = self.resources.trunks.get(&old.name).cloned();
-        for (old_account, number) in old.accounts.iter().zip(1u8..) {
-            let new_account = new
-                .as_ref()
-                .and_then(|trunk| trunk.accounts.get(usize::from(number) - 1));
+        for (old_account, number) in old.accounts.iter().zip(1..) {
+            let new_account = Accounts(&self.resources).get(&old.name, number);
             if new_account.is_none_or(|new_account| {
                 new_account.username != old_account.username
                     || (new_account.password != old_account.password
                         && self.version().records_moves())
             }) {
                 self.unbind(&old.name, number, None);
-            } else if new
-                .as_ref()
-                .is_some_and(|new| new.access.bindings < old.access.bindings)
+            }
+        }
+        if new.is_some_and(|new| new.access.bindings < old.access.bindings) {
+            for number in self.bindings.accounts_of(&old.name) {
+                let bound = self.bindings.of(&old.name, number);
+                self.rebind((&old.name, number), Vec::new(), bound);
+            }
+        }
+    }
+
+    /// The same for the accounts of members.
+    pub(super) fn follow_member_accounts(&mut self, before: &Resources) {
+        let after = self.resources.clone();
+        for name in changed_keys(&before.members, &after.members) {
+            if let Some(old) = before.members.get(name)
+                && let Some(number) = old.account_number
+                && Accounts(&after).get(&old.trunk, number) != old.account.as_deref()
             {
-                self.rebind(
-                    (&old.name, number),
-                    Vec::new(),
-                    self.bindings.of(&old.name, number),
-                );
+                self.unbind(&old.trunk, number, None);
             }
         }
     }

@@ -38,7 +38,9 @@ impl Administrator<'_> {
                 self.check_addition(Managed::Tokens, &token.name, owners)?;
                 check_token_share(self.state, self.tenant)
             }
-            AccountChange::User(UserOrder::Create(user)) if self.owns(user.tenant.as_ref()) => {
+            AccountChange::User(UserOrder::Create(user) | UserOrder::CreateAgent(user, _))
+                if self.owns(user.tenant.as_ref()) =>
+            {
                 let owners = self.state.users.iter().map(|other| other.tenant.as_ref());
                 self.check_addition(Managed::Users, &user.name, owners)?;
                 check_user_share(self.state, self.tenant)

@@ -130,6 +130,8 @@ enum Section {
     Member(super::members::MemberPart),
     /// A node, which stands before it, and a home whose address it has failed to bring up. Since version 18.
     AddressFailed(NodeId, Name),
+    /// A user, and the member as which it signs in.
+    Agent(String, Name),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -221,6 +223,7 @@ impl SectionReader {
             Section::Skipped(sequence, skipped) => state.numbering.of_mut(sequence).merge(&skipped),
             Section::JoinTokens(table) => state.join_tokens = *table,
             Section::User(row) => state.users.put(row),
+            Section::Agent(user, member) => state.users.put_agent(user, member),
             Section::Right(principal, right) => state.rights.put((principal, right)),
             Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
             Section::Connection(home, ends) => state.connections.insert(home, ends),
@@ -418,6 +421,11 @@ impl State {
             .chain(certificate.map(Box::new).map(Section::Certificate))
             .chain(take(&mut self.billing).into_parts().map(Section::Billing))
             .chain(take(&mut self.prompts).into_pieces().map(Section::Prompt))
+            .chain(
+                self.users
+                    .agents()
+                    .map(|(user, member)| Section::Agent(user, member)),
+            )
             .chain(take(&mut self.users).into_rows().map(Section::User))
             .chain(rights.map(|(principal, right)| Section::Right(principal, right)))
             .chain(emergency_callers.map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))

@@ -67,7 +67,7 @@ impl Succession<'_> {
     /// Ends the registrations of a trunk that has changed hands, and forgets the calls that count against its limits.
     fn clear_trunk(&mut self, old: &Trunk) {
         self.state.windows.remove(&Scope::Trunk(old.name.clone()));
-        for (_, account) in old.accounts.iter().zip(1..) {
+        for account in self.state.bindings.accounts_of(&old.name) {
             self.state.unbind(&old.name, account, None);
         }
     }

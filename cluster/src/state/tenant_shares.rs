@@ -7,7 +7,6 @@ use super::tokens::Tokens;
 use super::{State, users};
 use crate::command::{Refused, TenantCommand};
 use crate::model::access::AccessOrder;
-use crate::model::user::UserOrder;
 
 /// Refuses a command that adds a token or user beyond its tenant's share.
 pub(super) fn check(state: &State, command: &TenantCommand) -> Result<(), Refused> {
@@ -18,7 +17,7 @@ pub(super) fn check(state: &State, command: &TenantCommand) -> Result<(), Refuse
         return check_token_share(state, tenant);
     }
     if let TenantCommand::User(order) = command
-        && let UserOrder::Create(user) = &**order
+        && let Some(user) = order.new_user()
         && let Some(tenant) = &user.tenant
     {
         return check_user_share(state, tenant);

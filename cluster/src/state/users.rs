@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use trunk::Resources;
+use trunk::{Name, Resources, changed_keys};
 
 use super::digest::Mixer;
 use crate::codec;
@@ -21,7 +21,9 @@ pub struct Users {
     rows: OrdMap<String, Arc<Row>>,
     /// The user of each session.
     owners: OrdMap<[u8; 32], String>,
-    /// The sum of one digest for each row.
+    /// The member of each user of the role `agent`.
+    members: OrdMap<String, Name>,
+    /// The sum of one digest for each row and each member.
     digest: u64,
 }
 
@@ -43,6 +45,11 @@ impl Users {
         self.rows.values().map(|row| &row.user)
     }
 
+    /// The member as which a user signs in.
+    pub fn member_of(&self, user: &str) -> Option<&Name> {
+        self.members.get(user)
+    }
+
     /// The session with this digest, and its user. It may have expired.
     pub fn session(&self, digest: &[u8; 32]) -> Option<(&User, Session)> {
         let row = self.rows.get(self.owners.get(digest)?)?;
@@ -62,6 +69,17 @@ impl Users {
         self.rows.into_iter().map(|(_, row)| row)
     }
 
+    /// The users of the role `agent`, each with its member.
+    pub(super) fn agents(&self) -> impl Iterator<Item = (String, Name)> + use<> {
+        self.members.clone().into_iter()
+    }
+
+    /// Gives a user its member.
+    pub(super) fn put_agent(&mut self, user: String, member: Name) {
+        self.digest = self.digest.wrapping_add(digest_of(&(&user, &member)));
+        self.members.insert(user, member);
+    }
+
     /// The users without their sessions, for a backup.
     pub(super) fn at_rest(&self) -> Users {
         let mut users = Users::default();
@@ -70,6 +88,9 @@ impl Users {
                 user: user.clone(),
                 sessions: Vec::new(),
             }));
+        }
+        for (user, member) in self.agents() {
+            users.put_agent(user, member);
         }
         users
     }
@@ -81,7 +102,18 @@ impl Users {
     ) -> Result<(), Refused> {
         match order {
             UserOrder::Create(user) => self.create(user, resources),
-            UserOrder::Delete(name) => self.take(name).map(drop),
+            UserOrder::CreateAgent(user, member) => {
+                let found = resources.members.get(member);
+                if found
+                    .is_none_or(|found| resources.tenant_of_member(found) != user.tenant.as_ref())
+                {
+                    return Err(Refused::Stale);
+                }
+                self.create(user, resources)?;
+                self.put_agent(user.name.clone(), member.clone());
+                Ok(())
+            }
+            UserOrder::Delete(name) => self.delete(name),
             UserOrder::SetRole(name, role) => self.change(name, |row| row.user.role = *role),
             UserOrder::SetPassword(name, password, kept) => self.change(name, |row| {
                 row.user.password.clone_from(password);
@@ -124,14 +156,36 @@ impl Users {
         };
         for user in self.clone().iter() {
             if !is_owner_present(user) {
-                let _ = self.take(&user.name);
+                let _ = self.delete(&user.name);
+            }
+        }
+    }
+
+    /// Removes the sign-ins of members that are deleted, or have left their tenant: a later one may have the same name.
+    pub(super) fn follow_members(&mut self, before: &Resources, after: &Resources) {
+        let may_have_changed = || {
+            changed_keys(&before.members, &after.members)
+                .next()
+                .is_some()
+                || changed_keys(&before.trunks, &after.trunks).next().is_some()
+        };
+        if self.members.is_empty() || !may_have_changed() {
+            return;
+        }
+        for (user, member) in self.agents() {
+            let tenant = after
+                .members
+                .get(&member)
+                .map(|member| after.tenant_of_member(member));
+            if tenant != self.get(&user).map(|user| user.tenant.as_ref()) {
+                let _ = self.delete(&user);
             }
         }
     }
 
     /// Adds a row whose name is not taken.
     pub(super) fn put(&mut self, row: Arc<Row>) {
-        self.digest = self.digest.wrapping_add(row.digest());
+        self.digest = self.digest.wrapping_add(digest_of(&row));
         self.owners.extend(
             row.sessions
                 .iter()
@@ -159,12 +213,19 @@ impl Users {
         Ok(())
     }
 
+    fn delete(&mut self, name: &str) -> Result<(), Refused> {
+        if let Some(member) = self.members.remove(name) {
+            self.digest = self.digest.wrapping_sub(digest_of(&(name, &member)));
+        }
+        self.take(name).map(drop)
+    }
+
     fn take(&mut self, name: &str) -> Result<Arc<Row>, Refused> {
         let row = self
             .rows
             .remove(name)
             .ok_or_else(|| Refused::UnknownUser(name.to_owned()))?;
-        self.digest = self.digest.wrapping_sub(row.digest());
+        self.digest = self.digest.wrapping_sub(digest_of(&row));
         for session in &row.sessions {
             self.owners.remove(&session.digest);
         }
@@ -188,12 +249,10 @@ impl Users {
     }
 }
 
-impl Row {
-    fn digest(&self) -> u64 {
-        let mut bytes = Vec::new();
-        let mut mixer = Mixer::new(b'U');
-        codec::append(self, &mut bytes);
-        mixer.bytes(&bytes);
-        mixer.finish()
-    }
+fn digest_of(value: &impl Serialize) -> u64 {
+    let mut bytes = Vec::new();
+    let mut mixer = Mixer::new(b'U');
+    codec::append(value, &mut bytes);
+    mixer.bytes(&bytes);
+    mixer.finish()
 }

@@ -128,7 +128,7 @@ frozen_enum! { Phase = record::Phase {
 
 frozen! { Cdr = record::Cdr {
     id: CallId, linked: Option<CallId>, call_id_a: String, call_id_b: Option<String>, tenant: Option<Name>,
-    trunk: Option<Name>, account: Option<u8>, direction: Direction, facts: Facts, node_start: NodeId, node_end: NodeId,
+    trunk: Option<Name>, account: Option<u16>, direction: Direction, facts: Facts, node_start: NodeId, node_end: NodeId,
     started_at: WallTime, ringing_at: Option<WallTime>, answered_at: Option<WallTime>, ended_at: WallTime, sip_status: u16,
     reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
     codec_a: Option<String>, codec_b: Option<String>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,

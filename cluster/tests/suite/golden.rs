@@ -763,6 +763,7 @@ fn commands_of_calls() {
         onward: Vec::new(),
         owners: Vec::new(),
         order: None,
+        setback: None,
     };
     small_call(Change::Attempt(attempt), &[0, 1, 2, 100, 16, 1, 90, 0, 0]);
     small_call(Change::Cancel(at), &[2, 16]);

@@ -117,8 +117,8 @@ impl Centre {
 fn group(text: &str, strategy: Strategy) -> Resource {
     Resource::Group(Group {
         name: name(text),
-        tenant: None,
         strategy,
+        ..Group::default()
     })
 }
 

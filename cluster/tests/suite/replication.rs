@@ -97,7 +97,7 @@ fn kw10_ex8_ps10_a_limit_holds_over_all_nodes_and_so_does_a_change_of_it() {
                 .unwrap()
                 .unwrap();
         };
-        let is_admitted = async |id: u64, n: u64, account: u8| {
+        let is_admitted = async |id: u64, n: u64, account: u16| {
             let node = nodes.node(id);
             let mut admit = admit(n, "t", &["g"]);
             admit.party = trunk::Party::Trunk {

@@ -39,6 +39,7 @@ fn attempt(number: u16, from_target: u16) -> CallCommand {
         onward: Vec::new(),
         owners: Vec::new(),
         order: None,
+        setback: None,
     }))
 }
 

@@ -60,3 +60,5 @@ pub struct Named {
     /// That of a trunk.
     pub tariff: Option<String>,
 }
+pub use crate::members::days::{AgentDayRow, AgentDayRows};
+pub use crate::resources::imports::agents::{AgentChange, AgentChanges, AgentImport};

@@ -79,13 +79,20 @@ pub(crate) fn memory_of_rate(origins: usize) -> usize {
 
 /// Each number of a range gets a copy of the row's settings.
 pub(crate) fn memory_of_numbers(row: &NumberRow) -> usize {
-    let of_setting = |text: &str| {
+    let settings = row.settings.iter().map(|(_, text)| text);
+    row.numbers
+        .len()
+        .saturating_mul(memory_of_settings(settings))
+}
+
+/// The same for one resource with these settings.
+pub(crate) fn memory_of_settings<'a>(settings: impl Iterator<Item = &'a String>) -> usize {
+    let of_setting = |text: &String| {
         SETTING_BYTES
             + TEXT_COPIES * text.len()
             + ITEM_BYTES * text.matches([',', '[', '{']).count()
     };
-    let settings: usize = row.settings.iter().map(|(_, text)| of_setting(text)).sum();
-    row.numbers.len().saturating_mul(NUMBER_BYTES + settings)
+    NUMBER_BYTES + settings.map(of_setting).sum::<usize>()
 }
 
 /// A growing vector has its old and its doubled allocation for a moment.

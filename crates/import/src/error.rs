@@ -49,6 +49,10 @@ pub enum ReadError {
     },
     #[error("the file has no rows with numbers")]
     NoNumbers,
+    #[error("the file has no rows with agents")]
+    NoAgents,
+    #[error("the file has more than {max} agents: import it in parts")]
+    TooManyAgents { max: usize },
     #[error("the file has more than {max} numbers: import it in parts")]
     TooManyNumbers { max: usize },
     #[error(

@@ -1,10 +1,11 @@
-//! Rate decks, number lists and block lists, read as carriers and spreadsheets write them: CSV, XLSX and zip.
+//! Rate decks, and lists of numbers, agents and blocked numbers, read as carriers and spreadsheets write them: CSV, XLSX and zip.
 //!
 //! Reading has three steps. `source` turns bytes into sheets of text cells. `table` finds the header and gives each column a
-//! role. `deck`, `numbers` and `blocklist` read the rows. What is ambiguous is an error that names the option which decides it.
+//! role. `deck`, `numbers`, `agents` and `blocklist` read the rows. What is ambiguous is an error that names the option which decides it.
 //!
 //! Absent by design: files, clocks and the cluster. Callers hand in bytes, the time and the present resources.
 
+mod agents;
 mod blocklist;
 mod blocks;
 mod budget;
@@ -33,6 +34,7 @@ mod tests;
 mod workbook;
 mod workbook_memory;
 
+pub use agents::{AgentRow, read_agents};
 pub use blocklist::read_blocklist;
 pub use budget::{Reserve, memory_to_copy};
 pub use cell::{Quoted, parse_bool};
@@ -41,7 +43,7 @@ pub use error::{FileError, MergeError, OptionError, ReadError, RowError};
 pub use export::{prices_to_csv, tariff_to_csv};
 pub use merge::{RateChange, RateChanges, merge};
 pub use numbers::{NumberRow, read_numbers};
-pub use options::{BlocklistOptions, NumberOptions, RateOptions};
+pub use options::{AgentOptions, BlocklistOptions, NumberOptions, RateOptions};
 pub use reading::{Assumption, ColumnRole, Reading};
 
 /// Receives the number of rows that are read, and the number of all rows.

@@ -88,6 +88,30 @@ pub struct NumberOptions {
     pub encoding: Option<String>,
 }
 
+/// How a list of agents is imported.
+#[derive(Debug, Clone, Default, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct AgentOptions {
+    /// The trunk of new agents whose rows name none. Default: a tenant's only trunk
+    pub trunk: Option<String>,
+    /// The group of new agents whose rows name none
+    pub group: Option<String>,
+    /// The IANA time zone of new agents whose rows name none. Default: UTC
+    pub time_zone: Option<String>,
+    /// Report what would change, and change nothing
+    pub dry_run: bool,
+    /// Import the good rows of a file that has bad ones
+    pub skip_bad_rows: bool,
+    /// Roles of columns, by heading or letter: `name=A,target=Phone,ignore=F`
+    pub columns: Option<String>,
+    /// The sheet of a workbook, or the member of an archive
+    pub sheet: Option<String>,
+    /// The character between cells, or `tab`
+    pub separator: Option<String>,
+    /// The encoding of a CSV file, such as windows-1252
+    pub encoding: Option<String>,
+}
+
 /// How a block list is read.
 #[derive(Debug, Clone, Default)]
 pub struct BlocklistOptions {
@@ -127,6 +151,18 @@ impl RateOptions {
 }
 
 impl NumberOptions {
+    pub(crate) fn layout(&self) -> Layout<'_> {
+        Layout {
+            columns: self.columns.as_deref(),
+            sheet: self.sheet.as_deref(),
+            separator: self.separator.as_deref(),
+            encoding: self.encoding.as_deref(),
+            has_row_per_line: |_| false,
+        }
+    }
+}
+
+impl AgentOptions {
     pub(crate) fn layout(&self) -> Layout<'_> {
         Layout {
             columns: self.columns.as_deref(),

@@ -68,7 +68,7 @@ pub struct Admit {
 
 impl Admit {
     /// The trunk that the call is billed on, and its account: the caller's, or else the first trunk of its first target.
-    pub fn billed_on(&self) -> Option<(&Name, Option<u8>)> {
+    pub fn billed_on(&self) -> Option<(&Name, Option<u16>)> {
         if let Party::Trunk { name, account } = &self.party {
             return Some((name, *account));
         }

@@ -87,7 +87,7 @@ pub struct Cdr {
     pub trunk: Option<Name>,
     /// Which account of that trunk.
     #[serde(index = 7, skip_serializing_if = "Option::is_none")]
-    pub account: Option<u8>,
+    pub account: Option<u16>,
     /// The direction of the call.
     #[serde(index = 8)]
     pub direction: Direction,
@@ -648,7 +648,7 @@ impl Cdr {
 }
 
 /// The trunk that pays the incoming rate if this attempt takes the call, and its account.
-fn incoming_payer(tried: &Tried) -> Option<(&Name, Option<u8>)> {
+fn incoming_payer(tried: &Tried) -> Option<(&Name, Option<u16>)> {
     // A forwarded leg has a CDR of its own, so the trunk that was called before pays. Only a member on an outside number
     // may have no earlier attempt. A redirect can lead to the members of any trunk.
     let is_called_directly = tried.delivered_by.is_some() && tried.redirected.is_none();

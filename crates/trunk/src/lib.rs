@@ -55,6 +55,7 @@ pub use dns::locate;
 pub use dns::locate::{Hop, Question, Records, Wanted};
 pub use health::prober;
 pub use health::quality::{Demotion, Evidence, Samples, Shortfall};
+pub use model::accounts::Accounts;
 pub use model::address_claims::Claims;
 pub use model::agents::Agents;
 pub use model::blocklists::{

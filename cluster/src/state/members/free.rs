@@ -4,7 +4,7 @@
 //! for each trunk, and a choice skips a full trunk in one step.
 
 use imbl::{OrdMap, OrdSet};
-use trunk::{Member, Name, SipTarget, TargetSpec};
+use trunk::{Member, Name, SipTarget};
 
 /// The index of all groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub(super) enum Availability {
 /// What determines whether a member can be reached.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Address {
-    Account(Name, u8),
+    Account(Name, u16),
     Peer(SipTarget),
     /// A number at a carrier.
     Outside,
@@ -190,8 +190,8 @@ impl FreeMembers {
 
 impl Address {
     pub(super) fn of(member: &Member) -> Address {
-        match (&member.target, member.target.sip_target()) {
-            (TargetSpec::Account(account), _) => Address::Account(member.trunk.clone(), *account),
+        match (member.called_account(), member.target.sip_target()) {
+            (Some(account), _) => Address::Account(member.trunk.clone(), account),
             (_, Some(target)) => Address::Peer(target.peer()),
             (_, None) => Address::Outside,
         }

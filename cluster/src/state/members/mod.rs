@@ -17,14 +17,14 @@ use imbl::{OrdMap, OrdSet};
 use machine::ClusterTime;
 use machine::museum::planted;
 use serde::{Deserialize, Serialize};
-use trunk::{Member, Name, Strategy};
+use trunk::{Member, Name, Resources, Strategy};
 
 use self::days::Spell;
 use self::free::{Address, Entry, FreeMembers, Position};
 use self::inputs::Inputs;
 use self::notes::{Note, Notes};
 use super::{APPLY_VERSION, State, digest};
-use crate::model::member::{AgentDay, Presence, PresenceChanged};
+use crate::model::member::{AgentDay, Presence, PresenceChanged, SetPresence};
 
 pub(super) use allotment::{Allotment, Claimant};
 pub use days::AgentDays;
@@ -133,6 +133,35 @@ impl Members {
             MemberPart::Spell(agent, spell) => self.days.put_spell(&agent, Some(spell)),
             MemberPart::Day(agent, day, figures) => self.days.put_day(&agent, day, figures),
         }
+    }
+
+    /// The members whose presence is not that of a new one.
+    pub(super) fn presences(&self, resources: &Resources) -> Vec<SetPresence> {
+        let unused = Members::default();
+        let members = self
+            .rows
+            .keys()
+            .filter_map(|name| resources.members.get(name));
+        members
+            .filter(|member| self.presence(member) != unused.presence(member))
+            .map(|member| SetPresence {
+                member: member.name.clone(),
+                presence: self.presence(member),
+            })
+            .collect()
+    }
+
+    /// A table with only these presences, for a backup.
+    pub(super) fn at_rest(&self, resources: &Resources) -> Members {
+        let mut kept = Members::default();
+        for SetPresence { member, presence } in self.presences(resources) {
+            let row = Row {
+                presence: Some(presence),
+                ..Row::default()
+            };
+            kept.put_row(&member, row);
+        }
+        kept
     }
 
     fn index_all(&mut self, inputs: Inputs<'_>) {

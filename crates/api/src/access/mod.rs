@@ -12,7 +12,7 @@ use std::net::IpAddr;
 
 use cluster::{Cluster, Role};
 use node::NodeHandle;
-use trunk::{FormerTenants, Kind, Name, Resource, Resources, TenantId, Word};
+use trunk::{FormerTenants, Kind, Managed, Name, Resource, Resources, TenantId, Word};
 
 use crate::problem::Problem;
 
@@ -206,14 +206,23 @@ impl Client {
             ));
         };
         let differences = config::diff(Some(old), new);
+        let editable = tenant_editable_keys(new.kind());
+        if let Some(managed @ (Managed::Members | Managed::Groups)) = Managed::of(new.kind())
+            && !differences.is_empty()
+            && managed.limit(all, tenant).is_err()
+        {
+            return Some(format!(
+                "{what}: only the provider changes your {managed}: ask it to set `self_service.{managed}`"
+            ));
+        }
         if let Some(other) = differences
             .iter()
-            .find(|difference| !TENANT_EDITABLE_KEYS.contains(&difference.key.as_str()))
+            .find(|difference| !editable.contains(&difference.key.as_str()))
         {
             return Some(format!(
                 "{what}: `{}` can only be changed with a token that has no tenant; a tenant's token may change {}",
                 other.key,
-                TENANT_EDITABLE_KEYS.join(", ")
+                editable.join(", ")
             ));
         }
         let undoes_recording = match (old, new) {
@@ -283,8 +292,36 @@ pub(crate) fn owner<'a>(resource: &'a Resource, all: &'a Resources) -> Option<&'
     }
 }
 
-/// The keys that a tenant changes of its trunks, gateways, numbers, flows and schedules.
-pub(crate) const TENANT_EDITABLE_KEYS: &[&str] = &[
+/// The keys that a tenant changes of a resource. Members and groups also need `self_service`.
+pub(crate) const fn tenant_editable_keys(kind: Kind) -> &'static [&'static str] {
+    match kind {
+        Kind::Group => &["strategy", "hunt"],
+        Kind::Member => MEMBER_KEYS,
+        _ => TENANT_EDITABLE_KEYS,
+    }
+}
+
+const MEMBER_KEYS: &[&str] = &[
+    "display_name",
+    "trunk",
+    "target",
+    "groups",
+    "concurrent",
+    "weight",
+    "priority",
+    "agent",
+    "wrap_up",
+    "retry",
+    "pause_after",
+    "time_zone",
+    "account",
+    "account.username",
+    "account.password",
+    "account.password_stored",
+];
+
+/// Those of trunks, gateways, numbers, flows and schedules.
+const TENANT_EDITABLE_KEYS: &[&str] = &[
     "account",
     "account.password",
     "credentials",

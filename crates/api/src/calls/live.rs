@@ -50,7 +50,7 @@ pub(crate) struct Call {
     state: &'static str,
     from: String,
     to: String,
-    account: Option<u8>,
+    account: Option<u16>,
     gateway: Option<String>,
     /// The node that carries it
     node: Option<u64>,

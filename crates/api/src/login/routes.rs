@@ -1,6 +1,6 @@
 //! The routes of tokens, the audit log, sessions and users.
 
-use cluster::Role::{Admin, Read};
+use cluster::Role::{Admin, Agent};
 
 use super::{sessions, users};
 use crate::access::{audit, tokens};
@@ -27,14 +27,18 @@ pub(crate) fn routes() -> Vec<Route> {
             .takes(Content::json::<sessions::SignIn>())
             .body_max(SIGN_IN_MAX)
             .gives(Content::json::<sessions::Identity>()),
-        Route::get("/v1/session", Own(Read), sessions::get)
+        Route::get("/v1/session", Own(Agent), sessions::get)
             .named("get_session", "the client's name and role"),
         Route::delete("/v1/session", Anybody, sessions::sign_out)
             .named("sign_out", "ends the session")
             .body_max(SIGN_IN_MAX),
-        Route::put("/v1/session/password", Own(Read), sessions::change_password)
-            .named("change_password", "changes the signed-in user's password")
-            .takes(Content::json::<sessions::PasswordChange>()),
+        Route::put(
+            "/v1/session/password",
+            Own(Agent),
+            sessions::change_password,
+        )
+        .named("change_password", "changes the signed-in user's password")
+        .takes(Content::json::<sessions::PasswordChange>()),
         Route::get("/v1/users", SelfService(Admin), users::list)
             .named("list_users", "who may sign in"),
         Route::post("/v1/users", SelfService(Admin), users::create)

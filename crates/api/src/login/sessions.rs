@@ -52,7 +52,7 @@ pub(crate) struct Identity {
     csrf_token: Option<String>,
     #[serde(flatten)]
     rights: Rights,
-    /// Of a tenant's administrator: which of users, tokens, flows and schedules it may add
+    /// Of a tenant's administrator: which of users, tokens, flows, schedules, members and groups it may add
     #[serde(skip_serializing_if = "Option::is_none")]
     self_service: Option<BTreeMap<String, Allowance>>,
 }

@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use cluster::{AccountChange, PasswordHash, Principal, Refused, User, UserOrder};
+use cluster::{AccountChange, PasswordHash, Principal, Refused, Role, User, UserOrder};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use trunk::{Managed, Name, Word};
@@ -23,8 +23,11 @@ use crate::problem::Problem;
 pub struct NewUser {
     /// The sign-in name, such as an e-mail address; its case does not matter
     pub name: String,
-    /// read, operate or admin
+    /// read, operate or admin; or agent, with `member`
     pub role: String,
+    /// The agent as which the user signs in. It sees and changes nothing else
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
     /// The tenant that the user is restricted to; left out: the client's tenant, or else all tenants
     pub tenant: Option<String>,
     /// 12 to 256 characters; left out: one is generated, and shown once
@@ -72,6 +75,9 @@ pub struct UserRow {
     pub name: String,
     pub role: String,
     pub tenant: Option<String>,
+    /// The agent of a user of the role agent
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
     pub made_at: String,
     #[serde(flatten)]
     pub rights: Rights,
@@ -139,13 +145,17 @@ pub(crate) async fn create(
         .map(|name| Name::new(name.trim()))
         .transpose();
     let tenant = tenant.map_err(|why| Problem::field("tenant", format!("tenant: {why}")))?;
-    let tenant = accounts::owner_of_new(&client, tenant)?;
+    let mut tenant = accounts::owner_of_new(&client, tenant)?;
+    let member = member_of_new(&node, &client, &body, &mut tenant)?;
     let name = normalize_name(&body.name);
     if let Some(own) = &client.tenant {
         Managed::Users.check_name(own, &name)?;
     }
     check_characters(&name, tenant.as_ref())?;
-    let role = parse_role(&body.role)?;
+    let role = match member {
+        Some(_) => Role::Agent,
+        None => parse_role(&body.role)?,
+    };
     let generated = body.password.is_none().then(|| passwords::generate(&node));
     let rights = RightsChange::check(
         &node,
@@ -171,13 +181,11 @@ pub(crate) async fn create(
         made_at: node.wall(),
     };
     rights::check_playback_name(&node, &client, &Principal::from(&user))?;
-    commit(
-        &node,
-        &client,
-        user.tenant.as_ref(),
-        UserOrder::Create(user.clone()),
-    )
-    .await?;
+    let order = match member {
+        Some(member) => UserOrder::CreateAgent(user.clone(), member),
+        None => UserOrder::Create(user.clone()),
+    };
+    commit(&node, &client, user.tenant.as_ref(), order).await?;
     client
         .audit(&node, "created", "user", &user.name, user.tenant.as_ref())
         .await;
@@ -192,6 +200,45 @@ pub(crate) async fn create(
     Ok(Json(row(&node, &user, generated)))
 }
 
+/// The agent that a new user signs in as, if any. The user gets that agent's tenant.
+fn member_of_new(
+    node: &NodeHandle,
+    client: &Client,
+    body: &NewUser,
+    tenant: &mut Option<Name>,
+) -> Result<Option<Name>, Problem> {
+    let name = match (&body.member, body.role == Role::Agent.word()) {
+        (None, false) => return Ok(None),
+        (Some(name), true) => name.trim(),
+        _ => {
+            return Err(Problem::field(
+                "member",
+                "member: the role agent needs it, and no other role has it",
+            ));
+        }
+    };
+    if body.play_recordings == Some(true) || body.delete_recordings == Some(true) {
+        return Err(Problem::field("role", AGENTS_HAVE_NO_MORE));
+    }
+    crate::members::presence::check_version(node)?;
+    let resources = node.cluster().read(|state| state.resources().clone());
+    let found = resources.members.get(name).filter(|member| {
+        let owner = resources.tenant_of_member(member);
+        member.agent
+            && client.can_see(owner)
+            && tenant.as_ref().is_none_or(|given| Some(given) == owner)
+    });
+    let Some(member) = found else {
+        let name = trunk::clipped(name);
+        return Err(Problem::field(
+            "member",
+            format!("member: there is no agent {name}"),
+        ));
+    };
+    *tenant = resources.tenant_of_member(member).cloned();
+    Ok(Some(member.name.clone()))
+}
+
 /// PATCH /v1/users/{name}.
 pub(crate) async fn change(
     State(node): State<NodeHandle>,
@@ -201,6 +248,12 @@ pub(crate) async fn change(
     JsonBody(body): JsonBody<UserChange>,
 ) -> Result<Json<UserRow>, Problem> {
     let user = find(&node, &client, &name)?;
+    let asks_for_more = body.role.is_some()
+        || body.play_recordings == Some(true)
+        || body.delete_recordings == Some(true);
+    if user.role == Role::Agent && asks_for_more {
+        return Err(Problem::field("role", AGENTS_HAVE_NO_MORE));
+    }
     let principal = Principal::from(&user);
     let User { name, tenant, .. } = user;
     let rights = RightsChange::check(
@@ -347,6 +400,9 @@ fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
         name: user.name.clone(),
         role: user.role.word().to_owned(),
         tenant: user.tenant.as_ref().map(ToString::to_string),
+        member: node
+            .cluster()
+            .read(|state| state.users().member_of(&user.name).map(ToString::to_string)),
         made_at: user.made_at.to_rfc3339(),
         rights: node
             .cluster()
@@ -355,5 +411,7 @@ fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
     }
 }
 
+const AGENTS_HAVE_NO_MORE: &str =
+    "role: an agent's sign-in has no other role and no rights: add another user for those";
 /// In bytes; the longest e-mail address (RFC 5321 §4.5.3.1.3).
 const NAME_MAX: usize = 254;

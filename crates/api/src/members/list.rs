@@ -52,7 +52,12 @@ pub(super) async fn list(
         .map(|activity| (activity.word(), 0))
         .collect();
     let mut found = Vec::new();
-    for member in query.candidates(resources, &client)? {
+    for member in candidates(
+        query.trunk.as_deref(),
+        query.group.as_deref(),
+        resources,
+        &client,
+    )? {
         // Other requests are served meanwhile.
         tokio::task::coop::consume_budget().await;
         let tenant = resources.tenant_of_member(member);
@@ -91,33 +96,34 @@ pub(super) async fn list(
     }))
 }
 
-impl PresenceQuery {
-    /// The members of its group or trunk, or else all. A misspelled name must not look like a group without calls.
-    fn candidates<'a>(
-        &self,
-        resources: &'a Resources,
-        client: &Client,
-    ) -> Result<Vec<&'a Member>, Problem> {
-        let mut members = None;
-        for (kind, text) in [(Kind::Trunk, &self.trunk), (Kind::Group, &self.group)] {
-            let Some(text) = text else { continue };
-            let is_visible = resources
-                .get(kind, text)
-                .is_some_and(|found| client.can_see_resource(&found, resources));
-            match Name::new(text) {
-                Ok(name) if is_visible => members = Some(resources.members_of(kind, &name)),
-                _ => {
-                    let text = trunk::clipped(text);
-                    return Err(Problem::not_found(format!("no {kind} is called {text}")));
-                }
+/// The members of a trunk or group, or else all. A misspelled name must not look like a group without calls.
+pub(super) fn candidates<'a>(
+    trunk: Option<&str>,
+    group: Option<&str>,
+    resources: &'a Resources,
+    client: &Client,
+) -> Result<Vec<&'a Member>, Problem> {
+    let mut members = None;
+    for (kind, text) in [(Kind::Trunk, trunk), (Kind::Group, group)] {
+        let Some(text) = text else { continue };
+        let is_visible = resources
+            .get(kind, text)
+            .is_some_and(|found| client.can_see_resource(&found, resources));
+        match Name::new(text) {
+            Ok(name) if is_visible => members = Some(resources.members_of(kind, &name)),
+            _ => {
+                let text = trunk::clipped(text);
+                return Err(Problem::not_found(format!("no {kind} is called {text}")));
             }
         }
-        Ok(match members {
-            Some(members) => members.collect(),
-            None => resources.members.values().map(|member| &**member).collect(),
-        })
     }
+    Ok(match members {
+        Some(members) => members.collect(),
+        None => resources.members.values().map(|member| &**member).collect(),
+    })
+}
 
+impl PresenceQuery {
     fn includes(&self, member: &Member, tenant: Option<&Name>) -> bool {
         self.agent.is_none_or(|agent| agent == member.agent)
             && self
@@ -142,7 +148,7 @@ impl PresenceQuery {
     }
 }
 
-fn has_text(member: &Member, text: &str) -> bool {
+pub(super) fn has_text(member: &Member, text: &str) -> bool {
     let text = text.trim().to_lowercase();
     std::iter::once(member.name.as_str())
         .chain(member.display_name.as_deref())
@@ -165,4 +171,4 @@ fn parse_activity(word: &str) -> Result<Activity, Problem> {
     })
 }
 
-const PAGE_MAX: usize = 1_000;
+pub(super) const PAGE_MAX: usize = 1_000;

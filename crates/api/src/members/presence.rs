@@ -3,10 +3,10 @@
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
-use cluster::{Presence, Refused, SetPresence};
+use cluster::{Pause, Presence, Refused, SetPresence};
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
-use trunk::{Member, Resources};
+use trunk::{Member, Name, Resources};
 use utoipa::ToSchema;
 
 use super::state::MemberState;
@@ -22,6 +22,9 @@ use crate::view::VisibleCalls;
 #[serde(deny_unknown_fields)]
 pub struct PresenceChange {
     pub presence: NewPresence,
+    /// Why it pauses, such as lunch; at most 40 characters
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// Whether a member gets calls. ready also ends a wrap-up.
@@ -49,33 +52,18 @@ pub(super) async fn set(
     Path(name): Path<String>,
     JsonBody(change): JsonBody<PresenceChange>,
 ) -> Result<Json<MemberState>, Problem> {
-    let presence = match change.presence {
-        NewPresence::Ready => Presence::Ready,
-        NewPresence::Paused => Presence::Paused,
-        NewPresence::LoggedOut => Presence::LoggedOut,
-    };
     let resources = node.cluster().read(|state| state.resources().clone());
     let member = find(&resources, &client, &name)?;
     let tenant = resources.tenant_of_member(member);
-    let cluster = client.cluster_for(&node, tenant);
     // The time also shows a change whose former presence this node had not applied yet.
     let last_change = || {
-        let status = cluster.read(|state| state.member_status(&member.name))?;
+        let status = node
+            .cluster()
+            .read(|state| state.member_status(&member.name))?;
         Some((status.presence, status.since))
     };
     let before = last_change();
-    let order = SetPresence {
-        member: member.name.clone(),
-        presence,
-    };
-    match await_commit(cluster.set_presence(order))
-        .await?
-        .ok_or_else(fenced)?
-    {
-        Ok(()) => {}
-        Err(Refused::Stale | Refused::OwnerChanged) => return Err(unknown(&name)),
-        Err(other) => return Err(Problem::conflict(other.to_string())),
-    }
+    let presence = change.commit(&node, &client, &member.name, tenant).await?;
     // The end of each wrap-up, or a repeated request, would flood the audit log.
     if last_change() != before {
         let what = format!("set {}", presence.word());
@@ -87,6 +75,69 @@ pub(super) async fn set(
         state.warnings = (!warnings.is_empty()).then_some(warnings);
     }
     Ok(Json(state))
+}
+
+impl PresenceChange {
+    /// Gives a member of a tenant this presence, and returns it.
+    pub(super) async fn commit(
+        self,
+        node: &NodeHandle,
+        client: &Client,
+        member: &Name,
+        tenant: Option<&Name>,
+    ) -> Result<Presence, Problem> {
+        let presence = match self.presence {
+            NewPresence::Ready => Presence::Ready,
+            NewPresence::Paused => Presence::Paused,
+            NewPresence::LoggedOut => Presence::LoggedOut,
+        };
+        let cluster = client.cluster_for(node, tenant);
+        let reason = self.reason.as_deref().map(str::trim);
+        let outcome = match reason.filter(|reason| !reason.is_empty()) {
+            Some(reason) => {
+                check_reason(reason, presence)?;
+                check_version(node)?;
+                let pause = Pause {
+                    member: member.clone(),
+                    reason: reason.to_owned(),
+                };
+                await_commit(cluster.pause_member(pause)).await?
+            }
+            None => {
+                let member = member.clone();
+                await_commit(cluster.set_presence(SetPresence { member, presence })).await?
+            }
+        };
+        match outcome.ok_or_else(fenced)? {
+            Ok(()) => Ok(presence),
+            Err(Refused::Stale | Refused::OwnerChanged) => Err(unknown(member)),
+            Err(other) => Err(Problem::conflict(other.to_string())),
+        }
+    }
+}
+
+fn check_reason(reason: &str, presence: Presence) -> Result<(), Problem> {
+    if presence != Presence::Paused {
+        return Err(Problem::field("reason", "reason: only a pause has one"));
+    }
+    if reason.chars().count() > REASON_MAX || reason.contains(char::is_control) {
+        let detail = format!("reason: write one line of at most {REASON_MAX} characters");
+        return Err(Problem::field("reason", detail));
+    }
+    Ok(())
+}
+
+/// Refuses what needs the reasons, days or sign-ins of agents, until every node has them.
+pub(crate) fn check_version(node: &NodeHandle) -> Result<(), Problem> {
+    if node
+        .cluster()
+        .read(|state| state.version().follows_members())
+    {
+        return Ok(());
+    }
+    Err(Problem::upgrade_needed(
+        "a node runs an older program, which can't store this: upgrade all nodes first",
+    ))
 }
 
 fn read(node: &NodeHandle, client: &Client, name: &str) -> Result<MemberState, Problem> {
@@ -112,3 +163,5 @@ fn unknown(name: &str) -> Problem {
         "no member is called {name}; `banyan member list` lists them"
     ))
 }
+
+const REASON_MAX: usize = 40;

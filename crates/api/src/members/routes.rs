@@ -1,8 +1,8 @@
 //! The routes of members' presence. Their settings are resources.
 
-use cluster::Role::{Operate, Read};
+use cluster::Role::{Agent, Operate, Read};
 
-use super::{list, presence};
+use super::{days, desk, list, presence};
 use crate::route::Access::Own;
 use crate::route::Route;
 
@@ -16,5 +16,13 @@ pub(crate) fn routes() -> Vec<Route> {
             "set_presence",
             "logs a member in or out, pauses it, or ends its wrap-up",
         ),
+        Route::get("/v1/agent-days", Own(Read), days::list)
+            .named("list_agent_days", "each agent's calls and times, by day"),
+        Route::get("/v1/desk", Own(Agent), desk::get).named(
+            "get_desk",
+            "what the signed-in agent is doing, and who is calling",
+        ),
+        Route::post("/v1/desk", Own(Agent), desk::set)
+            .named("set_desk", "sets the presence of the signed-in agent"),
     ]
 }

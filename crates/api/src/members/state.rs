@@ -22,7 +22,7 @@ pub struct MemberState {
     pub tenant: Option<String>,
     /// The trunk through which it is called
     pub trunk: String,
-    /// Where it is called
+    /// Where it is called; with an account of its own, account:USERNAME
     pub target: String,
     /// The groups that it serves
     pub groups: Vec<String>,
@@ -85,7 +85,10 @@ impl MemberState {
             display_name: member.display_name.clone(),
             tenant: tenant.map(ToString::to_string),
             trunk: member.trunk.to_string(),
-            target: member.target.to_string(),
+            target: match &member.account {
+                Some(account) => format!("account:{}", account.username),
+                None => member.target.to_string(),
+            },
             groups: member.groups.iter().map(ToString::to_string).collect(),
             agent: member.agent,
             presence: status.presence.word().to_owned(),

@@ -28,6 +28,8 @@ pub(crate) struct RestoreQuery {
     no_gap: Option<bool>,
     /// Continue `seq` above this number at least
     seq_after: Option<u64>,
+    /// Restore which agents are logged in, and which members are paused
+    presence: Option<bool>,
 }
 
 /// Values of `seq` that no line of this cluster has.
@@ -55,6 +57,9 @@ pub struct Restored {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seq_warning: Option<String>,
     pub skipped_seq: Vec<SkippedRow>,
+    /// The members that were logged in or paused, and are not any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub presences_reset: Option<usize>,
 }
 
 /// GET /v1/backup.
@@ -136,12 +141,18 @@ pub(crate) async fn restore(
             .resources()
             .trunks
             .values()
-            .filter(|trunk| !trunk.accounts.is_empty())
+            .filter(|trunk| {
+                let mut members = backup.resources().members_of(Kind::Trunk, &trunk.name);
+                !trunk.accounts.is_empty() || members.any(|member| member.account.is_some())
+            })
             .count();
         if trunks > 0 {
             done.backup_domain = Some(domain.to_owned());
             done.trunks_with_passwords = Some(trunks);
         }
+    }
+    if query.presence != Some(true) {
+        done.presences_reset = Some(backup.forget_presence()).filter(|count| *count > 0);
     }
     done.seq_warning = continue_numbers(&node, &mut backup, &query).await;
     if planted("only-resources-restored") {

@@ -85,7 +85,7 @@ fields! {
     call_id_b: Option<String> => Parties,
     tenant: Option<String> => Payer,
     trunk: Option<String> => Trunk,
-    account: Option<u8> => Trunk,
+    account: Option<u16> => Trunk,
     direction: String => Payer,
     #[schema(value_type = String, required)]
     from: Option<String> => Caller,

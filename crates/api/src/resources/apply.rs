@@ -258,6 +258,9 @@ pub(crate) async fn put_all(
         report.warnings.extend(conflicts);
         report.warnings.extend(mixed_currencies);
         report.warnings.extend(reused_names);
+        report
+            .warnings
+            .extend(foreign_schedules(client, &set.resources, &resources));
         report.warnings.extend(handover_warnings);
         report.warnings.extend(overwritten);
         let effects = effect_warnings(node, client, resources, &set, dry_run).await;
@@ -299,6 +302,30 @@ pub(super) async fn effect_warnings(
         warnings.extend(money_limits::of_change(node, &before, after.clone(), set).await);
     }
     warnings.extend(dead_ends::of_change(node, client, before, after, set).await);
+    warnings
+}
+
+/// Warns of each route of a set that depends on the schedule of a tenant whose route it is not.
+fn foreign_schedules(client: &Client, set: &[Resource], all: &Resources) -> Vec<String> {
+    let owners = Owners::after(all, set);
+    let mut warnings = Vec::new();
+    for resource in set.iter().filter(|_| client.tenant.is_none()) {
+        let Resource::Route(route) = resource else {
+            continue;
+        };
+        for named in resource.references() {
+            if named.kind == trunk::Kind::Schedule
+                && let Some(tenant) = owners.of_named(named.kind, &named.name)
+                && route.tenant.as_ref() != Some(tenant)
+            {
+                warnings.push(format!(
+                    "route {}: tenant `{tenant}` can change the schedule {}, and with it the calls of others: use a \
+                     schedule without a tenant",
+                    route.name, named.name
+                ));
+            }
+        }
+    }
     warnings
 }
 

@@ -1,13 +1,15 @@
 //! The settings of each kind of resource, for clients that build forms.
 
 use axum::Extension;
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::response::Json;
+use node::NodeHandle;
 use serde::Serialize;
 use serde_json::Value;
+use trunk::Managed;
 use utoipa::ToSchema;
 
-use crate::access::{Client, TENANT_EDITABLE_KEYS};
+use crate::access::{Client, tenant_editable_keys};
 use crate::problem::Problem;
 
 /// A setting, or a table of settings.
@@ -32,23 +34,36 @@ pub(crate) struct FormField {
 
 /// GET /v1/forms/{kind}. A tenant gets only the settings that it may change.
 pub(crate) async fn get(
+    State(node): State<NodeHandle>,
     Extension(client): Extension<Client>,
     Path(kind): Path<String>,
 ) -> Result<Json<FormField>, Problem> {
-    let mut form = config::form(crate::resources::parse_kind(&kind)?);
-    if client.tenant.is_some() {
-        retain_tenant_editable(&mut form.fields, "");
+    let kind = crate::resources::parse_kind(&kind)?;
+    let mut form = config::form(kind);
+    if let Some(tenant) = &client.tenant {
+        let is_allowed = match Managed::of(kind) {
+            Some(managed @ (Managed::Members | Managed::Groups)) => node
+                .cluster()
+                .read(|state| managed.limit(state.resources(), tenant).is_ok()),
+            _ => true,
+        };
+        let editable = if is_allowed {
+            tenant_editable_keys(kind)
+        } else {
+            &[]
+        };
+        retain_tenant_editable(&mut form.fields, editable, "");
     }
     Ok(Json(form.into()))
 }
 
-fn retain_tenant_editable(fields: &mut Vec<config::FormField>, prefix: &str) {
+fn retain_tenant_editable(fields: &mut Vec<config::FormField>, editable: &[&str], prefix: &str) {
     fields.retain_mut(|field| {
         let path = format!("{prefix}{}", field.key);
         if field.input != "table" {
-            return TENANT_EDITABLE_KEYS.contains(&path.as_str());
+            return editable.contains(&path.as_str());
         }
-        retain_tenant_editable(&mut field.fields, &format!("{path}."));
+        retain_tenant_editable(&mut field.fields, editable, &format!("{path}."));
         !field.fields.is_empty()
     });
 }

@@ -107,9 +107,14 @@ pub(crate) fn refused(
     let trunk = match new {
         Resource::Trunk(trunk) => all.trunks.get(&trunk.name)?,
         Resource::Number(number) => all.trunk_of(number)?,
+        Resource::Member(member) => all.trunks.get(&member.trunk)?,
         _ => return None,
     };
-    let known: BTreeSet<_> = old.delivery_entries().map(TargetSpec::plain).collect();
+    let mut known: BTreeSet<_> = old.delivery_entries().map(TargetSpec::plain).collect();
+    // What the provider has allowed on one trunk is not allowed on another.
+    if matches!(old, Resource::Member(member) if member.trunk != trunk.name) {
+        known.clear();
+    }
     let why = new
         .delivery_entries()
         .filter(|entry| !known.contains(entry.plain()))

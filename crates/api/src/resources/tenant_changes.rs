@@ -6,7 +6,7 @@ use trunk::{Kind, Name, Owners, Resource, Resources};
 
 use super::checks::Stored;
 use super::self_service::blank;
-use crate::access::{Client, TENANT_EDITABLE_KEYS};
+use crate::access::{Client, tenant_editable_keys};
 
 /// Updates the tenant's keys of each resource of a set. Returns a warning for each resource that loses some.
 pub(super) fn record(
@@ -87,7 +87,7 @@ fn changed_keys(old: &Resource, new: &Resource) -> BTreeSet<String> {
     config::diff(Some(old), new)
         .into_iter()
         .map(|difference| difference.key)
-        .filter(|key| TENANT_EDITABLE_KEYS.contains(&key.as_str()))
+        .filter(|key| tenant_editable_keys(new.kind()).contains(&key.as_str()))
         // A password is also lost with its account.
         .map(|key| match key.split_once('.') {
             Some((table @ ("account" | "credentials"), _)) => table.to_owned(),

@@ -63,7 +63,7 @@ pub(crate) struct Registration {
     trunk: Option<String>,
     gateway: Option<String>,
     target: Option<String>,
-    account: u8,
+    account: u16,
     /// With us: the id of this binding, which stays when it is refreshed
     binding: Option<String>,
     /// With us: the Contact's preference, 0 to 1; the highest is called first
@@ -263,7 +263,7 @@ pub(crate) fn all(node: &NodeHandle, client: &Client) -> Vec<Registration> {
 /// Those of trunks' accounts with us.
 pub(crate) fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
     let bound: Vec<_> = node.cluster().read(|state| {
-        let owned = |(trunk, account, binding): (&Name, u8, &Arc<Binding>)| {
+        let owned = |(trunk, account, binding): (&Name, u16, &Arc<Binding>)| {
             let home = state.home(binding.place.home).map(|home| home.name.clone());
             (trunk.clone(), account, binding.clone(), home)
         };
@@ -273,7 +273,7 @@ pub(crate) fn inbound(node: &NodeHandle, client: &Client) -> Vec<Registration> {
         visible.map(owned).collect()
     });
     let now = node.cluster().time();
-    let row = |(trunk, account, binding, home): (Name, u8, Arc<Binding>, Option<Name>)| {
+    let row = |(trunk, account, binding, home): (Name, u16, Arc<Binding>, Option<Name>)| {
         let place = &binding.place;
         Registration {
             name: binding.username.clone(),
@@ -315,7 +315,7 @@ pub(crate) fn outbound(node: &NodeHandle, client: &Client) -> Vec<Registration> 
         trunk: None,
         gateway: Some(gateway.to_string()),
         target: registration.target.clone(),
-        account,
+        account: account.into(),
         binding: None,
         q: None,
         contact: registration.contact.clone(),
@@ -378,7 +378,7 @@ pub(crate) fn of_gateway(node: &NodeHandle, gateway: &Gateway) -> Value {
 /// Both accounts of a trunk, registered or not.
 pub(crate) fn of_trunk(node: &NodeHandle, trunk: &Trunk) -> Value {
     let now = node.cluster().time();
-    let accounts = trunk.accounts.iter().zip(1u8..).map(|(account, number)| {
+    let accounts = trunk.accounts.iter().zip(1u16..).map(|(account, number)| {
         let bindings = node
             .cluster()
             .read(|state| state.bindings_of(&trunk.name, number));

@@ -1,7 +1,7 @@
 // The parts of the API's responses that the console reads. /openapi.json describes all of them.
 
 type Child = Node | string | number | null | undefined | false | Child[];
-type Role = "read" | "operate" | "admin";
+type Role = "read" | "operate" | "admin" | "agent";
 type Query = Record<string, string | number | boolean | null | undefined>;
 type Maybe<T> = T | null;
 
@@ -106,7 +106,15 @@ declare namespace Api {
   interface Member {
     name: string; display_name: Maybe<string>; trunk: string; target: string; groups: string[]; agent: boolean; presence: string;
     activity: string; calls: number; limit: Maybe<number>; unchanged_ms: Maybe<number>; rest_ms: Maybe<number>;
-    call: Maybe<string>; from: Maybe<string>;
+    call: Maybe<string>; from: Maybe<string>; reason?: string;
+  }
+  interface AgentDay {
+    member: string; display_name: Maybe<string>; day: string; answered: number; missed: number; pauses: number; logged_in_ms: number;
+    talk_ms: number; wrap_up_ms: number; paused_ms: number; paused_ms_by_reason: Record<string, number>;
+  }
+  interface Desk {
+    name: string; display_name: Maybe<string>; presence: string; activity: string; reason: Maybe<string>; unchanged_ms: Maybe<number>;
+    rest_ms: Maybe<number>; call: Maybe<{ outgoing: boolean; from: Maybe<string>; to: string; queue: Maybe<string> }>; today: AgentDay;
   }
   interface Members extends List<Member> { counts: Record<string, number> }
   interface Cdr {
@@ -160,7 +168,7 @@ declare namespace Api {
     file: Reading;
     summary: { [count: string]: unknown; warnings: string[]; examples: Record<string, string | string[] | null>[] };
   }
-  interface Account extends Rights { name: string; role: Role; tenant: Maybe<string>; made_at: string }
+  interface Account extends Rights { name: string; role: Role; tenant: Maybe<string>; member?: string; made_at: string }
   interface Token extends Account { expires_at: Maybe<string>; expired: boolean }
   interface Change { at: string; who: string; what: string; kind: string; name: string; keys: string[] }
   interface Recording {

@@ -23,6 +23,9 @@ pub struct RestoreArgs {
     /// Continue seq above this number at least
     #[arg(long, value_name = "SEQ", conflicts_with = "no_gap")]
     seq_after: Option<u64>,
+    /// Restore which agents are logged in, and which members are paused
+    #[arg(long)]
+    presence: bool,
     #[command(flatten)]
     report: Report,
 }
@@ -98,11 +101,15 @@ pub fn backup(client: &Client, path: &Path, records: Option<&Path>, report: Repo
 /// `banyan restore`.
 pub fn restore(client: &Client, args: &RestoreArgs) -> Result {
     let path = &args.file;
-    let query = match args.seq_after {
+    let mut query = match args.seq_after {
         Some(seq) => format!("?seq_after={seq}"),
         None if args.no_gap => "?no_gap=true".to_owned(),
         None => String::new(),
     };
+    if args.presence {
+        query.push(if query.is_empty() { '?' } else { '&' });
+        query.push_str("presence=true");
+    }
     let bytes = fs::read(path)
         .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
     let response = client.upload(
@@ -123,6 +130,12 @@ pub fn restore(client: &Client, args: &RestoreArgs) -> Result {
         eprintln!(
             "note: {}: seq {} to {} are skipped",
             span.of, span.from, span.to
+        );
+    }
+    if let Some(count) = done.presences_reset {
+        eprintln!(
+            "note: {count} member(s) have lost their presence: agents are logged out, and paused PBXs get calls. See \
+             `banyan member list`; a restore with --presence keeps it"
         );
     }
     if let Some(warning) = done.seq_warning {

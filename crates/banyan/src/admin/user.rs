@@ -18,7 +18,8 @@ pub enum UserCommand {
     /// Add a user; a password is generated and shown once
     #[command(
         after_help = "Examples:\n  banyan user create anna@example.net --role admin\n  \
-        banyan user create owner@bakery.example --tenant bakery"
+        banyan user create owner@bakery.example --tenant bakery\n  \
+        banyan user create anna@bakery.example --agent anna"
     )]
     Create {
         /// The sign-in name, such as an e-mail address
@@ -26,6 +27,9 @@ pub enum UserCommand {
         /// The user's role
         #[arg(long, value_enum, default_value_t = Role::Read)]
         role: Role,
+        /// Let the user sign in as this agent, and see nothing else
+        #[arg(long, value_name = "NAME", conflicts_with = "role")]
+        agent: Option<String>,
         /// Limit the user to this tenant
         #[arg(long, value_name = "NAME")]
         tenant: Option<String>,
@@ -81,6 +85,7 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
         UserCommand::Create {
             name,
             role,
+            agent,
             tenant,
             password_stdin,
             rights,
@@ -88,7 +93,8 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
         } => {
             let request = NewUser {
                 name: name.clone(),
-                role: role.word().to_owned(),
+                role: agent.as_ref().map_or(role.word(), |_| "agent").to_owned(),
+                member: agent.clone(),
                 tenant: tenant.clone(),
                 password: read_password(*password_stdin)?,
                 play_recordings: rights.play_recordings,

@@ -1,7 +1,7 @@
-//! `member list|login|logout|pause|resume`: the presence of agents and of PBXs in groups.
+//! `member list|days|login|logout|pause|resume`: the presence of agents and of PBXs in groups.
 
 use api::request::{NewPresence, PresenceChange};
-use api::response::{MemberState, MemberStates};
+use api::response::{AgentDayRows, MemberState, MemberStates};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
@@ -16,15 +16,26 @@ pub enum MemberCommand {
     /// Print what each member is doing, with its calls and its limit
     #[command(after_help = "Example:\n  banyan member list --group support")]
     List(ListArgs),
-    /// Let an agent take calls
-    #[command(after_help = "Example:\n  banyan member login anna")]
-    Login(OneMember),
-    /// End an agent's shift; its call continues
+    /// Print each agent's calls and times of a day
+    #[command(after_help = "Example:\n  banyan member days --group support --day all -o csv")]
+    Days(DayArgs),
+    /// Let an agent take calls, or all agents of a group
+    #[command(
+        after_help = "Examples:\n  banyan member login anna\n  banyan member login --group support"
+    )]
+    Login(Agents),
+    /// End the shift of an agent, or of all agents of a group; their calls continue
     #[command(after_help = "Example:\n  banyan member logout anna")]
-    Logout(OneMember),
+    Logout(Agents),
     /// Send no new calls to an agent or a PBX; its calls continue
     #[command(after_help = "Example:\n  banyan member pause pbx-2")]
-    Pause(OneMember),
+    Pause {
+        #[command(flatten)]
+        member: OneMember,
+        /// Why, such as lunch
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+    },
     /// End a pause or a wrap-up; the same as login
     #[command(after_help = "Example:\n  banyan member resume pbx-2")]
     Resume(OneMember),
@@ -57,30 +68,120 @@ pub struct OneMember {
     report: Report,
 }
 
+#[derive(Debug, Args)]
+pub struct Agents {
+    /// Its name
+    #[arg(required_unless_present = "group")]
+    name: Option<String>,
+    /// All agents of this group
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    group: Option<String>,
+    #[command(flatten)]
+    report: Report,
+}
+
+#[derive(Debug, Args)]
+pub struct DayArgs {
+    /// A date in each agent's time zone, today, or all for the last eight days
+    #[arg(long, value_name = "DATE", default_value = "today")]
+    day: String,
+    /// The agents of this group
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// The agents of this tenant
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    output: Format,
+}
+
 /// `banyan member`.
 pub fn run(client: &Client, command: &MemberCommand) -> Result {
     match command {
         MemberCommand::List(args) => list(client, args),
-        MemberCommand::Login(member) | MemberCommand::Resume(member) => {
-            set(client, member, NewPresence::Ready)
+        MemberCommand::Days(args) => days(client, args),
+        MemberCommand::Login(agents) => set_all(client, agents, NewPresence::Ready),
+        MemberCommand::Logout(agents) => set_all(client, agents, NewPresence::LoggedOut),
+        MemberCommand::Resume(OneMember { name, report }) => {
+            set(client, name, *report, NewPresence::Ready, None)
         }
-        MemberCommand::Logout(member) => set(client, member, NewPresence::LoggedOut),
-        MemberCommand::Pause(member) => set(client, member, NewPresence::Paused),
+        MemberCommand::Pause { member, reason } => set(
+            client,
+            &member.name,
+            member.report,
+            NewPresence::Paused,
+            reason.clone(),
+        ),
+    }
+}
+
+/// The query parameters that are given, each after `&`.
+fn filters(given: &[(&str, &Option<String>)]) -> String {
+    let pairs = given
+        .iter()
+        .filter_map(|(key, value)| Some((key, value.as_ref()?)));
+    pairs
+        .map(|(key, value)| format!("&{key}={}", escape(value)))
+        .collect()
+}
+
+fn days(client: &Client, args: &DayArgs) -> Result {
+    let filters = filters(&[("group", &args.group), ("tenant", &args.tenant)]);
+    let day = escape(&args.day);
+    let mut listing = Listing::new("agent-days", args.output, DAY_COLUMNS)?;
+    let mut after = String::new();
+    while !listing.is_closed() {
+        let path = format!("/v1/agent-days?day={day}&after={after}{filters}");
+        let page: AgentDayRows = typed(&client.get(&path)?)?;
+        for row in &page.items {
+            let mut shown = json!(row);
+            if args.output == Format::Table {
+                for key in ["logged_in_ms", "talk_ms", "wrap_up_ms", "paused_ms"] {
+                    let seconds = shown[key].as_u64().unwrap_or(0) / 1_000;
+                    let (hours, minutes) = (seconds / 3_600, seconds / 60 % 60);
+                    shown[key] = format!("{hours}:{minutes:02}:{:02}", seconds % 60).into();
+                }
+            }
+            listing.push(&shown);
+        }
+        let Some(next) = page.next else { break };
+        after = escape(&next);
+    }
+    listing.end();
+    Ok(())
+}
+
+fn set_all(client: &Client, agents: &Agents, presence: NewPresence) -> Result {
+    let Some(group) = &agents.group else {
+        let name = agents
+            .name
+            .as_deref()
+            .expect("clap requires a name or a group");
+        return set(client, name, agents.report, presence, None);
+    };
+    let mut after = String::new();
+    loop {
+        let path = format!(
+            "/v1/presence?agent=true&group={}&after={after}",
+            escape(group)
+        );
+        let page: MemberStates = typed(&client.get(&path)?)?;
+        for agent in &page.items {
+            set(client, &agent.name, agents.report, presence, None)?;
+        }
+        let Some(next) = page.next else { return Ok(()) };
+        after = escape(&next);
     }
 }
 
 fn list(client: &Client, args: &ListArgs) -> Result {
-    let mut filters = String::new();
-    for (key, value) in [
+    let filters = filters(&[
         ("group", &args.group),
         ("trunk", &args.trunk),
         ("tenant", &args.tenant),
         ("activity", &args.activity),
-    ] {
-        if let Some(value) = value {
-            filters += &format!("&{key}={}", escape(value));
-        }
-    }
+    ]);
     let mut listing = Listing::new("presence", args.output, COLUMNS)?;
     let mut after = String::new();
     while !listing.is_closed() {
@@ -96,9 +197,15 @@ fn list(client: &Client, args: &ListArgs) -> Result {
     Ok(())
 }
 
-fn set(client: &Client, member: &OneMember, presence: NewPresence) -> Result {
-    let path = format!("/v1/presence/{}", escape(&member.name));
-    let body = PresenceChange { presence };
+fn set(
+    client: &Client,
+    name: &str,
+    report: Report,
+    presence: NewPresence,
+    reason: Option<String>,
+) -> Result {
+    let path = format!("/v1/presence/{}", escape(name));
+    let body = PresenceChange { presence, reason };
     let state: MemberState = typed(&client.post_repeatable(&path, &body)?)?;
     let mut text = format!("member {} is {}", state.name, state.presence);
     if state.calls > 0 {
@@ -112,7 +219,7 @@ fn set(client: &Client, member: &OneMember, presence: NewPresence) -> Result {
     for warning in state.warnings.iter().flatten() {
         eprintln!("warning: {warning}");
     }
-    member.report.print(&text, &json!(state));
+    report.print(&text, &json!(state));
     Ok(())
 }
 
@@ -124,4 +231,17 @@ const COLUMNS: &[Column] = &[
     column("CALLS", "calls"),
     column("LIMIT", "limit"),
     column("FROM", "from"),
+    column("REASON", "reason"),
+];
+
+const DAY_COLUMNS: &[Column] = &[
+    column("AGENT", "member"),
+    column("DAY", "day"),
+    column("ANSWERED", "answered"),
+    column("MISSED", "missed"),
+    column("LOGGED IN", "logged_in_ms"),
+    column("TALK", "talk_ms"),
+    column("WRAP-UP", "wrap_up_ms"),
+    column("PAUSES", "pauses"),
+    column("PAUSED", "paused_ms"),
 ];

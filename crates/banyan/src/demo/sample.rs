@@ -106,12 +106,19 @@ impl Sample {
         // The third agent is left for the visitor to log in.
         for path in ["/v1/presence/anna", "/v1/presence/ben"] {
             let presence = NewPresence::Ready;
-            client.post_json(path, &PresenceChange { presence })?;
+            client.post_json(
+                path,
+                &PresenceChange {
+                    presence,
+                    reason: None,
+                },
+            )?;
         }
         let customer = NewUser {
             name: CUSTOMER_USER.to_owned(),
             role: "admin".to_owned(),
             tenant: Some("bakery".to_owned()),
+            member: None,
             password: None,
             play_recordings: None,
             delete_recordings: None,

@@ -33,6 +33,8 @@ fn sort(output: &str, names: &mut [String]) {
 pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec<String> {
     let sparse: &[&str] = match output {
         "cdrs" => &["band", "cost_band", "member_trunk", "transferred_at"],
+        "presence" => &["reason"],
+        "users" => &["member"],
         "tariffs" => &[
             "country_increments",
             "minimum",

@@ -1,5 +1,6 @@
 //! `apply`: sends resource files to the cluster, and prints what changes.
 
+use std::cell::Cell;
 use std::fs;
 use std::path::PathBuf;
 
@@ -44,13 +45,27 @@ pub fn apply(client: &Client, args: &ApplyArgs) -> Result {
         let bytes = fs::read(path).map_err(|error| error.to_string())?;
         config::text(&bytes).map_err(|error| error.to_string())
     };
-    let set = config::read_resources(
+    // A file that outgrows the memory is refused like one that outgrows a node's, before the process is killed.
+    let bytes_max = node::world::machine::free_memory().map_or(u64::MAX, |free| free / 3 * 2);
+    let reserved = Cell::new(0_u64);
+    let reserve = |bytes: usize| {
+        reserved.set(reserved.get().saturating_add(bytes as u64));
+        if reserved.get() <= bytes_max {
+            return Ok(());
+        }
+        let mib = bytes_max >> 20;
+        Err(format!(
+            "the files need more than the {mib} MiB of memory that are free: apply them in parts"
+        ))
+    };
+    let set = config::read_resources_within(
         &sources,
         Notation::Toml,
         &Passwords::Read {
             env: &env,
             file: &file,
         },
+        &reserve,
     );
     let set = set.map_err(|problems| {
         for problem in &problems {

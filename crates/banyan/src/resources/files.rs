@@ -20,7 +20,7 @@ pub fn read(path: &Path) -> Result<Source> {
     };
     if ["csv", "xlsx", "zip"].into_iter().any(is_table) {
         return Err(Failure::Usage(format!(
-            "{name}: `banyan import` reads rate decks and lists of numbers"
+            "{name}: `banyan import` reads rate decks and lists of numbers or agents"
         )));
     }
     let text =

@@ -1,9 +1,9 @@
-//! `import`: sends a rate deck or a list of numbers to the cluster, and prints how it was read and what it changes.
+//! `import`: sends a rate deck, or a list of numbers or agents, to the cluster, and prints how it was read and what it changes.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use api::response::{NumberImport, ProblemDocument, RateImport, Reading};
+use api::response::{AgentImport, NumberImport, ProblemDocument, RateImport, Reading};
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use serde_json::Value;
@@ -32,6 +32,13 @@ pub enum ImportCommand {
         A number that exists keeps the settings that the file has no column for. No number is deleted."
     )]
     Numbers(Box<NumberArgs>),
+    /// Import a list of agents
+    #[command(
+        after_help = "Example:\n  banyan import agents staff.xlsx --trunk office --group support --dry-run\n\n\
+        A row has a name, and a target or a username and a password. An agent that exists keeps the settings whose\n\
+        cells are missing or empty. No agent is deleted."
+    )]
+    Agents(Box<AgentArgs>),
 }
 
 /// The arguments of every import.
@@ -143,6 +150,21 @@ pub struct NumberArgs {
     file: FileArgs,
 }
 
+#[derive(Debug, Args)]
+pub struct AgentArgs {
+    /// The trunk of new agents whose rows name none
+    #[arg(long, value_name = "NAME")]
+    trunk: Option<String>,
+    /// The group of new agents whose rows name none
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// The IANA time zone of new agents whose rows name none [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+    #[command(flatten)]
+    file: FileArgs,
+}
+
 /// `banyan import`.
 pub fn run(client: &Client, command: &ImportCommand) -> Result {
     match command {
@@ -180,6 +202,14 @@ pub fn run(client: &Client, command: &ImportCommand) -> Result {
                 ("trunk", args.trunk.clone()),
             ];
             import(client, "numbers", &query, &args.file, print_numbers)
+        }
+        ImportCommand::Agents(args) => {
+            let query = [
+                ("trunk", args.trunk.clone()),
+                ("group", args.group.clone()),
+                ("time_zone", args.time_zone.clone()),
+            ];
+            import(client, "agents", &query, &args.file, print_agents)
         }
     }
 }
@@ -321,6 +351,24 @@ fn row_count(file: &Reading) -> String {
     }
 }
 
+fn print_agents(response: &Value, name: &str) -> Result {
+    let report: AgentImport = typed(response)?;
+    let summary = &report.summary;
+    print_reading(&report.file, name, &summary.warnings);
+    print_rows(&summary.examples, AGENTS);
+    print_text(&format!(
+        "\n{}: {} new, {} changed, {} unchanged",
+        row_count(&report.file),
+        summary.new,
+        summary.changed,
+        summary.unchanged
+    ));
+    if report.dry_run {
+        print_text("dry run: nothing was changed");
+    }
+    Ok(())
+}
+
 fn print_rates(response: &Value, name: &str) -> Result {
     let report: RateImport = typed(response)?;
     let summary = &report.summary;
@@ -410,4 +458,11 @@ const NUMBERS: &[Column] = &[
     column("E164", "e164"),
     column("TRUNK", "trunk"),
     column("KEYS", "keys"),
+];
+
+const AGENTS: &[Column] = &[
+    column("CHANGE", "change"),
+    column("NAME", "name"),
+    column("TRUNK", "trunk"),
+    column("GROUPS", "groups"),
 ];

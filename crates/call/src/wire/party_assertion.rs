@@ -101,7 +101,7 @@ impl PartyAssertion {
         let mut fields = claim.splitn(10, ' ');
         let kind = fields.next()?;
         let mut number = || fields.next()?.parse::<u64>().ok();
-        let account = u8::try_from(number()?).ok()?;
+        let account = u16::try_from(number()?).ok()?;
         let depth = u8::try_from(number()?).ok()?;
         let [shows_transferee, names_call_only, has_proof] =
             [number()?, number()?, number()?].map(|flag| flag == 1);

@@ -44,10 +44,15 @@ pub(crate) fn duplicates(loaded: &Loaded, problems: &mut Problems<'_>) {
             );
             continue;
         }
-        let Resource::Trunk(trunk) = &item.resource else {
-            continue;
+        let accounts = match &item.resource {
+            Resource::Trunk(trunk) => &trunk.accounts[..],
+            Resource::Member(member) => member
+                .account
+                .as_deref()
+                .map_or(&[][..], std::slice::from_ref),
+            _ => continue,
         };
-        for (at, account) in trunk.accounts.iter().enumerate() {
+        for (at, account) in accounts.iter().enumerate() {
             let span = account_span(&item.node, at);
             if let Some((first, first_span)) = users.insert(&account.username, (item, span.clone()))
             {

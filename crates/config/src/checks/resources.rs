@@ -30,6 +30,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
             _ => None,
         })
         .collect();
+    let with_member_accounts = trunks_with_member_accounts(loaded);
     for item in &loaded.items {
         match &item.resource {
             Resource::Trunk(trunk) => {
@@ -38,7 +39,7 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
                 check_auth_methods(
                     item,
                     &trunk.settings.access,
-                    !trunk.accounts.is_empty(),
+                    !trunk.accounts.is_empty() || with_member_accounts.contains(&trunk.name),
                     problems,
                 );
                 let has_undelivered = undelivered
@@ -109,6 +110,14 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     source_addresses::check_ambiguous_networks(loaded, problems);
     source_addresses::check_shadowed_trunks(loaded, problems);
     check_unrated_credit(loaded, problems);
+}
+
+fn trunks_with_member_accounts(loaded: &Loaded) -> BTreeSet<&Name> {
+    let trunks = loaded.items.iter().filter_map(|item| match &item.resource {
+        Resource::Member(member) if member.account.is_some() => Some(&member.trunk),
+        _ => None,
+    });
+    trunks.collect()
 }
 
 fn check_gateway_has_targets(item: &Item, problems: &mut Problems<'_>) {

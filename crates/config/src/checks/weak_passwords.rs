@@ -1,4 +1,4 @@
-//! Warns of passwords of trunks that scanners would guess. A carrier chooses those of gateways.
+//! Warns of passwords of trunks and members that scanners would guess. A carrier chooses those of gateways.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,15 @@ use crate::syntax::problem::Problems;
 /// Warns at each account with a weak password. No message has any part of the password.
 pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
     for item in &loaded.items {
-        let Resource::Trunk(trunk) = &item.resource else {
-            continue;
+        let accounts = match &item.resource {
+            Resource::Trunk(trunk) => &trunk.accounts[..],
+            Resource::Member(member) => member
+                .account
+                .as_deref()
+                .map_or(&[][..], std::slice::from_ref),
+            _ => continue,
         };
-        for (at, account) in trunk.accounts.iter().enumerate() {
+        for (at, account) in accounts.iter().enumerate() {
             let Some(why) = account
                 .password
                 .reveal()

@@ -405,7 +405,7 @@ section! {
         /// After how many days they go; `0`: only for their size.
         disk_days: u32 = 7, Within(0, 36_500);
         /// How much memory the sound of the last calls may take, for `banyan trace --sound`: 23,000 bytes for a second
-        /// of a call. Whoever may use the API can then listen to them. 0: none is kept.
+        /// of a call. Whoever has the role `admin` can then listen to them. 0: none is kept.
         sound_bytes: u32 = 0, Within(0, TRACE_BYTES_MAX);
     }
 }

@@ -173,8 +173,9 @@ fn password_at_recorders(resource: &Resource) -> Option<(&'static str, &trunk::S
 }
 
 fn passwords(resource: &Resource) -> Vec<(&'static str, &trunk::Secret)> {
-    let accounts = match resource {
+    let accounts: &[trunk::Account] = match resource {
         Resource::Trunk(trunk) => &trunk.accounts,
+        Resource::Member(member) => member.account.as_deref().map_or(&[], std::slice::from_ref),
         Resource::Gateway(gateway) => &gateway.accounts,
         Resource::Sink(sink) => return sink.secrets().collect(),
         _ => return Vec::new(),

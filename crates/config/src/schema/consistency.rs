@@ -182,3 +182,11 @@ pub(crate) fn contact_name(tls: &Tls, v: &mut impl Visit) {
         );
     }
 }
+
+/// A member with an account is called there, so another target would have no effect.
+pub(crate) fn own_account(member: &Member, v: &mut impl Visit) {
+    if member.account.is_some() && member.target != Member::default().target {
+        let message = "a member with an `account` is called where that is registered";
+        v.report("target", Diagnostic::new(message, "leave `target` out"));
+    }
+}

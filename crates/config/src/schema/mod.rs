@@ -51,7 +51,11 @@ pub(crate) fn resource<V: Visit>(resource: &mut Resource, v: &mut V) {
         Resource::Route(route) => walk::<Keys, _, _>(route, v),
         Resource::Schedule(schedule) => walk::<Keys, _, _>(&mut **schedule, v),
         Resource::Group(group) => walk::<Keys, _, _>(group, v),
-        Resource::Member(member) => walk::<Keys, _, _>(&mut **member, v),
+        Resource::Member(member) => {
+            walk::<Keys, _, _>(&mut **member, v);
+            credentials("account", &mut member.account, v);
+            crate::schema::consistency::own_account(member, v);
+        }
     }
 }
 
@@ -91,7 +95,7 @@ const fn empty_account() -> Account {
     }
 }
 
-/// Walks our account at a peer that challenges us.
+/// Walks a single account: a member's, or ours at a peer that challenges us.
 fn credentials<V: Visit>(key: &'static str, account: &mut Option<Box<Account>>, v: &mut V) {
     v.maybe_table(
         key,

@@ -447,7 +447,7 @@ impl Authenticator {
         &self,
         incoming: &Incoming<'_>,
         claim: &Credentials<'_>,
-        account: Option<(&Arc<Trunk>, u8)>,
+        account: Option<(&Arc<Trunk>, u16)>,
     ) -> Checked {
         let field = |name: &[u8]| claim.get(name).map(std::borrow::Cow::into_owned);
         let uri = field(b"uri");
@@ -471,7 +471,7 @@ impl Authenticator {
             response: response.as_deref().unwrap_or_default(),
         };
         let ha1 = account.and_then(|(trunk, number)| {
-            let account = trunk.accounts.get(usize::from(number).checked_sub(1)?)?;
+            let account = trunk::Accounts(&incoming.context.resources).get(&trunk.name, number)?;
             account.password.ha1()
         });
         let accepted: Vec<Algorithm> = match account {

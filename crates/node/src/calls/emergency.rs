@@ -297,6 +297,7 @@ mod tests {
             onward: Vec::new(),
             owners: Vec::new(),
             order: None,
+            setback: None,
         };
         CallCommand::Change(Change::Attempt(next))
     }

@@ -141,8 +141,8 @@ impl AccountRegistrations {
         if !self.responder.accepts(incoming, &rules_of(access)) {
             return;
         }
-        let index = usize::from(*account).saturating_sub(1);
-        let Some(credentials) = trunk.accounts.get(index) else {
+        let Some(credentials) = trunk::Accounts(&incoming.context.resources).get(name, *account)
+        else {
             return;
         };
         let username = credentials.username.clone();

@@ -223,13 +223,8 @@ impl<'a> Planner<'a> {
 struct AllRegistered<'a>(&'a Resources);
 
 impl Registrations for AllRegistered<'_> {
-    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
-        let accounts = self
-            .0
-            .trunks
-            .get(trunk)
-            .map_or(0, |trunk| trunk.accounts.len());
-        if usize::from(account) > accounts {
+    fn bindings(&self, trunk: &Name, account: u16) -> Vec<(u32, Registered)> {
+        if crate::Accounts(self.0).get(trunk, account).is_none() {
             return Vec::new();
         }
         let binding = Registered {

@@ -5,6 +5,7 @@
 use std::net::IpAddr;
 
 use crate::KnownAddresses;
+use crate::model::accounts::Accounts;
 use crate::model::group::Member;
 use crate::model::resources::Resources;
 use crate::numbering::number::unescape;
@@ -40,7 +41,7 @@ impl<'a> Agents<'a> {
         };
         // A PBX may authenticate the calls of all its extensions with one account.
         let by_address = sole_agent(self.with_user(name, user, is_source));
-        by_address.or_else(|| sole_agent(self.with_account(name, (*account)?)))
+        by_address.or_else(|| sole_agent(Accounts(self.0).members_at(name, (*account)?)))
     }
 
     /// The agent that a target leads to.
@@ -49,21 +50,13 @@ impl<'a> Agents<'a> {
             return None;
         };
         if let Some(account) = account {
-            return sole_agent(self.with_account(name, *account));
+            return sole_agent(Accounts(self.0).members_at(name, *account));
         }
         let port = target.port.unwrap_or(target.transport.default_port());
         let is_there = |own: &SipTarget| {
             own.host == target.host && own.port.unwrap_or(own.transport().default_port()) == port
         };
         sole_agent(self.with_user(name, target.user(), is_there))
-    }
-
-    fn with_account(self, trunk: &Name, account: u8) -> impl Iterator<Item = &'a Member> {
-        let index = &self.0.index.targets.members_by_account;
-        index
-            .range((trunk.clone(), account, Name::least())..)
-            .take_while(move |((of, number, _), _)| of == trunk && *number == account)
-            .filter_map(move |((_, _, name), _)| self.0.members.get(name).map(|member| &**member))
     }
 
     fn with_user(

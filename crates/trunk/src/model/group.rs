@@ -5,10 +5,11 @@ use std::time::Duration;
 use machine::museum::planted;
 
 use crate::declare::{TextKind, settings};
+use crate::model::resource::Account;
 use crate::schedule::Zone;
 use crate::value::name::Name;
 use crate::value::party::{Scope, Side, Slot};
-use crate::value::target::TargetSpec;
+use crate::value::target::{SipTarget, TargetSpec};
 use crate::value::words::words;
 
 settings! {
@@ -22,6 +23,10 @@ settings! {
         /// each in proportion to its `weight`; `fewest-calls` the one with the fewest calls for its `weight`;
         /// `longest-idle` the one that has not begun or ended a call, or become ready, for the longest time.
         3 strategy: Strategy = Strategy::InOrder, OneOf;
+        /// Whether a call goes on to another member after any refusal, such as 486, also without a flow.
+        4 hunt: bool = false, Any, since 18;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 18;
     }
 }
 
@@ -68,6 +73,14 @@ settings! {
         12 pause_after: u32 = 0, Within(0, 100), since 18;
         /// The IANA time zone in which an agent's day begins, for its figures.
         13 time_zone: Zone = Zone::utc(), Any, since 18;
+        /// Its own SIP account on its trunk. It is called where that is registered, and needs no `target`.
+        14 account: Option<Box<Account>> = None, Apart, since 18;
+        /// The number of that account among its trunk's, which the cluster chooses.
+        15 account_number: Option<u16> = None, Apart, since 18;
+        /// Its SIP target, or none, as the provider has set it, if its tenant has set another.
+        70 provider_targets: Option<Box<[SipTarget]>> = None, Apart, since 18;
+        /// The keys whose values its tenant has set.
+        74 tenant_keys: Box<[String]> = Box::default(), Apart, since 18;
     }
 }
 
@@ -89,6 +102,14 @@ impl Member {
     /// The slot that a call to it holds.
     pub fn slot(&self) -> Slot {
         Slot::of_member(self.name.clone())
+    }
+
+    /// The account of its trunk at which it is called: its own, or the one that its target names.
+    pub fn called_account(&self) -> Option<u16> {
+        match self.target {
+            TargetSpec::Account(account) => Some(self.account_number.unwrap_or(account.into())),
+            _ => None,
+        }
     }
 
     /// Whether it is called at a number, through a carrier.

@@ -110,6 +110,14 @@ impl Resource {
             _ => false,
         };
         let providers = match old {
+            // The provider has not chosen that address for the member's new trunk.
+            Some(Resource::Member(old))
+                if is_by_tenant
+                    && matches!(&*self, Resource::Member(new) if new.trunk != old.trunk) =>
+            {
+                BTreeSet::new()
+            }
+            None if is_by_tenant => BTreeSet::new(),
             Some(old) if is_by_tenant || (old.sip_targets() == targets && !has_moved) => {
                 old.provider_targets()
             }
@@ -120,6 +128,7 @@ impl Resource {
         match self {
             Resource::Trunk(trunk) => trunk.provider_targets = stored,
             Resource::Number(number) => number.provider_targets = stored,
+            Resource::Member(member) => member.provider_targets = stored,
             _ => {}
         }
         self.shrink();
@@ -181,6 +190,8 @@ impl Resource {
             Resource::Number(number) => &number.tenant_keys,
             Resource::Flow(flow) => &flow.tenant_keys,
             Resource::Schedule(schedule) => &schedule.tenant_keys,
+            Resource::Group(group) => &group.tenant_keys,
+            Resource::Member(member) => &member.tenant_keys,
             _ => &[],
         }
     }
@@ -193,6 +204,8 @@ impl Resource {
             Resource::Number(number) => number.tenant_keys = keys,
             Resource::Flow(flow) => flow.tenant_keys = keys,
             Resource::Schedule(schedule) => schedule.tenant_keys = keys,
+            Resource::Group(group) => group.tenant_keys = keys,
+            Resource::Member(member) => member.tenant_keys = keys,
             _ => {}
         }
         self.shrink();
@@ -246,6 +259,7 @@ impl Resource {
         let stored = match self {
             Resource::Trunk(trunk) => trunk.provider_targets.as_deref(),
             Resource::Number(number) => number.provider_targets.as_deref(),
+            Resource::Member(member) => member.provider_targets.as_deref(),
             _ => None,
         };
         match stored {

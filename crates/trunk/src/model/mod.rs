@@ -1,5 +1,6 @@
 //! The resources of a cluster: their declarations, the snapshot of all of them, its indexes, and queries on it.
 
+pub(crate) mod accounts;
 pub(crate) mod address_claims;
 pub(crate) mod agents;
 pub(crate) mod alerts;

@@ -436,6 +436,14 @@ impl Resources {
                     .map_or(&[][..], |old: &std::sync::Arc<Gateway>| &old.accounts);
                 (&mut gateway.accounts, stored)
             }
+            Resource::Member(member) => {
+                if let Some(account) = &mut member.account {
+                    let old = self.members.get(&member.name);
+                    let stored = old.and_then(|old| old.account.as_deref());
+                    keep_stored_password(kind, &name, account, stored)?;
+                }
+                return Ok(resource);
+            }
             Resource::Sink(sink) => {
                 let stored = self.sinks.get(&sink.name);
                 for (key, secret) in sink

@@ -84,7 +84,7 @@ impl Resource {
         }
     }
 
-    /// Protects its passwords for storage: those of a trunk's accounts are hashed with `realm`, the others are encrypted.
+    /// Protects its passwords for storage: those of a trunk's or member's accounts are hashed with `realm`, the others are encrypted.
     pub fn with_passwords_protected(mut self, realm: &str, seal: &auth::Seal) -> Resource {
         match &mut self {
             Resource::Trunk(trunk) => {
@@ -110,6 +110,12 @@ impl Resource {
                 {
                     let given = std::mem::replace(&mut account.password, Secret::Keep);
                     account.password = given.sealed(&gateway.name, &account.username, seal);
+                }
+            }
+            Resource::Member(member) => {
+                if let Some(account) = &mut member.account {
+                    let given = std::mem::replace(&mut account.password, Secret::Keep);
+                    account.password = given.hashed(&account.username, realm);
                 }
             }
             Resource::Sink(sink) => sink.seal(seal),

@@ -19,6 +19,10 @@ settings! {
         3 flows: u32 = 0, Within(0, 10_000), since 17;
         /// The same for schedules.
         4 schedules: u32 = 0, Within(0, 10_000), since 17;
+        /// They may add and change agents and other members until the tenant has so many. 0: only the provider does.
+        5 members: u32 = 0, Within(0, 10_000), since 18;
+        /// The same for groups.
+        6 groups: u32 = 0, Within(0, 10_000), since 18;
     }
 }
 
@@ -33,6 +37,10 @@ words! {
         Flows = "flows",
         /// Schedules.
         Schedules = "schedules",
+        /// Agents and other members.
+        Members = "members",
+        /// Groups.
+        Groups = "groups",
     }
 }
 
@@ -58,6 +66,8 @@ impl Managed {
         match kind {
             Kind::Flow => Some(Managed::Flows),
             Kind::Schedule => Some(Managed::Schedules),
+            Kind::Member => Some(Managed::Members),
+            Kind::Group => Some(Managed::Groups),
             _ => None,
         }
     }
@@ -69,6 +79,8 @@ impl Managed {
             Managed::Tokens => tenant.self_service.tokens,
             Managed::Flows => tenant.self_service.flows,
             Managed::Schedules => tenant.self_service.schedules,
+            Managed::Members => tenant.self_service.members,
+            Managed::Groups => tenant.self_service.groups,
         });
         if limit == 0 {
             return Err(SelfServiceError::NotAllowed(self));
@@ -119,7 +131,7 @@ impl Managed {
     const fn separator(self) -> char {
         match self {
             Managed::Users => ':',
-            Managed::Tokens | Managed::Flows | Managed::Schedules => '.',
+            _ => '.',
         }
     }
 }

@@ -63,7 +63,7 @@ pub enum Identified {
         /// The trunk.
         trunk: Arc<Trunk>,
         /// Which account, counted from one.
-        account: u8,
+        account: u16,
         /// Bytes of tech prefix.
         strip: usize,
     },
@@ -140,8 +140,9 @@ impl Resources {
                 Err(reject) => Identified::Refuse(reject),
             };
         }
-        let takes_digest =
-            |trunk: &Trunk| trunk.access.takes(AuthMethod::Digest) && !trunk.accounts.is_empty();
+        let takes_digest = |trunk: &Trunk| {
+            trunk.access.takes(AuthMethod::Digest) && self.index.sources.has_accounts(trunk)
+        };
         let candidates: Vec<_> = trunks(&found)
             .filter(|(trunk, _)| takes_digest(trunk))
             .map(|(trunk, _)| Arc::clone(trunk))
@@ -154,7 +155,7 @@ impl Resources {
     }
 
     /// The trunk and account number of a user name, regardless of the source address.
-    pub fn owner_of(&self, username: &str) -> Option<(&Arc<Trunk>, u8)> {
+    pub fn owner_of(&self, username: &str) -> Option<(&Arc<Trunk>, u16)> {
         let (name, account) = self.index.account(username)?;
         Some((self.trunks.get(name)?, account))
     }
@@ -270,7 +271,7 @@ impl Resources {
     }
 
     /// Rule 1: the owner of the user name that the request claims.
-    fn claimed(&self, origin: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u8)> {
+    fn claimed(&self, origin: &RequestOrigin<'_>, found: &Found<'_>) -> Option<(&Arc<Trunk>, u16)> {
         let (trunk, account) = self.owner_of(origin.username?)?;
         let admits = self.index.sources.admits_by_username(
             &trunk.name,

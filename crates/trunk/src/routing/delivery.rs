@@ -185,7 +185,9 @@ impl<'a> Expansion<'a> {
             }
             TargetSpec::Number(called) => self.add_called(list, called),
             TargetSpec::Trunk { name, user } => self.add_trunk(name, user, is_failover),
-            TargetSpec::Account(account) => self.add_account(*account, owner, user, is_failover),
+            TargetSpec::Account(account) => {
+                self.add_account((*account).into(), owner, user, is_failover)
+            }
             // If flows may not run, the target is skipped.
             TargetSpec::Flow(name) if !self.skips_flows && self.routing.features.runs_flows => {
                 self.add_flow(name, list);
@@ -342,7 +344,10 @@ impl<'a> Expansion<'a> {
             may_leave: false,
         };
         let earlier = std::mem::take(&mut self.targets);
-        self.add(&member.target, own_list, user);
+        match member.called_account() {
+            Some(account) => self.add_account(account, trunk, user, list.is_failover),
+            None => self.add(&member.target, own_list, user),
+        }
         let mut added = std::mem::replace(&mut self.targets, earlier);
         for target in added.iter_mut() {
             target.slots.push(member.slot());
@@ -358,7 +363,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Adds the bindings of one of the trunk's accounts. An unregistered account is skipped.
-    fn add_account(&mut self, account: u8, owner: &Trunk, user: &str, is_failover: bool) {
+    fn add_account(&mut self, account: u16, owner: &Trunk, user: &str, is_failover: bool) {
         for (_, found) in self.routing.registrations.bindings(&owner.name, account) {
             self.add_binding(found, account, owner, user, is_failover);
         }
@@ -367,7 +372,7 @@ impl<'a> Expansion<'a> {
     fn add_binding(
         &mut self,
         found: Registered,
-        account: u8,
+        account: u16,
         owner: &Trunk,
         user: &str,
         is_failover: bool,

@@ -12,7 +12,7 @@ use crate::{
 pub struct Offline;
 
 impl Registrations for Offline {
-    fn bindings(&self, _: &Name, _: u8) -> Vec<(u32, Registered)> {
+    fn bindings(&self, _: &Name, _: u16) -> Vec<(u32, Registered)> {
         Vec::new()
     }
 

@@ -13,7 +13,7 @@ use crate::value::target::{Host, SipTarget};
 pub trait Registrations: Debug + Send + Sync {
     /// The bindings of a trunk's account (counted from one), in the order in which they are called. Each has an id that
     /// stays when it is refreshed.
-    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)>;
+    fn bindings(&self, trunk: &Name, account: u16) -> Vec<(u32, Registered)>;
 
     /// Our registration at a gateway's target, if there is one now.
     fn at_gateway(&self, gateway: &Name, target: &SipTarget) -> Option<Registration>;
@@ -59,7 +59,7 @@ mod tests {
     struct Second;
 
     impl Registrations for Second {
-        fn bindings(&self, _: &Name, _: u8) -> Vec<(u32, Registered)> {
+        fn bindings(&self, _: &Name, _: u16) -> Vec<(u32, Registered)> {
             Vec::new()
         }
 

@@ -629,10 +629,13 @@ fn kw7_after_ringing_was_relayed_nothing_else_rings() {
 
 /// Bindings by trunk and account, and the targets that are down.
 #[derive(Debug)]
-struct Bound(Vec<(&'static str, u8, Registered)>, &'static [&'static str]);
+struct Bound(
+    Vec<(&'static str, u16, Registered)>,
+    &'static [&'static str],
+);
 
 impl Registrations for Bound {
-    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
+    fn bindings(&self, trunk: &Name, account: u16) -> Vec<(u32, Registered)> {
         self.0
             .iter()
             .filter(|(name, number, _)| *name == trunk.as_str() && *number == account)

@@ -56,8 +56,8 @@ pub enum Party {
     Trunk {
         /// Its name.
         name: Name,
-        /// Which of its accounts, counted from one, where one is known.
-        account: Option<u8>,
+        /// Which of its accounts, counted from one, where one is known. Those of its members follow its own two.
+        account: Option<u16>,
     },
     /// A carrier.
     Gateway {
@@ -91,7 +91,7 @@ impl Party {
     }
 
     /// Its account, if it is this trunk.
-    pub fn account_at(&self, trunk: &Name) -> Option<u8> {
+    pub fn account_at(&self, trunk: &Name) -> Option<u16> {
         match self {
             Party::Trunk { name, account } if name == trunk => *account,
             Party::Trunk { .. } | Party::Gateway { .. } => None,

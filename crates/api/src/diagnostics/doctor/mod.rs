@@ -197,7 +197,7 @@ fn accounts(node: &NodeHandle, trunk: &Trunk, ours: &OwnAddresses) -> Vec<Findin
     let finding = |(account, number): (&trunk::Account, u8)| {
         let bindings = node
             .cluster()
-            .read(|state| state.bindings_of(&trunk.name, number));
+            .read(|state| state.bindings_of(&trunk.name, number.into()));
         let sources: Vec<String> = bindings
             .iter()
             .map(|binding| binding.place.flow.remote.to_string())

@@ -134,7 +134,7 @@ impl Walk<'_> {
                 let bound = self
                     .node
                     .cluster()
-                    .read(|state| state.bindings_of(&owner.name, *account));
+                    .read(|state| state.bindings_of(&owner.name, (*account).into()));
                 for binding in bound {
                     if let Some(target) = binding.place.probe_target() {
                         self.registered_at

@@ -1,5 +1,6 @@
-//! Imports of rate decks and number lists. The body is the file; it is read off the thread that serves requests.
+//! Imports of rate decks, and of lists of numbers and agents. The body is the file; it is read off the thread that serves requests.
 
+pub(crate) mod agents;
 pub(crate) mod history;
 pub(crate) mod numbers;
 pub(crate) mod progress;

@@ -220,7 +220,7 @@ enum RowError {
     Invalid(Vec<config::Problem>),
 }
 
-fn join_messages(problems: &[config::Problem]) -> String {
+pub(super) fn join_messages(problems: &[config::Problem]) -> String {
     let message = |problem: &config::Problem| match &problem.hint {
         Some(hint) => format!("{} ({hint})", problem.message),
         None => problem.message.clone(),

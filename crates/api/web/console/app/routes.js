@@ -21,6 +21,7 @@ export function routes() {
     { address: "calls/:id", view: "call" },
     { address: "queues", view: "queues", menu: [calls, "Queues"] },
     { address: "members", view: "members", menu: [calls, "Agents"] },
+    { address: "agent-days", view: "agent-days", menu: [calls, "Agents' days"] },
     { address: "records", view: "records", menu: [calls, "Past calls"] },
     { address: "records/:id", view: "call" },
     { address: "recordings", view: "recordings", menu: [calls, "Recordings"], isAllowed: recordings },
@@ -49,13 +50,13 @@ export function routes() {
     { address: "groups", view: "groups", menu: [provider ? routing : customers, "Groups"] },
     { address: "groups/:name", view: "group" },
     { address: "schedules", view: "schedules", menu: [provider ? routing : customers, "Schedules"] },
-    { address: "import/:what", view: "import", isAllowed: admin },
+    { address: "import/:what", view: "import", isAllowed: manages("members") },
     { address: "nodes", view: "nodes", menu: [system, "Nodes"], isAllowed: provider },
     { address: "refused", view: "refused", menu: [system, "Refused sources"], isAllowed: provider },
     { address: "users", view: "users", menu: [system, "Users"], isAllowed: manages("users") },
     { address: "tokens", view: "tokens", menu: [system, "Tokens"], isAllowed: manages("tokens") },
     { address: "audit", view: "audit", menu: [system, "Changes"], isAllowed: admin },
-    { address: "new/:kind", view: "edit", isAllowed: manages("flows") || manages("schedules") },
+    { address: "new/:kind", view: "edit", isAllowed: ["flows", "schedules", "groups", "members"].some(manages) },
     { address: ":kind/:name/edit", view: "edit" },
   ];
 }

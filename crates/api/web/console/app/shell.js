@@ -81,7 +81,7 @@ function user() {
   );
 }
 
-async function changePassword() {
+export async function changePassword() {
   const isChanged = await ask({
     title: "Change your password",
     verb: "Change",

@@ -116,7 +116,7 @@ export class Form {
       help = "It takes the calls of each queue, trunk and number that has one of these groups as a target.";
     } else if (whole === "target") {
       node = memberTargetControl(table.target ?? usual, catalogue, set);
-      help = "A device that registers with the trunk, an address such as `201@192.0.2.10`, or a telephone number.";
+      help = "A device that registers with the trunk, an address such as `201@192.0.2.10`, or a telephone number. With a SIP username of its own, leave it as it is.";
     } else if (whole in TARGET_LISTS) {
       node = targetsControl(whole, valueAt(table, path), usual ?? [], catalogue, set);
       help = TARGET_LISTS[whole];
@@ -126,7 +126,7 @@ export class Form {
     if (this.#options.fixed.includes(whole)) node.setAttribute("disabled", "");
     if (field.required) node.ariaRequired = "true";
     const { node: row, showError } = labelled(name, node, help);
-    if (node instanceof HTMLInputElement && REFERENCES[whole] && isProvider()) row.append(suggestions(node, REFERENCES[whole]));
+    if (node instanceof HTMLInputElement && REFERENCES[whole] && (isProvider() || whole === "trunk")) row.append(suggestions(node, REFERENCES[whole]));
     this.#errors.set(whole, showError);
     return row;
   }

@@ -39,7 +39,7 @@ export const KINDS = {
     },
   },
   flows: { title: "flow", common: { name: "Name", tenant: "Customer", steps: "Steps", fallout: "Hand back to" } },
-  groups: { title: "group", hasPage: true, common: { name: "Name", tenant: "Customer", strategy: "Strategy" } },
+  groups: { title: "group", hasPage: true, common: { name: "Name", tenant: "Customer", strategy: "Strategy", hunt: "Try another member after any refusal" } },
   members: {
     title: "PBX",
     common: { name: "Name", trunk: "Trunk", target: "Reached at", groups: "Groups", concurrent: "Concurrent calls", weight: "Weight", priority: "Priority" },
@@ -51,5 +51,8 @@ export const KINDS = {
 /** @type {(typeof KINDS)[string]} A member that is an agent. */
 export const AGENT = {
   title: "agent",
-  common: { name: "Name", display_name: "Full name", trunk: "Trunk", target: "Reached at", groups: "Groups", wrap_up: "Wrap-up time" },
+  common: {
+    name: "Name", display_name: "Full name", trunk: "Trunk", target: "Reached at", groups: "Groups", wrap_up: "Wrap-up time",
+    "account.username": "Own SIP username", "account.password": "Own SIP password", pause_after: "Pause after missed calls", time_zone: "Time zone",
+  },
 };

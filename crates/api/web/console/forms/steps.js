@@ -20,7 +20,7 @@ const FIELDS = {
   play: (value, catalogue) => promptPart("Prompt", value ?? "", catalogue),
   connect: connectPart,
   gather: (value, catalogue) => gatherPart(value ?? { 1: [], default: "again" }, catalogue),
-  queue: (value, catalogue) => queuePart(value ?? {}, catalogue),
+  queue: (value, catalogue) => queuePart(value ?? { ring: "20s", when_empty: "overflow" }, catalogue),
   hangup: hangupPart,
 };
 
@@ -141,6 +141,12 @@ function actionPart(label, value, catalogue, before) {
   return part("rows", [head, holder], (path) => (kinds.value === "connect" ? connect.read(path) : kinds.value));
 }
 
+/** @type {(value: string | undefined) => Part} */
+function whenEmptyPart(value) {
+  const list = select([["wait", "Callers wait"], ["overflow", "Callers overflow"]], value ?? "wait");
+  return part("", captioned("If no agent is logged in", list), () => (list.value === (value ?? "wait") ? value : list.value));
+}
+
 /** @type {(queue: Record<string, any>, catalogue: Catalogue) => Part} */
 function queuePart(queue, catalogue) {
   const agents = targetList(connectOf(queue.targets).targets, catalogue, { hasFirstRow: true });
@@ -156,6 +162,7 @@ function queuePart(queue, catalogue) {
     max_wait: timePart("Longest wait", queue.max_wait, "10m"),
     max_length: countPart("Most callers", queue.max_length, "no limit"),
     name: namePart(queue.name),
+    when_empty: whenEmptyPart(queue.when_empty),
   };
   /** @type {(label: string, node: HTMLElement) => HTMLElement} */
   const group = (label, node) => el("div", { class: "rows", role: "group", "aria-label": label }, el("span", { class: "caption" }, label), node);

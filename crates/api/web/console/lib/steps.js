@@ -28,6 +28,7 @@ const GATHER_PHRASES = { timeout: "* for the first key", between: "* for each fu
 const QUEUE_PHRASES = {
   name: "named *",
   max_wait: "at most *", max_length: "up to * callers", music: "with *", announce: "announces *", every: "every *", ring: "each rings for *", retry: "* between rounds",
+  when_empty: "without agents: *",
 };
 const GATHER_KEYS = [...Object.keys(GATHER_PHRASES), "default"];
 const QUEUE_KEYS = [...Object.keys(QUEUE_PHRASES), "targets", "overflow"];

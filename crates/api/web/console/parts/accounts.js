@@ -62,7 +62,7 @@ export const rightsButton = (account, address) =>
 /** @returns {(import("./table.js").Column<Api.Account> | false)[]} */
 export const accountColumns = () => [
   ["Name", (it) => it.name],
-  ["Role", (it) => it.role],
+  ["Role", (it) => (it.member ? `agent ${it.member}` : it.role)],
   isProvider() && ["Customer", (it) => named("tenants", it.tenant) ?? "all"],
   ["Recordings", (account) => [account.play_recordings && "play", account.delete_recordings && "delete"].filter(Boolean).join(", "), "wide"],
   ["Created", (it) => time(it.made_at), "wide"],

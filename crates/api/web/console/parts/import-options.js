@@ -13,7 +13,7 @@ const LAYOUT = [
   { key: "skip_bad_rows", label: "Skip bad rows", type: "checkbox" },
 ];
 
-/** @type {Record<string, {title: string, main: Input[], more: Input[], counts: string[]}>} */
+/** @type {Record<string, {title: string, main: Input[], more: Input[], counts: string[], about?: string}>} */
 export const IMPORTS = {
   rates: {
     title: "Import a rate deck",
@@ -52,5 +52,16 @@ export const IMPORTS = {
     ],
     more: LAYOUT,
     counts: ["new", "changed", "unchanged"],
+  },
+  agents: {
+    title: "Import agents",
+    main: [
+      { key: "trunk", label: "Trunk", names: "trunks", help: "For rows that name none. Empty: your only trunk." },
+      { key: "group", label: "Group", names: "groups", help: "For rows that name none." },
+      { key: "time_zone", label: "Time zone", placeholder: "UTC", help: "In which their days begin." },
+    ],
+    more: LAYOUT,
+    counts: ["new", "changed", "unchanged"],
+    about: "Each row needs a `name`, and a `target` or a `username` and a `password`. It may have `groups`, `wrap_up` and `pause_after`.",
   },
 };

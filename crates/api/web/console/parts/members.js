@@ -1,8 +1,9 @@
 // What agents and PBXs are doing, and the buttons that change their presence.
 
-import { get, may, providerMay, send } from "../lib/api.js";
+import { get, manages, may, providerMay, send } from "../lib/api.js";
 import { badge, button, el, link, path, queryString, toast } from "../lib/dom.js";
-import { duration, figure } from "../lib/format.js";
+import { ZONE, duration, figure } from "../lib/format.js";
+import { reasonText } from "./agent-day.js";
 import { reportDone } from "./dialog.js";
 import { PAGE_ROWS } from "./list.js";
 import { addButton, named } from "./resources.js";
@@ -34,7 +35,8 @@ export const memberColumns = () => [
 
 /** @param {Query} preset */
 export const addMemberButtons = (preset) => [
-  addButton("Add an agent", "members", { ...preset, agent: true }),
+  addButton("Add an agent", "members", { ...preset, agent: true, pause_after: 3, time_zone: ZONE }),
+  manages("members") && link("Import agents", `import/agents${queryString({ trunk: preset.trunk, group: preset.groups, time_zone: ZONE })}`, "button"),
   providerMay("admin") && link("Add a PBX", `new/members${queryString(preset)}`, "button"),
 ];
 
@@ -63,16 +65,17 @@ function activityCounts(counts, query) {
 const labelOf = (member) => member.display_name ?? member.name;
 
 /** @param {Api.Member} member */
-const nameOf = (member) => (providerMay("read") ? link(labelOf(member), path`members/${member.name}/edit`) : labelOf(member));
+const nameOf = (member) => (providerMay("read") || manages("members") ? link(labelOf(member), path`members/${member.name}/edit`) : labelOf(member));
 
 /** @param {Api.Member} member */
 function stateOf(member) {
-  const { agent, activity, presence, calls } = member;
+  const { agent, activity, presence, calls, reason } = member;
   const badgeOf = (/** @type {string} */ word) => badge(...(ACTIVITIES[word] ?? [word]));
-  const own = !agent && calls > 0 ? badge("In use", "busy") : badgeOf(activity);
+  const ofPbx = calls > 0 ? badge("In use", "busy") : activity === "missed" && badge("Tried last", "bad");
+  const own = (!agent && ofPbx) || badgeOf(activity);
   // A member that is paused during a call finishes it.
   const next = calls > 0 && presence !== "ready" && [" ", badgeOf(presence)];
-  return [own, next, el("div", { class: "narrow" }, callsOf(member) ?? timeOf(member))];
+  return [own, next, reason && el("div", { class: "quiet" }, reasonText(reason)), el("div", { class: "narrow" }, callsOf(member) ?? timeOf(member))];
 }
 
 /** @param {Api.Member} member */

@@ -79,6 +79,7 @@ function preset(form, query) {
   const value = { ...query };
   for (const { key, input } of form.fields.filter((field) => field.key in query)) {
     if (input === "boolean") value[key] = query[key] === "true";
+    if (input === "integer") value[key] = Number(query[key]);
     if (input === "texts") value[key] = [query[key]];
   }
   return value;

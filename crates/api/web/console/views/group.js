@@ -1,6 +1,6 @@
 // One group: its members, and the callers who wait for them.
 
-import { get, isProvider } from "../lib/api.js";
+import { get, isProvider, manages } from "../lib/api.js";
 import { card, heading, path } from "../lib/dom.js";
 import { strategyOf } from "../lib/targets.js";
 import { addMemberButtons, memberBoard } from "../parts/members.js";
@@ -13,7 +13,7 @@ export default async function view(page) {
   const [group, { items: [first] }] = await Promise.all([get(path`groups/${name}`), get("presence", { group: name, limit: 1 })]);
   const about = ["Group", isProvider() && group.tenant && [" of ", named("tenants", group.tenant)], `. Strategy: ${strategyOf(group)}.`];
   return [
-    heading(name, about, isProvider() && editButton("groups", name), deleteButton("groups", name)),
+    heading(name, about, (isProvider() || manages("groups")) && editButton("groups", name), deleteButton("groups", name)),
     card("Members", memberBoard(page, { group: name }, "The group has no member."), addMemberButtons({ groups: name, trunk: first?.trunk })),
     waitingCard(page, { group: name }),
   ];

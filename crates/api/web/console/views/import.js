@@ -1,4 +1,4 @@
-// Imports a rate deck or a list of numbers: the file, its columns, a preview, and then the change.
+// Imports a rate deck or a list of numbers or agents: the file, its columns, a preview, and then the change.
 
 import { ApiError, noResponse, request } from "../lib/api.js";
 import { badge, button, card, el, fill, go, heading, notice, path, prose, tile, toast } from "../lib/dom.js";
@@ -13,7 +13,7 @@ const BYTES_MAX = 32 << 20;
 /** @param {Page} page */
 export default function view(page) {
   const { what } = page.params;
-  const { title, main, more, counts } = IMPORTS[what] ?? IMPORTS.rates;
+  const { title, main, more, counts, about } = IMPORTS[what] ?? IMPORTS.rates;
   const [first, others] = [main, more].map((all) => all.map((it) => input({ ...it, value: page.query[it.key] })));
   const [columns, outcome, chosen] = [el("div"), el("div", { class: "stack", "aria-live": "polite" }), el("b", {}, "Drop a file here, or choose one")];
   const folded = el("details", {}, el("summary", {}, "More options"), el("div", { class: "filters" }, others.map((it) => it.node)));
@@ -40,6 +40,7 @@ export default function view(page) {
       if (signal.aborted) return;
       if (!dry_run) {
         toast(`${file.name} is imported.`);
+        if (what === "agents") return go("members");
         return what === "rates" ? go(path`tariffs/${options.tariff}`) : go("numbers", { trunk: options.trunk });
       }
       showColumns(result.file);
@@ -85,7 +86,7 @@ export default function view(page) {
   [...first, ...others].forEach((it) => it.control.addEventListener("change", () => previewed !== JSON.stringify(read()) && run(true)));
   return [
     heading(title, "Nothing changes until you press Import. The file is stored whole or not at all."),
-    el("div", { class: "card stack" }, el("div", { class: "filters top" }, first.map((it) => it.node)), zone, folded),
+    el("div", { class: "card stack" }, el("div", { class: "filters top" }, first.map((it) => it.node)), about && el("p", { class: "quiet" }, prose(about)), zone, folded),
     columns,
     outcome,
   ];
@@ -143,7 +144,7 @@ function preview({ file, summary }, counts) {
   const text = (/** @type {string | string[] | null} */ it) => [it].flat().join(", ");
   const examples = table("Examples of the changes", summary.examples, [
     ["Change", (it) => badge(text(it.change), { new: "good", cheaper: "good", dearer: "note", removed: "bad", blocked: "bad" }[text(it.change)])],
-    [isDeck ? "Prefix" : "Number", (it) => text(it.prefix ?? it.e164)],
+    [isDeck ? "Prefix" : summary.examples[0]?.name ? "Agent" : "Number", (it) => text(it.prefix ?? it.e164 ?? it.name)],
     [isDeck ? "Destination" : "Trunk", (it) => text(isDeck ? it.destination : (it.trunk ?? "stock")), "text wide"],
     isDeck && ["Now", (it) => text(it.old), "number"],
     isDeck && ["New", (it) => text(it.new), "number"],

@@ -188,8 +188,7 @@ impl<'a> NewInvite<'a> {
         let account = match &self.leg.target.party {
             Party::Gateway { .. } => self.profile.account(&AccountAt::of(self.leg.target)),
             Party::Trunk { name, account } => {
-                let accounts = &self.profile.resources().trunks.get(name)?.accounts;
-                accounts.get(usize::from(account.unwrap_or(1).saturating_sub(1)))
+                trunk::Accounts(self.profile.resources()).get(name, account.unwrap_or(1).max(1))
             }
         };
         Some(&account?.username)

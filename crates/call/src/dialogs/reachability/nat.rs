@@ -340,7 +340,7 @@ impl KnownPeer<'_> {
             return None;
         }
         let accounts = profile.resources().trunks.get(name)?.accounts.len();
-        (1..=u8::MAX).take(accounts).find_map(|account| {
+        (1..=u16::MAX).take(accounts).find_map(|account| {
             let mut bindings = registrations.bindings(name, account);
             bindings.retain(|(_, found)| {
                 found.host.ip() == Some(self.flow.remote.ip())

@@ -307,11 +307,14 @@ impl Dialer {
         is_response: bool,
     ) -> Option<u16> {
         let failover = self.next_target(profile, current, status, is_response);
-        if self.hunt.is_none() {
+        let targets = &self.admit.plan.targets;
+        let next_person = match self.hunt {
+            Some(_) => hunt::next_person(targets, current),
+            None => hunt::next_member(profile.resources(), targets, current),
+        };
+        if self.hunt.is_none() && next_person.is_none() {
             return failover;
         }
-        let targets = &self.admit.plan.targets;
-        let next_person = hunt::next_person(targets, current);
         if is_response && hunt::is_stopped(profile.resources(), targets, current, status) {
             // Another route to the same person still follows the rules of failover.
             return failover.filter(|next| next_person.is_none_or(|person| *next < person));

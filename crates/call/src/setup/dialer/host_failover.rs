@@ -90,6 +90,7 @@ mod tests {
             redirected: None,
             forwarded: None,
             member: None,
+            transferred_at: None,
             started_at: WallTime(0),
             keys: None,
             delivered_by: None,

@@ -70,6 +70,15 @@ pub(super) fn next_person(targets: &[Target], current: u16) -> Option<u16> {
     u16::try_from(usize::from(current) + 1 + skipped).ok()
 }
 
+/// The entry by which a group that has `hunt` chooses another member than that of the target `current`.
+pub(super) fn next_member(resources: &Resources, targets: &[Target], current: u16) -> Option<u16> {
+    let member = targets.get(usize::from(current))?.member()?;
+    let mut later = (current..).zip(targets.get(usize::from(current)..)?);
+    let (index, next) = later.find(|(_, target)| target.member() != Some(member))?;
+    let group = resources.groups.get(next.group()?)?;
+    (group.hunt && next.earlier_choices() > 0).then_some(index)
+}
+
 /// Whether `target` is a retry of `failed`, its failover, another device of its account, or another carrier to its number.
 fn is_alternative(failed: &Target, target: &Target) -> bool {
     if target.is_failover && !failed.is_failover {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 
 use smallvec::SmallVec;
-use trunk::{Hop, Host, Member, Resources, Target, TargetSpec, Transport};
+use trunk::{Hop, Host, Member, Resources, Target, Transport};
 
 use super::screening::is_trusted_redirect;
 use crate::wire::context::{Context, settings};
@@ -98,7 +98,7 @@ fn member_at<'a>(context: &'a Context, contact: &Target, at: &Endpoint<'_>) -> O
     let is_called = |user: &str| sip::decode(user.as_bytes()) == called;
     let mut of_any_user = None;
     for member in resources.members_for_user(trunk, contact.user()) {
-        if let TargetSpec::Account(account) = member.target {
+        if let Some(account) = member.called_account() {
             for (_, binding) in context.registrations.bindings(trunk, account) {
                 if !at.is(&Endpoint::new(
                     &binding.host,

@@ -29,14 +29,8 @@ impl KnownAddresses for NodeAddresses {
 
     fn sources_registered_via(&self, trunk: &Name, next_hop: &Host) -> Vec<IpAddr> {
         self.cluster.read(|state| {
-            let accounts = state
-                .resources()
-                .trunks
-                .get(trunk)
-                .map_or(0, |trunk| trunk.accounts.len());
-            (1..=u8::MAX)
-                .take(accounts)
-                .flat_map(|account| state.bindings_of(trunk, account))
+            state
+                .bindings_of_trunk(trunk)
                 .filter(|binding| binding.place.host == *next_hop)
                 .map(|binding| binding.place.flow.remote.ip())
                 .collect()

@@ -169,7 +169,7 @@ pub(crate) fn has_changed_ports(state: &State, trunk: &Name, source: SocketAddr)
 }
 
 impl Registrations for HomeRegistrations {
-    fn bindings(&self, trunk: &Name, account: u8) -> Vec<(u32, Registered)> {
+    fn bindings(&self, trunk: &Name, account: u16) -> Vec<(u32, Registered)> {
         let all = self.cluster.read(|state| state.bindings_of(trunk, account));
         all.iter()
             .map(|binding| (binding.device.id, self.registered(binding)))

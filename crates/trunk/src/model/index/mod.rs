@@ -14,6 +14,7 @@ mod tls_identities;
 
 use imbl::{OrdMap, OrdSet};
 
+use crate::model::group::Member;
 use crate::model::index::carriers::Carriers;
 use crate::model::resource::{Gateway, Resource, Trunk};
 use crate::model::resources::ApplyError;
@@ -54,8 +55,10 @@ pub(crate) struct Index {
     /// The last rare settings of trunks. Trunks of one profile or one file mostly have the same, and share them.
     pub(crate) recent_settings: Vec<Rare<RareSettings>>,
     /// Which account of which trunk has a user name. Only a draft has a name in two trunks.
-    accounts: OrdMap<(String, Name), u8>,
-    /// User names that were given to a second trunk since the last check.
+    accounts: OrdMap<(String, Name), u16>,
+    /// The same for the accounts of members, by user name and member: the trunk, and the account's number.
+    member_accounts: OrdMap<(String, Name), (Name, u16)>,
+    /// User names that were given to a second trunk or member since the last check.
     duplicate_usernames: OrdSet<String>,
     /// Tenants by domain, in lower case.
     domains: OrdSet<(String, Name)>,
@@ -120,10 +123,11 @@ impl Index {
                 {
                     self.emergency_fallouts.insert(trunk.name.clone());
                 }
-                for (account, number) in trunk.accounts.iter().zip(1u8..) {
+                for (account, number) in trunk.accounts.iter().zip(1..) {
                     if self
                         .owners(&account.username)
                         .any(|(owner, _)| *owner != trunk.name)
+                        || self.members_named(&account.username).next().is_some()
                     {
                         self.duplicate_usernames.insert(account.username.clone());
                     }
@@ -138,6 +142,7 @@ impl Index {
                 }
             }
             Resource::Number(number) => self.ranges.add(number),
+            Resource::Member(member) => self.change_account_of(member, parties, true),
             Resource::Gateway(gateway) => {
                 let stored = parties.gateways.get(&gateway.name);
                 self.carriers
@@ -187,11 +192,31 @@ impl Index {
                 }
             }
             Resource::Number(number) => self.ranges.remove(number),
+            Resource::Member(member) => self.change_account_of(member, parties, false),
             Resource::Gateway(gateway) => self.carriers.remove_gateway(gateway),
             Resource::Route(route) => self.carriers.remove_route(route),
             Resource::Tariff(tariff) => self.carriers.remove_tariff(tariff),
             _ => {}
         }
+    }
+
+    fn change_account_of(&mut self, member: &Member, parties: Parties<'_>, adds: bool) {
+        let (Some(account), Some(number)) = (&member.account, member.account_number) else {
+            return;
+        };
+        let key = (account.username.clone(), member.name.clone());
+        if !adds {
+            self.member_accounts.remove(&key);
+        } else {
+            if self.account(&account.username).is_some() {
+                self.duplicate_usernames.insert(account.username.clone());
+            }
+            self.member_accounts
+                .insert(key, (member.trunk.clone(), number));
+        }
+        let trunk = parties.trunks.get(&member.trunk);
+        self.sources
+            .count_member_account(&member.trunk, trunk, adds);
     }
 
     /// The plans of the countries that trunks and tenants name, or that the caller IDs of trunks are in.
@@ -201,7 +226,7 @@ impl Index {
             .filter_map(|country| NationalPlan::of(country))
     }
 
-    /// Refuses a user name that two trunks have.
+    /// Refuses a user name that two trunks or members have.
     pub(crate) fn check_usernames(&self) -> Result<(), ApplyError> {
         for username in &self.duplicate_usernames {
             let mut owners = self.owners(username).map(|(owner, _)| owner.clone());
@@ -210,6 +235,14 @@ impl Index {
                     username: username.clone(),
                     first,
                     second,
+                });
+            }
+            let mut members = self.members_named(username).map(|(member, _)| member);
+            let others = usize::from(self.owners(username).next().is_none());
+            if let Some(member) = members.nth(others) {
+                return Err(ApplyError::TakenUsername {
+                    username: username.clone(),
+                    member: member.clone(),
                 });
             }
         }
@@ -225,8 +258,11 @@ impl Index {
     }
 
     /// The trunk and account of a user name.
-    pub(crate) fn account(&self, username: &str) -> Option<(&Name, u8)> {
-        self.owners(username).next()
+    pub(crate) fn account(&self, username: &str) -> Option<(&Name, u16)> {
+        self.owners(username).next().or_else(|| {
+            let (_, (trunk, number)) = self.members_named(username).next()?;
+            Some((trunk, *number))
+        })
     }
 
     /// The tenant whose domain this is; of several, the last by name.
@@ -247,7 +283,19 @@ impl Index {
         self.traced > 0
     }
 
-    fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u8)> {
+    /// The members whose accounts have a user name.
+    fn members_named<'a>(
+        &'a self,
+        username: &str,
+    ) -> impl Iterator<Item = (&'a Name, &'a (Name, u16))> {
+        let from = self
+            .member_accounts
+            .range((username.to_owned(), Name::least())..);
+        from.take_while(move |((known, _), _)| known == username)
+            .map(|((_, member), account)| (member, account))
+    }
+
+    fn owners<'a>(&'a self, username: &str) -> impl Iterator<Item = (&'a Name, u16)> {
         let from = self.accounts.range((username.to_owned(), Name::least())..);
         from.take_while(move |((known, _), _)| known == username)
             .map(|((_, trunk), number)| (trunk, *number))

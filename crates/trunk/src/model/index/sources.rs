@@ -38,6 +38,8 @@ pub(crate) struct Sources {
     /// Those whose source networks or targets depend on `hosts`.
     with_names: OrdMap<(bool, Name), Candidate>,
     hosts: Arc<Hosts>,
+    /// The number of each trunk's members that have an account.
+    member_accounts: OrdMap<Name, usize>,
 }
 
 /// A network; absent: any source that authenticates.
@@ -57,7 +59,7 @@ struct AccessKey {
 }
 
 impl AccessKey {
-    fn of(trunk: &Trunk) -> Arc<AccessKey> {
+    fn of(trunk: &Trunk, has_accounts: bool) -> Arc<AccessKey> {
         let access = &trunk.access;
         Arc::new(AccessKey {
             ipv6: access.ipv6,
@@ -65,7 +67,7 @@ impl AccessKey {
             ports: access.ports.clone(),
             auth: access.auth.clone(),
             algorithms: access.digest.clone(),
-            has_accounts: !trunk.accounts.is_empty(),
+            has_accounts,
             challenge_options: access.challenge_options,
             demands_certificate: !trunk.tls.peer_names.is_empty(),
         })
@@ -413,7 +415,7 @@ impl Sources {
             }
             return;
         };
-        let access_key = AccessKey::of(trunk);
+        let access_key = AccessKey::of(trunk, self.has_accounts(trunk));
         for source_network in source_networks.iter().copied() {
             let first = self.first_equivalent(source_network, &access_key);
             self.equivalent.insert(
@@ -451,7 +453,7 @@ impl Sources {
         let Some(trunk) = candidate.by_username() else {
             return;
         };
-        let access_key = AccessKey::of(trunk);
+        let access_key = AccessKey::of(trunk, self.has_accounts(trunk));
         for source_network in source_networks.iter().copied() {
             self.equivalent
                 .remove(&(source_network, access_key.clone(), name.clone()));
@@ -504,11 +506,35 @@ impl Sources {
         (*at == source_network && like == access_key).then(|| Candidate::Trunk(trunk.clone()))
     }
 
+    /// Whether a trunk or one of its members has an account.
+    pub(crate) fn has_accounts(&self, trunk: &Trunk) -> bool {
+        !trunk.accounts.is_empty() || self.member_accounts.contains_key(&trunk.name)
+    }
+
+    /// Follows the account of a member. The first and the last change which sources its trunk challenges.
+    pub(crate) fn count_member_account(
+        &mut self,
+        name: &Name,
+        trunk: Option<&Arc<Trunk>>,
+        adds: bool,
+    ) {
+        let before = self.member_accounts.get(name).copied().unwrap_or(0);
+        let is_turn = before == usize::from(!adds);
+        let candidate = trunk.filter(|_| is_turn).cloned().map(Candidate::Trunk);
+        if let Some(candidate) = &candidate {
+            self.remove(candidate);
+        }
+        crate::model::address_claims::count(&mut self.member_accounts, name.clone(), adds);
+        if let Some(candidate) = &candidate {
+            self.add(candidate);
+        }
+    }
+
     fn source_networks(&self, candidate: &Candidate) -> Arc<[SourceNetwork]> {
         // A trunk without an account can't authenticate an unknown source, so challenging one is pointless.
         if let Candidate::Trunk(trunk) = candidate
             && candidate.has_no_networks()
-            && !trunk.accounts.is_empty()
+            && self.has_accounts(trunk)
         {
             return Arc::new([None]);
         }

@@ -22,7 +22,7 @@ pub(crate) struct Targets {
     /// The members that are reached by SIP: each with its trunk, and the unescaped user of its target, which may be empty.
     pub(crate) members_by_user: OrdMap<(Name, String, Name), usize>,
     /// The members that are reached at an account: each with its trunk, and that account.
-    pub(crate) members_by_account: OrdMap<(Name, u8, Name), usize>,
+    pub(crate) members_by_account: OrdMap<(Name, u16, Name), usize>,
     /// The number of members that each group has on each trunk. `None` counts those whose address may be IPv6.
     pub(crate) group_trunks: OrdMap<(Name, Option<Name>), usize>,
 }
@@ -43,7 +43,7 @@ impl Targets {
                 );
                 count(&mut self.members_by_user, key, adds);
             }
-            if let TargetSpec::Account(account) = member.target {
+            if let Some(account) = member.called_account() {
                 let key = (member.trunk.clone(), account, member.name.clone());
                 count(&mut self.members_by_account, key, adds);
             }

@@ -613,13 +613,21 @@ impl Resources {
         }
     }
 
-    /// Gives a resource what its file can't state: stored passwords, and what imports have stored with a tariff.
+    /// Gives a resource what its file can't state: stored passwords, the number of a member's account, and what
+    /// imports have stored with a tariff.
     pub(crate) fn keep_stored(&self, mut resource: Resource) -> Result<Resource, ApplyError> {
         if let Resource::Tariff(tariff) = &mut resource
             && tariff.imports.is_none()
             && let Some(stored) = self.tariffs.get(&tariff.name)
         {
             tariff.imports.clone_from(&stored.imports);
+        }
+        if let Resource::Member(member) = &mut resource {
+            member.account_number = crate::Accounts(self).number_for(member);
+            if member.account.is_some() && member.account_number.is_none() {
+                let trunk = member.trunk.clone();
+                return Err(ApplyError::TooManyAccounts { trunk });
+            }
         }
         self.keep_stored_passwords(resource)
     }
