@@ -156,7 +156,7 @@ impl Call {
             return;
         }
         self.dialogs.reconnect(&mut self.cx);
-        self.dialogs.liveness_timeout(&mut self.cx);
+        self.dialogs.liveness_timeout(&mut self.cx, &self.media);
         if let Some(dialer) = &mut self.dialer
             && let Some(event) = dialer.handle_timeout(&mut self.cx, &mut self.media)
         {

@@ -200,7 +200,7 @@ impl Dialogs {
     }
 
     /// Asks for the times of the peers' last packets when a check or a probe is due.
-    pub fn liveness_timeout(&mut self, cx: &mut CallContext) {
+    pub fn liveness_timeout(&mut self, cx: &mut CallContext, media: &Media) {
         let Some(liveness) = self
             .liveness
             .as_mut()
@@ -233,6 +233,10 @@ impl Dialogs {
             }
         }
         for side in due {
+            // An ACK has no response, so nothing else repeats one that was sent before the entry's next holder was ready.
+            if cx.context().entry.is_some() {
+                self.repeat_recent_acks(cx, media, side);
+            }
             self.probe_peer(cx, side);
         }
         cx.relay(RelayChange::Count);
