@@ -260,6 +260,8 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         return Some(Exception::Storm);
     }
     let lost = cx.effects.lost_message(cx.number, since, *at);
+    let has_ended_at_loss = !cx.plan.spread.is_off()
+        && departure(end).is_some_and(|at| cx.effects.was_node_lost_near(at));
     match result {
         _ if is_dropped => lost.filter(|cause| *cause != Exception::FixedHomeLost),
         // A copy of its 2xx may go to the lost node of a spread call. I-83 demands a BYE for the next copy.
@@ -276,6 +278,18 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
             },
         ) if !cx.plan.spread.is_off() && is_soon_after_answer_and_loss(end, *at, cx) => {
             Some(Exception::Unavailable)
+        }
+        // The last message of a call that is over may be lost with its node, while the entry keeps the connection.
+        Outcome::TimedOut("ACK of a refusal")
+        | Outcome::Broken(Violation::UnexpectedResponse {
+            status: 481,
+            method: "BYE",
+        }) if has_ended_at_loss => Some(Exception::Unavailable),
+        // A callee's UPDATE waits for the PRACK that its caller has sent into a lost connection.
+        Outcome::TimedOut("answer to BYE")
+            if !cx.plan.spread.is_off() && end.answered.is_none() =>
+        {
+            lost
         }
         Outcome::Broken(violation) if !follows_from_loss(violation) => lost,
         // A request outlasts a storm, so recovery must bring its response.

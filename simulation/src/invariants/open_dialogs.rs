@@ -23,6 +23,7 @@ struct NothingLeftOpen {
     /// The legs of all peers, by address and Call-ID.
     legs: BTreeMap<(IpAddr, String), Leg>,
     effects: Arc<Effects>,
+    spreads: bool,
 }
 
 #[derive(Default)]
@@ -68,6 +69,7 @@ pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
     Some(Box::new(NothingLeftOpen {
         legs: BTreeMap::new(),
         effects: world.effects.clone(),
+        spreads: !plan.spread.is_off(),
     }))
 }
 
@@ -111,6 +113,15 @@ impl Invariant for NothingLeftOpen {
             leg.send(message, sent.connection.is_none());
         } else {
             leg.receive(message);
+        }
+        // The ACK of a late answer may be lost with the entry. Its BYE is repeated, and ends the dialog (RFC 3261 §15.1.2).
+        if self.spreads
+            && !is_from_peer
+            && sent.connection.is_some()
+            && message.start == Start::Request("BYE")
+            && self.effects.was_node_lost_near(sent.at)
+        {
+            leg.items.retain(|item, _| !matches!(item, Item::Answer(_)));
         }
         // A look-up is in no record, so no successor knows of it. Its server's Timer H ends it (RFC 3261 §17.2.1).
         if !is_from_peer && is_portability_server(peer.ip()) {
