@@ -7,8 +7,8 @@ use std::time::Duration;
 use machine::Instant;
 use trunk::Transport;
 
-use super::resources::{carrier_address, member_address, number, uri};
-use super::script::{CallScript, CentreScript};
+use super::resources::{carrier_address, extension, member_address, number, uri};
+use super::script::{CallScript, CentreScript, Route};
 use crate::agent::{Agent, Message};
 use crate::conversations::numbers::{Party, call_number};
 use crate::conversations::parties::{Device, Ending, Phone};
@@ -33,6 +33,8 @@ pub(super) struct Call {
     pub caller: Phone,
     /// The INVITEs that members have received for it.
     pub legs: Vec<Leg>,
+    /// The INVITEs that the carrier has received for it, if an agent has dialled.
+    customers: Vec<Phone>,
 }
 
 pub(super) struct Leg {
@@ -80,7 +82,13 @@ impl Calls {
             .filter(move |(_, leg)| leg.member == member)
     }
 
-    /// The number of calls for which a member rings or talks.
+    /// The calls that an agent has dialled.
+    pub fn dialled_by(&self, member: usize) -> impl Iterator<Item = &Call> {
+        let all = self.all.iter();
+        all.filter(move |call| call.dialling_member() == Some(member))
+    }
+
+    /// The number of calls that a member was offered, and for which it rings or talks.
     pub fn count_at(&self, member: usize) -> usize {
         self.legs_of(member)
             .filter(|(_, leg)| leg.phone.is_live())
@@ -90,14 +98,7 @@ impl Calls {
     /// Lets all telephones do what is due.
     pub fn poll(&mut self, now: Instant, script: &CentreScript) {
         for (dialog, message) in take_messages(now, &mut self.carrier) {
-            match self
-                .all
-                .iter_mut()
-                .find(|call| call.caller.dialog == dialog)
-            {
-                Some(call) => call.caller.receive(now, &mut self.carrier, &message),
-                None => refuse(&mut self.carrier, dialog, &message),
-            }
+            self.receive_at_carrier(now, dialog, &message);
         }
         for member in 0..self.members.len() {
             for (dialog, message) in take_messages(now, &mut self.members[member]) {
@@ -116,21 +117,58 @@ impl Calls {
             .extract_if(.., |index| now >= script.calls[*index].at)
         {
             let script = script.calls[index].clone();
-            let dialled = number(index, Party::Staff);
-            self.carrier.server = plan::sip_of(script.server);
-            self.carrier.user = number(index, Party::Customer).to_string();
-            let dialog = self.carrier.begin(&dialled.to_string());
+            let [staff, customer] =
+                [Party::Staff, Party::Customer].map(|party| number(index, party));
+            let (agent, device, user, dialled) = if script.route == Route::Own {
+                let agent = &mut self.members[script.member];
+                (agent, Device::Pbx, extension(script.member), customer)
+            } else {
+                (
+                    &mut self.carrier,
+                    Device::Carrier,
+                    customer.to_string(),
+                    staff,
+                )
+            };
+            agent.server = plan::sip_of(script.server);
+            agent.user = user;
+            let dialog = agent.begin(&dialled.to_string());
             // The Contacts of all its calls have this user, which must not name one of them.
-            self.carrier.user = "carrier".to_owned();
-            let mut caller = silent_phone(now, Device::Carrier, dialog);
-            caller.call(&mut self.carrier, &[], true);
+            agent.user = "carrier".to_owned();
+            let mut caller = silent_phone(now, device, dialog);
+            caller.call(agent, &[], true);
             self.all.push(Call {
                 number: call_number(dialled.conversation),
                 script,
                 caller,
                 legs: Vec::new(),
+                customers: Vec::new(),
             });
         }
+    }
+
+    fn receive_at_carrier(&mut self, now: Instant, dialog: usize, message: &Message) {
+        let carrier = &mut self.carrier;
+        let is_new = message.name() == "INVITE" && !message.has_to_tag();
+        let number = number_in(message.text().as_bytes());
+        for call in &mut self.all {
+            if call.dialling_member().is_none() {
+                if call.caller.dialog == dialog {
+                    return call.caller.receive(now, carrier, message);
+                }
+            } else if is_new && number == Some(call.number) {
+                let mut phone = silent_phone(now, Device::Carrier, dialog);
+                phone.ring(carrier, message, now + CUSTOMER_RINGS, 200);
+                return call.customers.push(phone);
+            } else if let Some(phone) = call
+                .customers
+                .iter_mut()
+                .rfind(|phone| phone.dialog == dialog)
+            {
+                return phone.receive(now, carrier, message);
+            }
+        }
+        refuse(carrier, dialog, message);
     }
 
     fn receive_at_member(
@@ -142,6 +180,12 @@ impl Calls {
         message: &Message,
     ) {
         let agent = &mut self.members[member];
+        let is_own = |call: &&mut Call| {
+            call.dialling_member() == Some(member) && call.caller.dialog == dialog
+        };
+        if let Some(call) = self.all.iter_mut().find(is_own) {
+            return call.caller.receive(now, agent, message);
+        }
         let is_new = message.name() == "INVITE" && !message.has_to_tag();
         if !is_new {
             let mut legs = self.all.iter_mut().flat_map(|call| &mut call.legs);
@@ -164,6 +208,11 @@ impl Calls {
             ));
             agent.send(dialog, &response);
             phone.ended = Some((now, Ending::Left));
+        } else if behaviour.retry_after_s > 0 {
+            let mut response = agent.response(dialog, 503);
+            response.set(&format!("Retry-After: {}", behaviour.retry_after_s));
+            agent.send(dialog, &response);
+            phone.ended = Some((now, Ending::Left));
         } else {
             phone.ring(agent, message, now + behaviour.rings, behaviour.status);
         }
@@ -178,7 +227,11 @@ impl Calls {
 
 impl Call {
     pub fn is_live(&self) -> bool {
-        self.caller.is_live() || self.has_live_leg()
+        self.caller.is_live() || self.has_live_leg() || self.customers.iter().any(Phone::is_live)
+    }
+
+    pub fn dialling_member(&self) -> Option<usize> {
+        (self.script.route == Route::Own).then_some(self.script.member)
     }
 
     pub fn has_live_leg(&self) -> bool {
@@ -190,15 +243,21 @@ impl Call {
     }
 
     pub fn is_in_menu(&self) -> bool {
-        !self.script.route.has_queue() && self.caller.is_up() && !self.has_live_leg()
+        let has_no_queue = matches!(self.script.route, Route::Direct | Route::Connect);
+        has_no_queue && self.caller.is_up() && !self.has_live_leg()
     }
 
     /// Whether the caller needs a member, and none rings for it.
     pub fn is_waiting(&self) -> bool {
-        self.caller.is_live() && !self.has_live_leg() && !self.is_in_menu() && !self.has_talked()
+        let needs_member =
+            self.dialling_member().is_none() && !self.is_in_menu() && !self.has_talked();
+        self.caller.is_live() && !self.has_live_leg() && needs_member
     }
 
     fn poll(&mut self, now: Instant, carrier: &mut Agent, members: &mut [Agent]) {
+        if let Some(member) = self.dialling_member() {
+            return self.poll_own(now, carrier, &mut members[member]);
+        }
         let talks = self.script.talks;
         let (caller_stays, member_stays) = if self.script.member_hangs_up {
             (talks + LEFT_ALONE, talks)
@@ -225,6 +284,21 @@ impl Call {
         self.caller.poll(now, carrier);
         if now >= leaves_at {
             self.caller.hang_up(now, carrier);
+        }
+    }
+
+    fn poll_own(&mut self, now: Instant, carrier: &mut Agent, agent: &mut Agent) {
+        let talks = self.script.talks;
+        for phone in &mut self.customers {
+            phone.poll(now, carrier);
+            if now >= phone.began + CUSTOMER_RINGS + talks + LEFT_ALONE {
+                phone.hang_up(now, carrier);
+            }
+        }
+        self.caller.poll(now, agent);
+        let gives_up_at = self.caller.began + self.script.patience;
+        if now >= self.caller.answered.map_or(gives_up_at, |at| at + talks) {
+            self.caller.hang_up(now, agent);
         }
     }
 }
@@ -255,3 +329,4 @@ fn refuse(agent: &mut Agent, dialog: usize, message: &Message) {
 const DISMISSED_WITHIN: Duration = Duration::from_millis(50);
 /// A party that gets no BYE hangs up by itself after this time.
 const LEFT_ALONE: Duration = Duration::from_secs(15);
+const CUSTOMER_RINGS: Duration = Duration::from_millis(200);

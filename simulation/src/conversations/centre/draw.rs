@@ -109,7 +109,47 @@ fn centre(rng: &mut Rng, plan: &Plan) -> CentreScript {
         script.members[member].second_trunk =
             script.may_use_second_trunk(member) && trunks.below(4) > 0;
     }
+    add_troubles(plan, &mut script);
     script
+}
+
+/// Makes some PBXs fail, pauses absent agents, and lets agents dial while callers compete for them.
+fn add_troubles(plan: &Plan, script: &mut CentreScript) {
+    let mut rng = Rng::from_u64(plan.seed ^ SALT.rotate_left(16));
+    // Each group keeps a member that answers.
+    for member in script.members.iter_mut().skip(script.groups.len()) {
+        if member.forwards_to.is_some() || rng.below(2) == 0 {
+            continue;
+        }
+        if member.agent {
+            member.rings = RING * 2;
+            member.pause_after = pick(&mut rng, &[1, 2]);
+        } else {
+            member.retry_after_s = pick(&mut rng, &[2, 60]);
+        }
+    }
+    for member in 0..script.members.len() {
+        if script.may_dial(member) && rng.below(3) > 0 {
+            let other = &script.calls[rng.below(script.calls.len() as u64) as usize];
+            let own = CallScript {
+                at: (other.at - millis(&mut rng, 1_500)).max(FIRST),
+                server: other.server,
+                route: Route::Own,
+                member,
+                talks: millis(&mut rng, 4_000),
+                ..CallScript::default()
+            };
+            script.calls.push(own);
+        }
+    }
+    // Among competing calls the telephones can't know which members were free, so some calls come alone.
+    let last = script.calls.iter().map(|call| call.at).max();
+    let mut at = last.unwrap_or(FIRST) + Duration::from_secs(3);
+    for _ in 0..rng.below(4) {
+        at += Duration::from_millis(1_400);
+        let alone = call(&mut rng, plan, at, script.groups.len());
+        script.calls.push(alone);
+    }
 }
 
 fn member(rng: &mut Rng, index: usize, groups: usize) -> MemberScript {

@@ -2,6 +2,7 @@
 
 mod bills;
 mod calls;
+mod choice;
 mod draw;
 mod oracle;
 mod resources;

@@ -1,4 +1,4 @@
-//! Judges a contact centre by what its telephones and its supervisor have observed: I-90 to I-93, I-65, I-44 and I-8.
+//! Judges a contact centre by what its telephones and its supervisor have observed: I-90 to I-93, I-97, I-65, I-44 and I-8.
 //!
 //! The telephones know what the cluster knows only while the world is *settled*: it is calm, and no call is left that a
 //! storm or a lost message may still affect. Only the number of a member's answered calls is judged at other times too.
@@ -12,6 +12,7 @@ use cluster::{Activity, Presence};
 use machine::Instant;
 
 use super::calls::{Call, Calls, Leg};
+use super::choice::{self, Rival};
 use super::resources::{RETRY, carrier_address, member_address, member_name};
 use super::script::{CentreScript, MemberScript, Route};
 use crate::conversations::Tick;
@@ -19,6 +20,7 @@ use crate::conversations::oracle::{
     BUSY, Deadlines, ENDS, Expectation, RETRANSMISSION, SURVIVES, Verdict,
 };
 use crate::conversations::parties::{Ending, Phone};
+use crate::conversations::resources::RING;
 use crate::invariants::{Exception, live_number};
 use crate::plan::node_at;
 
@@ -47,6 +49,8 @@ struct MemberView {
     resting_at: Instant,
     /// It may have been unable to take a call.
     unavailable_at: Instant,
+    /// The cluster held a failed call against it. I-91 checks that there was one.
+    failing_at: Instant,
 }
 
 impl CentreOracle {
@@ -97,7 +101,9 @@ impl CentreOracle {
         let in_cluster = calls_in_cluster(tick);
         let mut is_settled = tick.conditions.is_calm(now);
         for call in doubtful {
-            let may_have_member = call.has_live_leg() || in_cluster.contains(&call.number);
+            let is_dialling = call.dialling_member().is_some() && call.is_live();
+            let may_have_member =
+                call.has_live_leg() || is_dialling || in_cluster.contains(&call.number);
             is_settled &= !may_have_member;
             if may_have_member || !self.judged.contains(&call.number) {
                 self.excused.insert(call.number);
@@ -113,9 +119,14 @@ impl CentreOracle {
         for (index, member) in script.members.iter().enumerate() {
             self.check_answered_calls(tick, index, member, calls);
             self.check_new_legs(script, index, calls);
+            let status = tick.member_status(&member_name(index));
+            if status.is_none_or(|status| status.reason.is_some()) {
+                self.members[index].failing_at = now;
+            }
             unmet.extend(self.expected_count(tick, index, member, calls));
         }
         for call in &calls.all {
+            self.check_choice(script, call, calls);
             self.check_end(now, script, call);
         }
         for call in certain {
@@ -161,6 +172,10 @@ impl CentreOracle {
                 };
                 rests_until = rests_until.max(ended_at(&leg.phone).unwrap_or(now) + rest);
             }
+            for call in calls.dialled_by(index) {
+                rests_until =
+                    rests_until.max(ended_at(&call.caller).unwrap_or(now) + member.wrap_up);
+            }
             let view = &mut self.members[index];
             if member.agent && now <= rests_until {
                 view.resting_at = now;
@@ -168,6 +183,7 @@ impl CentreOracle {
             if view.resting_at == now
                 || self.unsettled_at == now
                 || is_trunk_full
+                || member.pause_after > 0
                 || count(index) >= member.limit()
             {
                 view.unavailable_at = now;
@@ -221,8 +237,29 @@ impl CentreOracle {
                 .legs
                 .iter()
                 .any(|leg| script.members[leg.member].forwards_to == Some(index));
+            let is_in_own_call = calls.dialled_by(index).any(|own| {
+                let is_admitted = own
+                    .caller
+                    .answered
+                    .is_some_and(|since| since + IN_TRANSIT < at);
+                is_admitted && own.caller.is_up() && !self.excused.contains(&own.number)
+            });
+            if is_in_own_call {
+                let text = format!(
+                    "call #{}: member {index} is called during its own call",
+                    call.number
+                );
+                self.verdict.fail(LIMIT, text);
+            }
+            let misses = misses_in_a_row(
+                calls,
+                index,
+                view.ordered_at.max(self.unsettled_at)..at - IN_TRANSIT,
+            );
             let state = if at > view.ready_at + IN_TRANSIT {
                 "is paused or logged out"
+            } else if (1..=misses).contains(&member.pause_after) {
+                "has missed too many calls"
             } else if is_resting {
                 "rests after its last call"
             } else if !is_forwarded && !member.groups.contains(&call.script.group) {
@@ -237,6 +274,29 @@ impl CentreOracle {
                     call.number
                 ),
             );
+        }
+    }
+
+    /// I-97 for a call whose first INVITE has come since the last check.
+    fn check_choice(&mut self, script: &CentreScript, call: &Call, calls: &Calls) {
+        let Some(leg) = call.legs.first() else { return };
+        let since = leg.phone.began - IN_TRANSIT;
+        if leg.phone.began <= self.checked_at
+            || since <= self.unsettled_at
+            || self.excused.contains(&call.number)
+        {
+            return;
+        }
+        let rivals: Vec<Rival> = self
+            .free_members(script, call, since)
+            .filter(|index| self.members[*index].failing_at < since)
+            .map(|member| Rival {
+                member,
+                ordered_at: self.members[member].ordered_at.max(self.unsettled_at),
+            })
+            .collect();
+        if let Some(text) = choice::judge(script, calls, call, &rivals) {
+            self.verdict.fail(CHOSEN, text);
         }
     }
 
@@ -256,9 +316,17 @@ impl CentreOracle {
                 within: CROSSING,
             });
         }
+        let own = calls.dialled_by(index).filter(|call| call.caller.is_live());
+        let count = count + own.count();
         let status = tick.member_status(&member_name(index))?;
         let is_activity_true = match status.activity {
             Activity::Ringing | Activity::Talking => count > 0,
+            Activity::Missed if !member.agent => {
+                let has_asked = choice::asked_for_rest(member, calls, index)
+                    .any(|rest| rest.contains(&tick.now));
+                // The telephones don't see an INVITE that was lost, which is silence to the cluster.
+                count == 0 && (has_asked || tick.now < self.unsettled_at + SILENT_FOR)
+            }
             Activity::WrapUp | Activity::Missed => self.members[index].resting_at == tick.now,
             _ => count == 0,
         };
@@ -365,7 +433,7 @@ impl CentreOracle {
         let may_be_refused = match call.script.route {
             Route::Direct => true,
             Route::Connect => script.limits_channels() && call.legs.is_empty(),
-            Route::Queue | Route::Members => false,
+            Route::Queue | Route::Members | Route::Own => false,
         };
         match ending {
             Ending::Left => {}
@@ -419,6 +487,25 @@ fn expected_release(call: &Call) -> Option<Expectation> {
         text: format!("call #{}: the {party} is not released", call.number),
         within: RELEASED_WITHIN,
     })
+}
+
+/// The calls that an agent has let ring to their end in this time, since it last answered.
+fn misses_in_a_row(calls: &Calls, member: usize, within: Range<Instant>) -> usize {
+    let answered = calls
+        .legs_of(member)
+        .filter(|(_, leg)| leg.phone.answered.is_some());
+    let since = answered
+        .map(|(_, leg)| leg.phone.began)
+        .fold(within.start, Instant::max);
+    let is_missed = |(call, leg): &(&Call, &Leg)| {
+        // A caller who gives up first makes it no miss.
+        ended_at(&leg.phone).is_some_and(|end| {
+            let has_stayed = ended_at(&call.caller).is_none_or(|left| left > end + IN_TRANSIT);
+            let has_rung_out = end + CLOCK_ERROR > leg.phone.began + RING;
+            leg.phone.began > since && end < within.end && has_rung_out && has_stayed
+        })
+    };
+    calls.legs_of(member).filter(is_missed).count()
 }
 
 /// The time after a leg in which its agent certainly rests.
@@ -483,7 +570,7 @@ fn excuse(tick: &Tick<'_>, call: &Call) -> Option<Exception> {
     was_refused.then_some(Exception::FixedHomeLost)
 }
 
-fn ended_at(phone: &Phone) -> Option<Instant> {
+pub(super) fn ended_at(phone: &Phone) -> Option<Instant> {
     phone.ended.as_ref().map(|(at, _)| *at)
 }
 
@@ -491,12 +578,15 @@ const ORDER: &str = "I-65 a member goes to the caller that has waited longest";
 const LIMIT: &str = "I-90 no member has more calls than its limit";
 const SERVED: &str = "I-92 no caller waits or is refused while a member is free";
 const ELIGIBLE: &str = "I-93 only a ready member of the group is called";
+const CHOSEN: &str = "I-97 a group chooses by health, priority and strategy";
 
+/// For so long a silent PBX goes last.
+const SILENT_FOR: Duration = Duration::from_secs(30);
 /// A queue's pause after a turn without a target, and the commits of the next.
 const SERVED_WITHIN: Duration = Duration::from_secs(2);
 const RELEASED_WITHIN: Duration = Duration::from_secs(4);
 /// The time between a decision of the cluster and its message.
-const IN_TRANSIT: Duration = Duration::from_millis(500);
+pub(super) const IN_TRANSIT: Duration = Duration::from_millis(500);
 /// The time by which an INVITE may precede the BYE of the call before it.
 const CROSSING: Duration = Duration::from_millis(100);
 const CLOCK_ERROR: Duration = Duration::from_millis(100);

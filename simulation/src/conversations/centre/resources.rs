@@ -11,13 +11,17 @@ use crate::deployment::{Network, host_of};
 pub(super) fn file(script: &CentreScript) -> String {
     let carrier = carrier_address();
     let networks = networks_of(script, NAME);
+    let calls = script.calls.iter().enumerate();
+    let own = calls.filter(|(_, call)| call.route == Route::Own);
+    let mut prefixes = vec!["+3199".to_owned()];
+    prefixes.extend(own.map(|(index, _)| number(index, Party::Customer).to_string()));
     let mut text = format!("[[tenant]]\nname = '{NAME}'\n");
     if let Some(channels) = script.tenant_channels {
         text += &format!("concurrent = {channels}\n");
     }
-    // Nobody dials the gateway's prefix. The short session interval finds a party whose BYE was lost.
+    // Only agents dial. The short session interval finds a party whose BYE was lost.
     text += &format!(
-        "[[gateway]]\nname = '{NAME}-carrier'\ntenant = '{NAME}'\nprefixes = ['+3199']\nnetworks = ['{}']\n\
+        "[[gateway]]\nname = '{NAME}-carrier'\ntenant = '{NAME}'\nprefixes = {prefixes:?}\nnetworks = ['{}']\n\
          targets = ['{}']\nprobe.interval = '0s'\ntimers.session_expires = 90\n\
          [[trunk]]\nname = '{NAME}'\ntenant = '{NAME}'\naccess.networks = {networks:?}\ntimers.session_expires = 90\n\
          redirect = {{ follow = true, trusted = {networks:?} }}\n",
@@ -43,13 +47,16 @@ pub(super) fn file(script: &CentreScript) -> String {
         text += &flows(script, index);
     }
     for (index, member) in script.members.iter().enumerate() {
+        let mut target = uri(script, member_address(index));
+        if script.dials(index) {
+            target = target.replace("sip:", &format!("sip:{}@", extension(index)));
+        }
         let groups: Vec<String> = member.groups.iter().copied().map(group_name).collect();
         text += &format!(
-            "[[member]]\nname = '{}'\ntrunk = '{}'\ntarget = '{}'\n\
+            "[[member]]\nname = '{}'\ntrunk = '{}'\ntarget = '{target}'\n\
              groups = {groups:?}\nweight = {}\npriority = {}\n",
             member_name(index),
             trunk_of(member),
-            uri(script, member_address(index)),
             member.weight,
             member.priority
         );
@@ -59,6 +66,9 @@ pub(super) fn file(script: &CentreScript) -> String {
                 member.wrap_up.as_millis(),
                 RETRY.as_secs()
             );
+        }
+        if member.pause_after > 0 {
+            text += &format!("pause_after = {}\n", member.pause_after);
         }
         if let Some(limit) = member.concurrent {
             text += &format!("concurrent = {limit}\n");
@@ -70,7 +80,7 @@ pub(super) fn file(script: &CentreScript) -> String {
             Route::Queue => format!("flow:{group}-queue"),
             Route::Members => format!("flow:{group}-list"),
             Route::Connect => format!("flow:{group}-connect"),
-            Route::Direct => format!("group:{group}"),
+            Route::Direct | Route::Own => format!("group:{group}"),
         };
         text += &format!(
             "[[number]]\ne164 = '{}'\ntrunk = '{NAME}'\ndelivery = ['{target}']\n",
@@ -97,11 +107,12 @@ pub(super) const fn trunk_of(member: &MemberScript) -> &'static str {
     }
 }
 
-/// A tariff with one price for each answered incoming call.
+/// A tariff with one price for each answered call.
 fn tariff(name: &str, price: &str) -> String {
     format!(
         "[[tariff]]\nname = '{name}'\ncurrency = 'EUR'\n\
-         rates = [{{ prefix = '+31', incoming = true, setup = '{price}', per_minute = '0' }}]\n"
+         rates = [{{ prefix = '+31', incoming = true, setup = '{price}', per_minute = '0' }},\
+         {{ prefix = '+31', setup = '{price}', per_minute = '0' }}]\n"
     )
 }
 
@@ -149,6 +160,11 @@ pub(super) const fn number(call: usize, party: Party) -> Number {
 
 pub(super) fn member_name(index: usize) -> String {
     format!("{NAME}-member{index}")
+}
+
+/// The user of an agent that dials.
+pub(super) fn extension(index: usize) -> String {
+    format!("desk{index}")
 }
 
 pub(super) fn carrier_address() -> SocketAddr {

@@ -47,6 +47,9 @@ pub(super) struct MemberScript {
     #[serde(with = "crate::stored::text")]
     pub rings: Duration,
     pub status: u16,
+    /// If it is not 0, it responds at once with 503 and this Retry-After.
+    pub retry_after_s: u64,
+    pub pause_after: usize,
     /// The member that it names in a 302, instead of ringing.
     pub forwards_to: Option<usize>,
     /// Whether it is on a second trunk, which has no numbers and a dearer tariff.
@@ -61,6 +64,8 @@ pub(super) struct CallScript {
     pub server: IpAddr,
     pub group: usize,
     pub route: Route,
+    /// The agent that dials, if the route is `own`.
+    pub member: usize,
     /// The caller hangs up if no member has answered in this time.
     #[serde(with = "crate::stored::text")]
     pub patience: Duration,
@@ -81,6 +86,8 @@ pub(super) enum Route {
     Direct,
     /// A flow that hunts the group once, and then keeps the caller in a menu.
     Connect,
+    /// No caller: an agent dials the customer.
+    Own,
 }
 
 /// A change of a member's presence.
@@ -104,7 +111,9 @@ pub enum CentreError {
     UnknownMember(usize),
     #[error("no node or floating home has {0}")]
     UnknownServer(IpAddr),
-    #[error("member {0}: only an agent has `wrap_up`, and only another member `concurrent`")]
+    #[error(
+        "member {0}: only an agent has `wrap_up` and `pause_after`, and only another member `concurrent`"
+    )]
     WrongKey(usize),
     #[error("member {0}: `status` must be 200, or from 400 to 599")]
     Status(usize),
@@ -112,6 +121,10 @@ pub enum CentreError {
         "member {0} can't have `second_trunk`: it is the first, is named in or has `forwards_to`, or `channels` is set"
     )]
     SecondTrunk(usize),
+    #[error(
+        "member {0} can't dial: it is no agent, is named in `forwards_to` or has `second_trunk`, or channels are limited"
+    )]
+    OwnCall(usize),
 }
 
 impl CentreScript {
@@ -130,7 +143,7 @@ impl CentreScript {
         }
         for (index, member) in self.members.iter().enumerate() {
             if member.agent && member.concurrent.is_some()
-                || !member.agent && !member.wrap_up.is_zero()
+                || !member.agent && (!member.wrap_up.is_zero() || member.pause_after > 0)
             {
                 return Err(CentreError::WrongKey(index));
             }
@@ -145,6 +158,11 @@ impl CentreScript {
         for member in forwards.chain(self.orders.iter().map(|order| order.member)) {
             if member >= self.members.len() {
                 return Err(CentreError::UnknownMember(member));
+            }
+        }
+        for call in self.calls.iter().filter(|call| call.route == Route::Own) {
+            if !self.may_dial(call.member) {
+                return Err(CentreError::OwnCall(call.member));
             }
         }
         let homes = (0..plan.homes).map(plan::home);
@@ -166,6 +184,20 @@ impl CentreScript {
             && self.channels.is_none()
             && self.members[member].forwards_to.is_none()
             && !forwards.any(|target| target == member)
+    }
+
+    /// The checks count channels only at members, a redirect names no extension, and only the first trunk has numbers.
+    pub(super) fn may_dial(&self, member: usize) -> bool {
+        let mut forwards = self.members.iter().filter_map(|other| other.forwards_to);
+        let own = self.members.get(member);
+        own.is_some_and(|own| own.agent && !own.second_trunk)
+            && !self.limits_channels()
+            && !forwards.any(|target| target == member)
+    }
+
+    pub(super) fn dials(&self, member: usize) -> bool {
+        let mut calls = self.calls.iter();
+        calls.any(|call| call.route == Route::Own && call.member == member)
     }
 
     pub(super) fn has_second_trunk(&self) -> bool {
@@ -236,6 +268,8 @@ impl Default for MemberScript {
             wrap_up: Duration::ZERO,
             rings: Duration::from_millis(300),
             status: 200,
+            retry_after_s: 0,
+            pause_after: 0,
             forwards_to: None,
             second_trunk: false,
         }
@@ -249,6 +283,7 @@ impl Default for CallScript {
             server: plan::home(0),
             group: 0,
             route: Route::Queue,
+            member: 0,
             patience: Duration::from_secs(20),
             talks: Duration::from_secs(1),
             member_hangs_up: false,
@@ -317,6 +352,10 @@ mod tests {
                 Some(CentreError::WrongKey(0)),
             ),
             ("members = [{ status = 180 }]", Some(CentreError::Status(0))),
+            (
+                "members = [{}]\ncalls = [{ route = 'own' }]",
+                Some(CentreError::OwnCall(0)),
+            ),
             (
                 "orders = ['1 ms: member 0 paused']",
                 Some(CentreError::UnknownMember(0)),
