@@ -1,6 +1,6 @@
 // A SIP peer over UDP that places and answers calls, and presses keys by RFC 4733.
 
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -57,6 +57,27 @@ export class Phone {
     return { hangUp, hasAudio, press: (key) => this.#press(key, /c=IN IP4 (\S+)/.exec(answer)[1], mediaPort) };
   }
 
+  /** Registers at the node `HOST:PORT`, with the digest of RFC 2617. */
+  async register(node, user, password) {
+    const [host, port] = node.split(":");
+    const [id, uri] = [randomUUID(), `sip:${node}`];
+    const send = async (sequence, ...more) => {
+      const via = `Via: SIP/2.0/UDP ${this.host}:5080;branch=z9hG4bK${sequence}${id}`;
+      const fields = [via, "Max-Forwards: 70", `From: <sip:${user}@${node}>;tag=1`, `To: <sip:${user}@${node}>`, `Call-ID: ${id}`, `CSeq: ${sequence} REGISTER`];
+      this.sip.send(this.#message(`REGISTER ${uri} SIP/2.0`, [...fields, ...more], "", `${user}@`), Number(port), host);
+      const final = () => this.#messages.find((text) => /^SIP\/2.0 [2-6]/.test(text) && text.includes(`z9hG4bK${sequence}${id}`));
+      await until("the registrar responds", async () => final());
+      return final();
+    };
+    const challenge = await send(1);
+    const [realm, nonce] = ["realm", "nonce"].map((key) => new RegExp(`${key}="([^"]*)"`).exec(challenge)[1]);
+    const md5 = (...parts) => createHash("md5").update(parts.join(":")).digest("hex");
+    const response = md5(md5(user, realm, password), nonce, "00000001", id, "auth", md5("REGISTER", uri));
+    const quoted = Object.entries({ username: user, realm, nonce, uri, response, cnonce: id }).map(([key, value]) => `${key}="${value}"`);
+    const answer = await send(2, `Authorization: Digest ${quoted.join(", ")}, algorithm=MD5, qop=auth, nc=00000001`);
+    if (!answer.startsWith("SIP/2.0 200")) throw new Error(answer);
+  }
+
   async #press(key, host, port) {
     for (let count = 1; count <= 8; count += 1) {
       const packet = Buffer.from([0x80, count === 1 ? 0x80 + 101 : 101, 0, count, 0, 0, 0, 160, 0, 0, 0, 1, key, count > 5 ? 0x8a : 0x0a, 0, 0]);
@@ -77,8 +98,8 @@ export class Phone {
     this.sip.send(this.#message("SIP/2.0 200 OK", fields, user ? this.#sdp() : ""), from.port, from.address);
   }
 
-  #message(start, fields, body) {
-    const own = [`Contact: <sip:${this.host}:5080>`, ...(body ? ["Content-Type: application/sdp"] : []), `Content-Length: ${body.length}`];
+  #message(start, fields, body, user = "") {
+    const own = [`Contact: <sip:${user}${this.host}:5080>`, ...(body ? ["Content-Type: application/sdp"] : []), `Content-Length: ${body.length}`];
     return [start, ...fields, ...own, "", body].join("\r\n");
   }
 

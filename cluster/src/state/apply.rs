@@ -504,7 +504,11 @@ impl State {
     fn upgrade(&mut self, to: u32, deltas: &mut Vec<Delta>) -> Result<(), Refused> {
         let sinks = self.version().upgraded_sinks(&self.resources);
         let had_tenant_ids = self.version().separates_tenants();
+        let had_days = self.version().follows_members();
         self.raise_version(to)?;
+        if !had_days && self.version().follows_members() {
+            MemberWriter::begin_days(self);
+        }
         if !had_tenant_ids
             && self.version().separates_tenants()
             && (Succession { state: self }).retire_deleted_tenants()

@@ -24,7 +24,10 @@ impl OwnCalls {
         before: [Option<OwnCall>; 2],
         after: [Option<OwnCall>; 2],
     ) {
-        if before == after || planted("own-call-leaves-agent-free") {
+        if planted("own-call-leaves-agent-free") {
+            return;
+        }
+        if before == after {
             return;
         }
         for own in before.into_iter().flatten() {

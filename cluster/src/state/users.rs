@@ -103,7 +103,7 @@ impl Users {
         match order {
             UserOrder::Create(user) => self.create(user, resources),
             UserOrder::CreateAgent(user, member) => {
-                let found = resources.members.get(member);
+                let found = resources.members.get(member).filter(|found| found.agent);
                 if found
                     .is_none_or(|found| resources.tenant_of_member(found) != user.tenant.as_ref())
                 {
@@ -161,7 +161,7 @@ impl Users {
         }
     }
 
-    /// Removes the sign-ins of members that are deleted, or have left their tenant: a later one may have the same name.
+    /// Removes the sign-ins of members that are deleted, are no agents any more, or have left their tenant: a later one may have the same name.
     pub(super) fn follow_members(&mut self, before: &Resources, after: &Resources) {
         let may_have_changed = || {
             changed_keys(&before.members, &after.members)
@@ -176,6 +176,7 @@ impl Users {
             let tenant = after
                 .members
                 .get(&member)
+                .filter(|member| member.agent)
                 .map(|member| after.tenant_of_member(member));
             if tenant != self.get(&user).map(|user| user.tenant.as_ref()) {
                 let _ = self.delete(&user);

@@ -2,6 +2,8 @@
 
 #[path = "http/access.rs"]
 mod access;
+#[path = "http/agents.rs"]
+mod agents;
 #[path = "http/dead_ends.rs"]
 mod dead_ends;
 #[path = "http/errors.rs"]

@@ -57,7 +57,6 @@ pub use health::prober;
 pub use health::quality::{Demotion, Evidence, Samples, Shortfall};
 pub use model::accounts::Accounts;
 pub use model::address_claims::Claims;
-pub use model::agents::Agents;
 pub use model::blocklists::{
     Blocklist, Blocklists, ListChange, ListId, ListKind, Pattern, PatternError,
 };
@@ -100,6 +99,7 @@ pub use policy::quirk::Quirk;
 pub use policy::region::LocalAddresses;
 pub use policy::share::Share;
 pub use routing::Routing;
+pub use routing::agents::Agents;
 pub use routing::carriers::{COMPARED_MS, Carried};
 pub use routing::delivery::InFlow;
 pub use routing::dynamic_targets::Chosen;

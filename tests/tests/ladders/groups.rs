@@ -124,13 +124,14 @@ fn media_is_direct_only_while_all_members_are_on_the_direct_trunk() {
 }
 
 #[test]
-fn a_pbx_that_ignores_its_probes_gets_no_call() {
+fn a_pbx_that_ignores_its_probes_is_the_last_resort() {
     let ladder = with_pbxs();
     ladder.set("trunk desk", "probe.interval = '2s'");
     let [carrier, bert] = ["198.51.100.1", "192.0.2.2"].map(|address| ladder.udp(address));
     ladder.wait(Duration::from_secs(15));
     bert.within(1).answers(carrier.calls(DIRECT));
-    carrier.calls(DIRECT).within(1).receives(486);
+    let anna = ladder.udp("192.0.2.1");
+    anna.within(1).answers(carrier.calls(DIRECT));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use record::Setback;
 use trunk::{Kind, Member, Name, Resources, Strategy, changed_keys};
@@ -61,6 +62,14 @@ impl<'a> MemberWriter<'a> {
         state.bindings.take_changed();
         let writer = MemberWriter::of(state);
         writer.members.index_all(writer.inputs);
+    }
+
+    /// Begins the days of the agents that are at work when the cluster starts to keep them.
+    pub(in crate::state) fn begin_days(state: &mut State) {
+        let mut writer = MemberWriter::of(state);
+        for name in writer.members.rows.clone().keys() {
+            writer.reindex(name);
+        }
     }
 
     /// Follows the changes of agents' own calls.
@@ -322,6 +331,9 @@ impl<'a> MemberWriter<'a> {
             return;
         }
         self.count(agent, |day| day.missed += 1);
+        if planted("absent-agent-stays-ready") {
+            return;
+        }
         if row.presence == Some(Presence::Ready) && (1..=misses).contains(&agent.pause_after) {
             row.presence = Some(Presence::Paused);
             self.members.notes.update(name, |note| {

@@ -74,7 +74,10 @@ pub(super) fn granted_member_slots(
     at: u16,
     record: Option<&CallRecord>,
 ) -> Vec<Slot> {
-    member_slots(step, admit, at, record, last_resort(step, record)).unwrap_or_default()
+    // A callback would rather exceed the limit of a PBX that is up.
+    member_slots(step, admit, at, record, Reach::Up)
+        .or_else(|_| member_slots(step, admit, at, record, last_resort(step, record)))
+        .unwrap_or_default()
 }
 
 /// The members that a call takes before it fails. A caller in a flow waits, or has a next step.

@@ -444,7 +444,10 @@ pub(crate) fn refusal(error: ApplyError, client: &Client) -> Problem {
             Problem::invalid_file(vec![error.to_string()])
         }
         // Do not reveal the owner of the username to a tenant.
-        ApplyError::SharedUsername { username, .. } if client.tenant.is_some() => {
+        ApplyError::SharedUsername { username, .. }
+        | ApplyError::TakenUsername { username, .. }
+            if client.tenant.is_some() =>
+        {
             Problem::conflict(format!("the username {username} is taken: choose another"))
         }
         ApplyError::NewKind { .. }

@@ -7,9 +7,9 @@ use super::{Response, TestApi};
 const PASSWORD: &str = "grüne Äpfel im Mai";
 
 /// A browser's session.
-struct Session {
-    cookie: String,
-    csrf: String,
+pub(super) struct Session {
+    pub(super) cookie: String,
+    pub(super) csrf: String,
 }
 
 impl TestApi {
@@ -40,7 +40,7 @@ impl TestApi {
     }
 
     /// A request without a token.
-    async fn browser(&self, request: &str, headers: &str, body: Value) -> Response {
+    pub(super) async fn browser(&self, request: &str, headers: &str, body: Value) -> Response {
         let body = if body.is_null() {
             String::new()
         } else {
@@ -67,7 +67,12 @@ impl TestApi {
     }
 
     async fn session(&self) -> Session {
-        let response = self.sign_in(PASSWORD, "").await;
+        self.session_of(" ANNA@example.net", PASSWORD).await
+    }
+
+    pub(super) async fn session_of(&self, name: &str, password: &str) -> Session {
+        let user = json!({"name": name, "password": password});
+        let response = self.browser("POST /v1/session", "", user).await;
         let pair = cookie(&response)
             .split(';')
             .next()

@@ -48,7 +48,8 @@ impl Call {
                 }
                 let application = self.application.as_ref();
                 let hunt = application.and_then(|application| application.hunt());
-                self.cx.queue = application.and_then(|application| application.queue_name());
+                self.cx
+                    .note_queue(application.and_then(|application| application.queue_name()));
                 let dialer = self
                     .dialer
                     .as_mut()

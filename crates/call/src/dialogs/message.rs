@@ -451,7 +451,7 @@ impl CallProfile {
             "call.from" if hides_caller() => Some("anonymous".to_owned()),
             "call.from" => Some(self.number(Side::Ingress).to_owned()),
             "call.to" => Some(self.number(Side::Egress).to_owned()),
-            "queue.name" => self.queue.as_ref().map(ToString::to_string),
+            "queue.name" => self.queue_name_for(self.party_of(to)?),
             "trunk.name" => Some(trunk()?.to_string()),
             "tenant.name" => Some(tenant()?.name.to_string()),
             "tenant.account_sid" => tenant()?.account_sid.clone(),

@@ -21,6 +21,7 @@ use trunk::{InFlow, LookedUp, Lookups, Name, Party, Target, TargetSpec};
 use crate::base::call_context::{CallContext, CallTimer, Waiting};
 use crate::base::io::RelayChange;
 use crate::base::order::Control;
+use crate::base::profile::QueueName;
 use crate::base::profile::leg_party::LegParty;
 use crate::dialogs::Dialogs;
 use crate::dialogs::leg::Leg;
@@ -212,13 +213,16 @@ impl Application {
     /// Gives a dialer the rules of the current step.
     pub fn configure(&self, cx: &mut CallContext, dialer: &mut Dialer) {
         dialer.set_rules(self.ivr.ring(), self.hunt());
-        cx.queue = self.queue_name();
+        cx.note_queue(self.queue_name());
     }
 
-    /// The name of the queue that the caller is in, or else that of its flow.
-    pub fn queue_name(&self) -> Option<trunk::Name> {
+    /// The queue that the caller is in.
+    pub fn queue_name(&self) -> Option<QueueName> {
         let name = self.ivr.queue()?.name.as_ref();
-        Some(name.unwrap_or(&self.ivr.state.flow).clone())
+        Some(QueueName {
+            name: name.unwrap_or(&self.ivr.state.flow).clone(),
+            owner: self.ivr.state.owner.clone(),
+        })
     }
 
     pub fn hunt(&self) -> Option<Hunt> {

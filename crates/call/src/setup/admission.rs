@@ -117,7 +117,13 @@ fn note_agent(context: &Context, message: &Message<'_>, admit: &mut Admit) {
     let user = message.from().map(|from| named(&from)).unwrap_or_default();
     let source = admit.ingress.remote.ip();
     admit.calling_agent = Agents(&context.resources)
-        .calling(&admit.party, &user, source, &*context.known_addresses)
+        .calling(
+            &admit.party,
+            &user,
+            source,
+            &*context.known_addresses,
+            &*context.registrations,
+        )
         .cloned();
 }
 

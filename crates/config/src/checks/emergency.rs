@@ -27,6 +27,10 @@ pub(crate) fn check(loaded: &Loaded, problems: &mut Problems<'_>) {
 /// A message and a hint, if a trunk can't reach all emergency numbers of its country.
 pub fn emergency_problem(resources: &Resources, trunk: &Trunk) -> Option<(String, String)> {
     if trunk.accounts.is_empty()
+        && trunk::Accounts(resources)
+            .numbers(&trunk.name)
+            .next()
+            .is_none()
         && trunk.access.networks.is_empty()
         && trunk.access.hosts.is_empty()
     {

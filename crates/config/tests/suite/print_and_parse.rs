@@ -156,7 +156,9 @@ fn bases(kind: Kind) -> Vec<Value> {
         }
         Kind::Schedule => json!([{"name": "x", "time_zone": "UTC"}]),
         Kind::Group => json!([{"name": "x"}]),
-        Kind::Member => json!([{"name": "x", "trunk": "t"}]),
+        Kind::Member => {
+            json!([{"name": "x", "trunk": "t"}, {"name": "x", "trunk": "t", "account": account[0]}])
+        }
     };
     serde_json::from_value(all).expect("a list")
 }

@@ -1,4 +1,4 @@
-//! Removes the former tenant's settings from a number or trunk that changes its tenant.
+//! Removes the former tenant's settings from a number, trunk or member that changes its tenant.
 //!
 //! Only values that the change carries over from the stored resource are removed; new ones are meant for the new owner.
 //! A trunk is a connection, so it keeps the addresses that the provider has given it.
@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::model::group::Member;
 use crate::model::owners::Owners;
 use crate::model::resource::{Number, Resource, Trunk};
 use crate::model::resources::{ResourceRef, Resources};
@@ -15,7 +16,7 @@ use crate::value::name::Name;
 use crate::value::secret::Secret;
 use crate::value::target::{SipTarget, TargetSpec};
 
-/// Cleans the numbers and trunks of a set that leave their tenant, and appends the numbers of such trunks that need it too.
+/// Cleans what a set takes from its tenant, and appends the numbers and members of such trunks that need it too.
 /// Returns what was removed and what stays, as warnings; `None` if nothing changes its tenant.
 ///
 /// `edited` has the resources whose targets a former tenant has changed. It decides where no authors are recorded.
@@ -35,7 +36,7 @@ pub fn hand_over(
     let mut moved_trunks = Vec::new();
     for new in set
         .iter_mut()
-        .filter(|new| matches!(new.kind(), Kind::Number | Kind::Trunk))
+        .filter(|new| matches!(new.kind(), Kind::Number | Kind::Trunk | Kind::Member))
     {
         let Some(old) = stored.get(new.kind(), new.name()) else {
             continue;
@@ -60,21 +61,27 @@ pub fn hand_over(
     if moved_trunks.is_empty() {
         return warnings;
     }
-    let in_set: BTreeSet<Name> = set
-        .iter()
-        .filter(|new| new.kind() == Kind::Number)
-        .map(Resource::key)
-        .collect();
+    let in_set: BTreeSet<(Kind, Name)> = set.iter().map(|new| (new.kind(), new.key())).collect();
     for (trunk, former) in &moved_trunks {
         warnings
             .get_or_insert_with(Vec::new)
             .extend(kept_references(trunk, former, stored, set, &after));
-        for number in stored
+        let numbers = stored
             .numbers_of(trunk)
-            .filter(|number| !in_set.contains(&number.e164))
+            .map(|number| Resource::Number(Number::clone(number)));
+        let members = stored
+            .members_of(Kind::Trunk, trunk)
+            .map(|member| Resource::Member(Box::new(member.clone())));
+        for old in numbers
+            .chain(members)
+            .filter(|old| !in_set.contains(&(old.kind(), old.key())))
         {
-            let old = Resource::Number(Number::clone(number));
             let mut new = old.clone();
+            if let Resource::Member(member) = &mut new
+                && let Some(account) = &mut member.account
+            {
+                account.password = Secret::Keep;
+            }
             let cleaned = Handover::new(&old, former, &after, &context).clean(&mut new);
             warnings.get_or_insert_with(Vec::new).extend(cleaned);
             if new != old {
@@ -200,7 +207,7 @@ struct Context<'a> {
     emptied: BTreeSet<Name>,
 }
 
-/// One number or trunk that changes its tenant.
+/// One number, trunk or member that changes its tenant.
 struct Handover<'a> {
     old: &'a Resource,
     former: &'a Name,
@@ -254,6 +261,9 @@ impl<'a> Handover<'a> {
                 self.clean_number(old, new, new_owner.as_ref())
             }
             (Resource::Trunk(old), Resource::Trunk(new)) => self.clean_trunk(old, new),
+            (Resource::Member(old), Resource::Member(new)) => {
+                self.clean_member(old, new, new_owner.as_ref())
+            }
             _ => {}
         }
         let what = format!("{} {}", new.kind(), new.name());
@@ -389,6 +399,33 @@ impl<'a> Handover<'a> {
         let hosts = &settings.access.hosts;
         if hosts.iter().any(|host| old.access.hosts.contains(host)) {
             self.kept.push("`access.hosts`".to_owned());
+        }
+    }
+
+    fn clean_member(&mut self, old: &Member, new: &mut Member, new_owner: Option<&Name>) {
+        let is_tenants = |key: &str| old.tenant_keys.iter().any(|own| own == key);
+        if let Some(account) = new
+            .account
+            .take_if(|account| account.password == Secret::Keep)
+        {
+            self.removed
+                .push(format!("the account `{}`", account.username));
+        }
+        let unused = Member::default().target;
+        if is_tenants("target") && new.target == old.target && old.target != unused {
+            self.removed.push(format!("`target` {}", old.target));
+            new.target = unused;
+        }
+        if is_tenants("display_name")
+            && new.display_name == old.display_name
+            && new.display_name.take().is_some()
+        {
+            self.removed.push("`display_name`".to_owned());
+        }
+        // What is left of it could not be stored again in the groups of the former tenant.
+        if !self.removed.is_empty() {
+            new.groups
+                .retain(|group| self.owners.of_named(Kind::Group, group) == new_owner);
         }
     }
 

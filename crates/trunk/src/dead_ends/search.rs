@@ -98,10 +98,12 @@ impl Search<'_> {
     /// Examines each member of a trunk, because a group hides a faulty one while another works.
     fn members(&mut self, trunk: &Trunk) {
         let snapshot = self.snapshot;
-        let mut agents: BTreeMap<&TargetSpec, &Name> = BTreeMap::new();
+        let mut agents: BTreeMap<(&TargetSpec, Option<u16>), &Name> = BTreeMap::new();
         for member in snapshot.resources.members_of(Kind::Trunk, &trunk.name) {
             if member.agent {
-                let first = *agents.entry(&member.target).or_insert(&member.name);
+                let first = *agents
+                    .entry((&member.target, member.called_account()))
+                    .or_insert(&member.name);
                 if *first != member.name {
                     let calls = Calls::ToMember(member.name.clone());
                     let missing = Missing::OwnTarget(first.clone());

@@ -21,6 +21,21 @@ impl<'a> Accounts<'a> {
         self.members_at(trunk, number).next()?.account.as_deref()
     }
 
+    /// The numbers of all accounts of a trunk.
+    pub fn numbers(self, trunk: &Name) -> impl Iterator<Item = u16> {
+        let own = self
+            .0
+            .trunks
+            .get(trunk)
+            .map_or(0, |trunk| trunk.accounts.len());
+        let index = &self.0.index.targets.members_by_account;
+        let of_members = index
+            .range((trunk.clone(), FIRST_OF_MEMBERS, Name::least())..)
+            .take_while(move |((of, ..), _)| of == trunk)
+            .map(|((_, number, _), _)| *number);
+        (1..).take(own).chain(of_members)
+    }
+
     /// The members that are called at an account.
     pub(crate) fn members_at(self, trunk: &Name, number: u16) -> impl Iterator<Item = &'a Member> {
         let index = &self.0.index.targets.members_by_account;

@@ -2,7 +2,6 @@
 
 pub(crate) mod accounts;
 pub(crate) mod address_claims;
-pub(crate) mod agents;
 pub(crate) mod alerts;
 pub(crate) mod blocklists;
 pub(crate) mod flow;

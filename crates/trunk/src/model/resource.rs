@@ -137,6 +137,14 @@ impl Resource {
         if version < 17 && !self.named_members().is_empty() {
             return Some("group: or member:".to_owned());
         }
+        let settings = match self {
+            Resource::Trunk(trunk) => Some(&trunk.settings),
+            Resource::Gateway(gateway) => Some(&gateway.settings),
+            _ => None,
+        };
+        if version < 18 && settings.is_some_and(|settings| settings.headers.names_queue()) {
+            return Some("{queue.name}".to_owned());
+        }
         if version < 14 && self.has_service_or_queue() {
             return Some("stream:, lookup: or queue".to_owned());
         }

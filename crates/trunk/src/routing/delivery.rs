@@ -4,15 +4,15 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use machine::museum::planted;
 
-use crate::model::agents::Agents;
 use crate::model::flow::Connect;
 use crate::model::reject::Reject;
 use crate::model::resource::{FalloutVia, Flow, Number, Trunk};
 use crate::model::resources::Resources;
 use crate::numbering::number::escape;
 use crate::policy::dial_plan::{Called, DialPlan};
+use crate::routing::agents::Agents;
 use crate::routing::forward::Forward;
-use crate::routing::order::{self, Order};
+use crate::routing::order::Order;
 use crate::routing::plan::{FLOW, GROUP, Registration, Target};
 use crate::routing::pstn_gate::Via;
 use crate::routing::registrations::Registered;
@@ -101,12 +101,11 @@ impl<'a> Expansion<'a> {
     }
 
     /// The targets, in order, or why there are none.
-    pub(crate) fn finish(self, called: &str) -> Result<Vec<Target>, Reject> {
+    pub(crate) fn finish(mut self, called: &str) -> Result<Vec<Target>, Reject> {
         match (self.targets.is_empty(), self.has_loop) {
             (false, _) => {
-                let mut targets = self.targets.into_targets(TARGETS_MAX);
-                order::put_failing_last(&mut targets, self.routing.health);
-                Ok(targets)
+                self.targets.put_failing_last(self.routing.health);
+                Ok(self.targets.into_targets(TARGETS_MAX))
             }
             (true, true) => Err(Reject::DeliveryLoop {
                 called: called.to_owned(),

@@ -3,6 +3,7 @@
 //! From a called number to a plan: numbers of ours to their delivery, other numbers to gateways by the longest
 //! prefix, then priority, then weight.
 
+pub(crate) mod agents;
 pub(crate) mod blocked;
 pub(crate) mod carriers;
 pub(crate) mod delivery;

@@ -54,17 +54,21 @@ impl Order {
         targets.truncate(at_most);
         targets
     }
-}
 
-/// Moves each PBX that has just failed a call behind the PBXs next to it.
-///
-/// It stays before a flow, a carrier or the failover. One call is too little evidence to send the next ones to a
-/// voicemail, or to a number that costs money.
-pub(crate) fn put_failing_last(targets: &mut [Target], health: &dyn TargetHealth) {
-    let are_alike = |first: &Target, second: &Target| {
-        first.is_failover == second.is_failover && first.pbx().is_some() && second.pbx().is_some()
-    };
-    for pbxs in targets.chunk_by_mut(are_alike) {
-        pbxs.sort_by_cached_key(|target| target.pbx().is_some_and(|pbx| health.is_failing(&pbx)));
+    /// Moves each PBX that has just failed a call behind the PBXs next to it.
+    ///
+    /// It stays before a flow, a carrier or the failover. One call is too little evidence to send the next ones to a
+    /// voicemail, or to a number that costs money.
+    pub(crate) fn put_failing_last(&mut self, health: &dyn TargetHealth) {
+        let are_alike = |first: &Target, second: &Target| {
+            first.is_failover == second.is_failover
+                && first.pbx().is_some()
+                && second.pbx().is_some()
+        };
+        for pbxs in self.live.chunk_by_mut(are_alike) {
+            pbxs.sort_by_cached_key(|target| {
+                target.pbx().is_some_and(|pbx| health.is_failing(&pbx))
+            });
+        }
     }
 }

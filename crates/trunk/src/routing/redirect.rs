@@ -236,7 +236,7 @@ impl Redirect {
             reauthorized: false,
         };
         Target {
-            agent: from.agent.clone(),
+            agent: None,
             party: from.party.clone(),
             host,
             port: contact.port,

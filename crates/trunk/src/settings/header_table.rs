@@ -11,6 +11,14 @@ impl Headers {
         !is_hidden(name) && self.allows(name)
     }
 
+    /// Whether a value has the placeholder that format version 18 has added.
+    pub(crate) fn names_queue(&self) -> bool {
+        let of_rules = self.rule.iter().filter_map(|rule| rule.value.as_ref());
+        of_rules
+            .chain(self.add.values())
+            .any(|value| value.contains("{queue.name}"))
+    }
+
     /// Whether these settings allow a header field that the table passes.
     pub fn allows(&self, name: &str) -> bool {
         let name = full_name(name);

@@ -1,8 +1,10 @@
 //! Menus, queues, bots, recordings, look-ups and the API's orders, with audio.
 
+mod agents_day;
 mod bots;
 mod conversation;
 mod deletion;
+mod failing_pbxs;
 mod flows;
 mod hand_over;
 mod hold;

@@ -65,6 +65,11 @@ fn agents_are_added_watched_and_paused_in_the_console() {
 }
 
 #[test]
+fn a_customer_imports_agents_and_one_works_at_its_desk() {
+    run("desk.test.mjs");
+}
+
+#[test]
 fn a_month_is_closed_in_the_console() {
     run("statements.test.mjs");
 }

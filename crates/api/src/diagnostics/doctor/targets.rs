@@ -130,19 +130,7 @@ impl Walk<'_> {
                     );
                 }
             }
-            TargetSpec::Account(account) => {
-                let bound = self
-                    .node
-                    .cluster()
-                    .read(|state| state.bindings_of(&owner.name, (*account).into()));
-                for binding in bound {
-                    if let Some(target) = binding.place.probe_target() {
-                        self.registered_at
-                            .insert(target.clone(), binding.place.home);
-                        self.add(owner, target, true);
-                    }
-                }
-            }
+            TargetSpec::Account(account) => self.follow_account(owner, (*account).into()),
             TargetSpec::Number(called) => self.follow_number(owner, called),
             TargetSpec::Trunk { name, .. } => {
                 if let Some(trunk) = resources.trunks.get(name) {
@@ -209,6 +197,17 @@ impl Walk<'_> {
         }
     }
 
+    fn follow_account(&mut self, owner: &Trunk, account: u16) {
+        let cluster = self.node.cluster();
+        for binding in cluster.read(|state| state.bindings_of(&owner.name, account)) {
+            if let Some(target) = binding.place.probe_target() {
+                self.registered_at
+                    .insert(target.clone(), binding.place.home);
+                self.add(owner, target, true);
+            }
+        }
+    }
+
     /// A member that is paused or logged out may be switched off, so it is not probed.
     fn follow_member(&mut self, member: &Member) {
         let resources = self.resources;
@@ -221,7 +220,11 @@ impl Walk<'_> {
         {
             // Many agents share the address of one PBX, and must not use up `ENTRIES_MAX`.
             let host = member.target.sip_target().map(|target| target.peer());
-            if host.is_none_or(|host| !self.found.contains(&host)) {
+            if let Some(account) = member.account_number {
+                if self.client.can_see(trunk.tenant.as_ref()) && self.found.len() < ENTRIES_MAX {
+                    self.follow_account(trunk, account);
+                }
+            } else if host.is_none_or(|host| !self.found.contains(&host)) {
                 self.follow(trunk, &member.target);
             }
         }

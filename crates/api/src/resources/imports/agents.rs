@@ -171,6 +171,11 @@ impl Importer {
             Some(Resource::Member(old)) if !old.agent => {
                 return Err(format!("{name} is a PBX, not an agent"));
             }
+            Some(Resource::Member(old)) if self.is_other_customers(&old, cell("trunk")) => {
+                return Err(format!(
+                    "another customer has the agent {name}: choose another name"
+                ));
+            }
             Some(old) => config::resource_to_json(&old),
             None if cell("target").or(cell("username")).is_none() => {
                 return Err("a new agent needs a target, or a username and a password".to_owned());
@@ -200,7 +205,13 @@ impl Importer {
                 _ => value[role] = json!(text),
             }
         }
-        if let Some(username) = cell("username") {
+        // A list that only changes passwords need not repeat the usernames.
+        let stored = value["account"]["username"].as_str().map(str::to_owned);
+        let username = match (cell("username"), cell("password")) {
+            (None, Some(_)) => Some(stored.ok_or("the password needs a username")?),
+            (written, _) => written.map(str::to_owned),
+        };
+        if let Some(username) = username.as_deref() {
             value["account"] = match cell("password") {
                 Some(password) => json!({"username": username, "password": password}),
                 None if value["account"]["username"] == username => value["account"].take(),
@@ -221,6 +232,15 @@ impl Importer {
             );
         }
         parse(&value, row.line, file)
+    }
+
+    /// Whether the provider's list is for another customer than a stored agent of the same name.
+    fn is_other_customers(&self, stored: &Member, trunk: Option<&str>) -> bool {
+        let wanted = trunk.or(self.options.trunk.as_deref());
+        wanted
+            .and_then(|trunk| self.resources.trunks.get(trunk))
+            .filter(|trunk| self.client.can_see(trunk.tenant.as_ref()))
+            .is_some_and(|trunk| trunk.tenant.as_ref() != self.resources.tenant_of_member(stored))
     }
 
     fn new_agent(&self, name: &str) -> Value {

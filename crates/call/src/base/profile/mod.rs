@@ -51,8 +51,8 @@ pub(crate) struct CallProfile {
     recording_forwarders: Box<[trunk::Name]>,
     /// The trunk that delivers the call to its callee, if that is a member.
     delivered_by: Option<Name>,
-    /// The name of the queue whose targets are being called, or else that of its flow.
-    pub queue: Option<Name>,
+    /// The queue whose targets are being called.
+    queue: Option<QueueName>,
     /// Whether the API has chosen the target, so that the called number is only the trunk's default caller ID.
     is_chosen: bool,
     is_emergency: bool,
@@ -64,6 +64,15 @@ pub(crate) struct CallProfile {
     uses_former_source: bool,
     /// The day of its INVITE, counted from 1970.
     day: u16,
+}
+
+/// What the placeholder `{queue.name}` stands for.
+#[derive(Debug)]
+pub(crate) struct QueueName {
+    /// The name of the queue, or else that of its flow.
+    pub name: Name,
+    /// The trunk whose number runs that flow.
+    pub owner: Name,
 }
 
 impl CallProfile {
@@ -377,6 +386,21 @@ impl CallProfile {
             .filter_map(|name| self.trunk(name))
             .filter(|trunk| trunk.recording.is_required())
             .chain(self.delivering_trunk())
+    }
+
+    /// The next attempts are those of this queue, or of none.
+    pub fn note_queue(&mut self, queue: Option<QueueName>) {
+        self.queue = queue;
+    }
+
+    /// The name of the queue, unless the party is another customer's trunk.
+    pub fn queue_name_for(&self, party: &Party) -> Option<String> {
+        let queue = self.queue.as_ref()?;
+        let tenant = |trunk: &Name| self.trunk(trunk)?.tenant.as_ref();
+        let is_own = party
+            .trunk()
+            .is_none_or(|trunk| tenant(trunk) == tenant(&queue.owner));
+        is_own.then(|| queue.name.to_string())
     }
 
     pub fn is_forwarded_outside(&self) -> bool {

@@ -226,11 +226,10 @@ impl CallProfile {
                 account: Some(_), ..
             } => true,
             // A PBX may register, although its calls are admitted by its address.
-            Party::Trunk { name, .. } => self
-                .resources()
-                .trunks
-                .get(name)
-                .is_some_and(|trunk| !trunk.accounts.is_empty()),
+            Party::Trunk { name, .. } => trunk::Accounts(self.resources())
+                .numbers(name)
+                .next()
+                .is_some(),
             Party::Gateway { name } => self.gateway(name).is_some_and(|gateway| gateway.register),
         })
     }

@@ -411,7 +411,7 @@ impl<'a> NewInvite<'a> {
             "call.from" if self.hides_caller() => Some("anonymous".to_owned()),
             "call.from" => Some(self.caller.number.clone()),
             "call.to" => Some(plan.called.clone()),
-            "queue.name" => profile.queue.as_ref().map(ToString::to_string),
+            "queue.name" => profile.queue_name_for(&self.leg.target.party),
             // The called trunk, or the calling trunk if the callee is a carrier.
             "trunk.name" => self
                 .leg

@@ -339,15 +339,16 @@ impl KnownPeer<'_> {
         if !PeerSource::with(profile.settings_of(party), self.flow).is_behind_nat(contact.ip()) {
             return None;
         }
-        let accounts = profile.resources().trunks.get(name)?.accounts.len();
-        (1..=u16::MAX).take(accounts).find_map(|account| {
-            let mut bindings = registrations.bindings(name, account);
-            bindings.retain(|(_, found)| {
-                found.host.ip() == Some(self.flow.remote.ip())
-                    && self.is_same_device(found, self.flow.remote)
-            });
-            (!bindings.is_empty()).then_some(bindings)
-        })
+        trunk::Accounts(profile.resources())
+            .numbers(name)
+            .find_map(|account| {
+                let mut bindings = registrations.bindings(name, account);
+                bindings.retain(|(_, found)| {
+                    found.host.ip() == Some(self.flow.remote.ip())
+                        && self.is_same_device(found, self.flow.remote)
+                });
+                (!bindings.is_empty()).then_some(bindings)
+            })
     }
 
     /// Whether a registration is this peer's. Several devices may use one account.

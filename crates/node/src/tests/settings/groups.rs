@@ -1,16 +1,17 @@
 //! Settings of groups and their members.
 
-use cluster::{Presence, SetPresence};
+use cluster::{MemberStatus, Presence, SetPresence};
+use machine::WallTime;
 use trunk::{Kind, Name, Scope};
 
 use super::super::Bench;
 use super::super::bench::{SDP, header, request};
 use super::Table;
-use super::at_node::play;
+use super::at_node::{self, SignIn, play};
 use super::pure::resources;
 
 pub(super) fn tables() -> Vec<Table> {
-    vec![group(), member()]
+    vec![group(), member(), account()]
 }
 
 /// The number that the bench calls leads to the group `all`, of which `b` is a member.
@@ -57,6 +58,11 @@ fn group() -> Table {
             [("'in-order'", "aaaa"), ("'fewest-calls'", "abab")],
             |setting| callees(&format!("{setting}name = 'all'\n[[member]]\n")),
         )
+        .key(
+            "hunt",
+            [("false", "486"), ("true", "200")],
+            after_busy_member,
+        )
 }
 
 fn member() -> Table {
@@ -101,6 +107,44 @@ fn member() -> Table {
         .key("retry", [("'1m'", "60s"), ("'2m'", "120s")], |setting| {
             rest_after_call(setting, false)
         })
+        .key(
+            "pause_after",
+            [("1", "paused"), ("2", "ready")],
+            |setting| after_call(setting, false, |status| status.presence.word().to_owned()),
+        )
+        .key(
+            "time_zone",
+            [("'UTC'", "0"), ("'America/New_York'", "-1")],
+            |setting| {
+                let all = resources(&format!(
+                    "[[trunk]]\nname = 'it'\n{setting}name = 'a'\ntrunk = 'it'\nagent = true"
+                ));
+                all.members[&name("a")]
+                    .time_zone
+                    .day_at(WallTime(0))
+                    .0
+                    .to_string()
+            },
+        )
+}
+
+fn account() -> Table {
+    let signs_in = |keys: String| {
+        let trunk = "[[trunk]]\nname = 'it'\naccess.networks = ['127.0.0.8/32']\naccess.auth = ['digest']\nmedia.mode = 'direct'";
+        let text = format!("{trunk}\n[[member]]\nname = 'a'\ntrunk = 'it'\n{keys}\n");
+        at_node::signs_in(&text, SignIn::Usual)
+    };
+    Table::new("[member.account]")
+        .key(
+            "username",
+            [("'it'", "100"), ("'else'", "407")],
+            move |setting| signs_in(format!("{setting}password = 'secret'")),
+        )
+        .key(
+            "password",
+            [("'secret'", "100"), ("'other'", "407")],
+            move |setting| signs_in(format!("{setting}username = 'it'")),
+        )
 }
 
 fn name(text: &str) -> Name {
@@ -152,8 +196,36 @@ fn callees(text: &str) -> String {
     })
 }
 
+/// The final status of a call whose first member is busy, and whose second answers.
+fn after_busy_member(setting: &str) -> String {
+    let text = file(&format!("{setting}name = 'all'\n[[member]]\n"));
+    play(&text, async |bench, peer| {
+        call(bench, "one").await;
+        let first = peer.expect("INVITE sip:a").await;
+        peer.refuse(bench.sip, &first, "486 Busy Here", "").await;
+        tokio::select! {
+            _ = bench.caller.expect("SIP/2.0 486") => return "486".to_owned(),
+            second = peer.expect("INVITE sip:b") => peer.answer(bench.sip, &second, "200 OK", SDP).await,
+        }
+        bench.caller.expect("SIP/2.0 200").await;
+        "200".to_owned()
+    })
+}
+
 /// How long an agent rests after it has answered or refused a call.
 fn rest_after_call(setting: &str, answers: bool) -> String {
+    after_call(setting, answers, |status| {
+        let rest = status.rests_until.zip(status.since);
+        format!(
+            "{:?}",
+            rest.map(|(until, since)| until.since(since))
+                .expect("it rests")
+        )
+    })
+}
+
+/// Describes an agent that has answered or refused a call.
+fn after_call(setting: &str, answers: bool, describe: fn(&MemberStatus) -> String) -> String {
     let text = file(&format!("{ALL}{setting}agent = true\n"));
     play(&text, async |bench, peer| {
         let cluster = bench.node.cluster();
@@ -178,11 +250,11 @@ fn rest_after_call(setting: &str, answers: bool) -> String {
         } else {
             peer.refuse(bench.sip, &invite, "486 Busy Here", "").await;
         }
-        let rest = || {
-            let status = cluster.read(|state| state.member_status(&name("a")))?;
-            Some(status.rests_until?.since(status.since?))
+        let resting = || {
+            let status = cluster.read(|state| state.member_status(&name("a")));
+            status.filter(|status| status.rests_until.is_some())
         };
-        bench.until("the agent rests", || rest().is_some()).await;
-        format!("{:?}", rest().expect("it rests for a minute"))
+        bench.until("the agent rests", || resting().is_some()).await;
+        describe(&resting().expect("it rests for seconds"))
     })
 }

@@ -32,20 +32,6 @@ pub enum ApplyError {
         /// The other.
         second: Name,
     },
-    /// A member's account has the name of another account.
-    #[error("member {member}: the username {username} is taken: choose another")]
-    TakenUsername {
-        /// The account's name.
-        username: String,
-        /// The member.
-        member: Name,
-    },
-    /// A trunk has no number left for a member's account.
-    #[error("trunk {trunk} has 65,535 accounts: put further agents on another trunk")]
-    TooManyAccounts {
-        /// The trunk.
-        trunk: Name,
-    },
     /// `password_stored = true`, but none is.
     #[error("{kind} {name} has no stored password for {username}")]
     NoStoredPassword {
@@ -157,6 +143,20 @@ pub enum ApplyError {
         name: Name,
         /// What is wrong.
         why: TariffError,
+    },
+    /// A member's account has the name of another account.
+    #[error("member {member}: the username {username} is taken: choose another")]
+    TakenUsername {
+        /// The account's name.
+        username: String,
+        /// The member.
+        member: Name,
+    },
+    /// A trunk has no number left for a member's account.
+    #[error("trunk {trunk} has 65,535 accounts: put further agents on another trunk")]
+    TooManyAccounts {
+        /// The trunk.
+        trunk: Name,
     },
 }
 

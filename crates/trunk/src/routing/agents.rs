@@ -4,7 +4,6 @@
 
 use std::net::IpAddr;
 
-use crate::KnownAddresses;
 use crate::model::accounts::Accounts;
 use crate::model::group::Member;
 use crate::model::resources::Resources;
@@ -13,6 +12,7 @@ use crate::routing::plan::Target;
 use crate::value::name::Name;
 use crate::value::party::Party;
 use crate::value::target::SipTarget;
+use crate::{KnownAddresses, Registrations};
 
 /// The agents among the members.
 #[derive(Clone, Copy)]
@@ -26,6 +26,7 @@ impl<'a> Agents<'a> {
         user: &str,
         source: IpAddr,
         known: &dyn KnownAddresses,
+        registrations: &dyn Registrations,
     ) -> Option<&'a Name> {
         let Party::Trunk { name, account } = party else {
             return None;
@@ -41,7 +42,20 @@ impl<'a> Agents<'a> {
         };
         // A PBX may authenticate the calls of all its extensions with one account.
         let by_address = sole_agent(self.with_user(name, user, is_source));
-        by_address.or_else(|| sole_agent(Accounts(self.0).members_at(name, (*account)?)))
+        // A telephone in the trunk's `access.networks` is not challenged, so only its registration shows its account.
+        let registered = || {
+            let (_, account) = self
+                .0
+                .owner_of(user)
+                .filter(|(trunk, _)| trunk.name == *name)?;
+            let bindings = registrations.bindings(name, account);
+            let mut hosts = bindings.iter().filter_map(|(_, binding)| binding.host.ip());
+            hosts
+                .any(|host| host.to_canonical() == source)
+                .then_some(account)
+        };
+        let account = || account.or_else(registered);
+        by_address.or_else(|| sole_agent(Accounts(self.0).members_at(name, account()?)))
     }
 
     /// The agent that a target leads to.
