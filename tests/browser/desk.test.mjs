@@ -36,7 +36,7 @@ async function importAgents(owner) {
   await owner.sees("shop.agent-1");
   await examine(owner, "the import of agents");
   await owner.click("Import");
-  await owner.sees("Agent 50");
+  await owner.sees("Agent 10");
 }
 
 async function addSignIn(owner) {
@@ -60,7 +60,7 @@ async function work(agent) {
   await examine(agent, "a desk in a call");
   await call.hangUp();
   await agent.click("End wrap-up");
-  await agent.sees("Idle");
+  await agent.sees("Free");
   await agent.click("Pause");
   await agent.fill({ Reason: "Lunch" });
   await agent.click("Pause");
