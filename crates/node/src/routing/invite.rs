@@ -328,7 +328,8 @@ impl Invites {
         let Some(call) = self.calls.by_key(key) else {
             return self.responder.replay(incoming) == SourceStatus::Known
                 || self.repeats_handed(key, incoming)
-                || self.forwarding.forward_retransmission(Some(*key), incoming);
+                || self.forwarding.forward_retransmission(Some(*key), incoming)
+                || self.forwarding.forward_to_ended(Some(*key), incoming);
         };
         let may_refuse =
             self.lease.answers_at(incoming.flow.local.ip()) && !self.calls.is_unrecorded(call);

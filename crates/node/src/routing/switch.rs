@@ -379,7 +379,7 @@ impl Switch {
             None if self.responder.replay(incoming) == SourceStatus::Known => {}
             None if self.invites.cancel_handed(key, incoming) => {}
             None if self.forwarding.forward_retransmission(key, incoming) => {}
-            None if self.forwarding.forward_late_cancel(key, incoming) => {}
+            None if self.forwarding.forward_to_ended(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
             None => self.responder.refuse_with_status(incoming, 481),
         }

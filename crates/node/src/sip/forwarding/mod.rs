@@ -241,12 +241,8 @@ impl Forwarding {
         call.is_some_and(|call| self.forward(call, self.site.cluster.locate(call), incoming))
     }
 
-    /// Forwards the CANCEL of a spread call that has ended. Its node may have the 200 for a retransmission.
-    pub(crate) fn forward_late_cancel(
-        &self,
-        key: Option<InviteKey>,
-        incoming: &Incoming<'_>,
-    ) -> bool {
+    /// Forwards a copy of the INVITE or the CANCEL of a spread call that has ended. Its node may have the response.
+    pub(crate) fn forward_to_ended(&self, key: Option<InviteKey>, incoming: &Incoming<'_>) -> bool {
         let cluster = &self.site.cluster;
         let Some(call) = key.and_then(|key| cluster.decided_call(&key)) else {
             return false;
