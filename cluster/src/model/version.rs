@@ -239,6 +239,8 @@ gates! {
         records_retries,
         /// Whether a call's record and CDR have its takeovers.
         records_call_takeovers,
+        /// Whether a call is refused if its trunk was deleted before its admission.
+        refuses_deleted_trunks,
         /// Whether groups learn from their calls: the setbacks of PBXs, and the misses, own calls and days of agents.
         follows_members
     }

@@ -79,6 +79,9 @@ impl CallStep<'_> {
         if self.state.calls.records().contains_key(&self.call) {
             return record::Outcome::Duplicate(self.call);
         }
+        if self.has_lost_its_trunk(admit) {
+            return record::Outcome::Refused(403);
+        }
         let replayed = admit
             .proof
             .as_ref()
@@ -148,6 +151,19 @@ impl CallStep<'_> {
         let node = self.node;
         self.quotas().grant_quota_for(node, admit);
         members::granted(target, &member_slots)
+    }
+
+    /// Whether the calling trunk was deleted after the INVITE had been screened, so that no tariff would price the call.
+    fn has_lost_its_trunk(&self, admit: &Admit) -> bool {
+        let trunks = &self.state.resources.trunks;
+        // The call of a transfer continues one that has kept its trunk.
+        admit
+            .party
+            .trunk()
+            .is_some_and(|trunk| !trunks.contains_key(trunk))
+            && !admit.emergency
+            && !admit.ingress.is_internal()
+            && self.state.version().refuses_deleted_trunks()
     }
 
     /// Whether an unresponsive shard may have admitted this same INVITE for the home's previous holder. The caller now
