@@ -206,8 +206,14 @@ impl<'a> Delivery<'a> {
         let name = self.agent()?;
         let tenant = self.hosts.name();
         let target = self.addresses().pop().expect("the person is the last");
+        // All persons of a registered PBX use its account, whose calls would otherwise be the agent's own.
+        let pbx = if target.starts_with("account:") {
+            format!("[[member]]\nname = '{name}-pbx'\ntrunk = '{tenant}'\ntarget = '{target}'\n")
+        } else {
+            String::new()
+        };
         Some(format!(
-            "[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
+            "{pbx}[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
              [[member]]\nname = '{name}'\ntrunk = '{tenant}'\ntarget = '{target}'\n\
              groups = ['{name}']\nagent = true\nretry = '1s'\n"
         ))

@@ -209,11 +209,15 @@ impl HeldMember {
             && self
                 .called_at
                 .is_some_and(|at| step.state.time.since(at) >= LONG_RING);
+        // A callee's own 503 is a setback. Without one, the cluster has lost the address or the ports of the attempt.
+        let is_lost = matches!(command, CallCommand::Change(Change::Attempt(next)) if next.ended.status == 503 && next.setback.is_none())
+            && self.called_at.is_some()
+            && step.state.version().follows_members();
         match ended_by {
             _ if self.has_answered => Release::Answered,
             Some(HangupBy::Caller) if has_rung_long => Release::Missed,
             Some(HangupBy::Caller | HangupBy::System) => Release::Withdrawn,
-            _ if self.is_cancelled => Release::Withdrawn,
+            _ if self.is_cancelled || is_lost => Release::Withdrawn,
             _ if self.called_at.is_none() => Release::NotCalled,
             _ => Release::Missed,
         }

@@ -45,6 +45,12 @@ async fn an_import_with_bad_rows_names_each_and_stores_nothing() {
         ("eva;house.eva;Qm3-vL8x-Tz5r;;harvest;", "no group"),
         ("fay;house.fay;Qm3-vL8x-Tz5r;;;b", "no trunk b"),
         ("gus;;;sip:1@127.0.0.9;;", "127.0.0.9"),
+        (
+            "Änna de Vries;house.other;Qm3-vL8x-Tz5r;;;",
+            "also in line 2",
+        ),
+        ("李明;;;+31612345678;;", "`display_name`"),
+        ("jan;;;112;;", "extension"),
         ("hal;;;flow:menu;;", "target"),
         ("ivo;farmer;Qm3-vL8x-Tz5r;;;", "farmer"),
     ];
@@ -70,6 +76,8 @@ async fn a_customer_imports_agents_up_to_the_providers_limit() {
         assert_eq!(imported.json()["summary"][count], 2, "{}", imported.body);
     }
     assert_eq!(names(&api).await, ["house.anna-de-vries", "house.ben"]);
+    let twin = import(&api, &token, "Änna de Vries;house.twin;Qm3-vL8x-Tz5r;;;").await;
+    assert!(twin.body.contains("another person"), "{}", twin.body);
     let more = "c;house.c;Qm3-vL8x-Tz5r;;;\nd;house.d;Qm3-vL8x-Tz5r;;;";
     assert_eq!(import(&api, &token, more).await.status, 409);
     assert_eq!(names(&api).await.len(), 2);

@@ -113,6 +113,20 @@ fn a_long_ring_that_the_caller_gives_up_is_a_miss_and_misses_pause() {
 }
 
 #[test]
+fn a_ring_that_ends_with_its_node_is_no_miss() {
+    let ladder = with_agents();
+    ladder.set("member anna", "pause_after = 1");
+    let [carrier, desk] = peers(&ladder);
+    let node = ladder.idle_node();
+    waits(carrier.to((tests::ladder::node_sip(node), 5060)));
+    desk.is_called().responds(180);
+    ladder.wait(seconds(1));
+    ladder.kill(node);
+    desk.within(10).is_called();
+    assert_eq!(ladder.api().get("/v1/agent-days")["items"][0]["missed"], 0);
+}
+
+#[test]
 fn callers_overflow_when_the_last_agent_has_left_but_not_while_it_talks() {
     let ladder = with_agents();
     ladder.set(

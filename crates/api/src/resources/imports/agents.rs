@@ -15,6 +15,8 @@ use node::NodeHandle;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use trunk::{Change, Kind, Managed, Member, Name, Resource, Resources};
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
 use utoipa::ToSchema;
 
 use super::numbers::join_messages;
@@ -163,7 +165,8 @@ impl Importer {
         };
         let written = cell("name").or(cell("username")).or(cell("display_name"));
         let written = written.ok_or("the agent has no name")?;
-        let name = self.name_of(written)?;
+        let name = self.name_of(written, cell("username"))?;
+        let is_person = !name.ends_with(written);
         let mut value = match self.resources.get(Kind::Member, &name) {
             Some(old) if !self.client.can_see_resource(&old, &self.resources) => {
                 return Err(format!("the provider uses the name {name}: choose another"));
@@ -176,6 +179,14 @@ impl Importer {
                     "another customer has the agent {name}: choose another name"
                 ));
             }
+            // Two people's names may differ only in what a resource's name can't have.
+            Some(Resource::Member(old))
+                if is_person && is_other_person(&old, written, cell("username")) =>
+            {
+                return Err(format!(
+                    "{name} is another person: give this agent a `name` of its own"
+                ));
+            }
             Some(old) => config::resource_to_json(&old),
             None if cell("target").or(cell("username")).is_none() => {
                 return Err("a new agent needs a target, or a username and a password".to_owned());
@@ -183,7 +194,7 @@ impl Importer {
             None => self.new_agent(&name),
         };
         // A list of people has their names as they are written.
-        if !name.ends_with(written) {
+        if is_person {
             value["display_name"] = written.into();
         }
         for (role, text) in row.cells.iter().filter(|(_, text)| !text.is_empty()) {
@@ -191,7 +202,7 @@ impl Importer {
                 "name" | "username" | "password" => {}
                 "groups" => value["groups"] = self.groups_of(text).into(),
                 "target" => {
-                    value["target"] = target_of(text).into();
+                    value["target"] = target_of(text)?.into();
                     value["account"] = Value::Null;
                 }
                 "wrap_up" | "retry" if text.parse::<u32>().is_ok() => {
@@ -268,12 +279,12 @@ impl Importer {
     }
 
     /// The resource's name for what a row calls an agent. A tenant's new names get its prefix.
-    fn name_of(&self, written: &str) -> Result<String, String> {
-        let is_person = written.contains(char::is_whitespace) || !written.is_ascii();
-        let name = if is_person {
-            slug(written)
-        } else {
-            written.to_owned()
+    fn name_of(&self, written: &str, username: Option<&str>) -> Result<String, String> {
+        let name = match Name::new(written) {
+            Ok(_) => written.to_owned(),
+            Err(_) => slug(written).or(username.map(str::to_owned)).ok_or(
+                "a name in other than Latin letters belongs in `display_name`, or needs a `username`",
+            )?,
         };
         let name = self.own_name(Kind::Member, &name);
         if let Some(tenant) = &self.client.tenant
@@ -384,31 +395,41 @@ fn check_unique(
 }
 
 /// A target as people write it: a number needs no `number:`, and an address no `sip:`.
-fn target_of(text: &str) -> String {
-    let is_number = text
-        .chars()
-        .all(|c| c.is_ascii_digit() || "+ -()./".contains(c));
-    match text.split_once('@') {
+fn target_of(text: &str) -> Result<String, String> {
+    let number = text.replace([' ', '-', '(', ')', '.', '/'], "");
+    let is_number = number.chars().all(|c| c.is_ascii_digit() || c == '+');
+    Ok(match text.split_once('@') {
         Some((user, _)) if !user.contains(':') => format!("sip:{text}"),
-        None if is_number => format!(
-            "number:{}",
-            text.replace([' ', '-', '(', ')', '.', '/'], "")
-        ),
+        // A carrier would take the extension 112 for the emergency service.
+        None if is_number && number.len() <= EXTENSION_DIGITS_MAX => {
+            return Err(format!(
+                "write the extension with its PBX, as in {number}@pbx.example.net"
+            ));
+        }
+        None if is_number => format!("number:{number}"),
         _ => text.to_owned(),
-    }
+    })
 }
 
-/// A resource's name for a person's: `Anna de Vries` becomes `anna-de-vries`. Other letters than ASCII's are left out.
-fn slug(text: &str) -> String {
-    let words = text.split(|c: char| !c.is_alphanumeric());
-    let words = words.map(|word| {
-        word.replace(|c: char| !c.is_ascii(), "")
-            .to_ascii_lowercase()
-    });
-    words
+/// A resource's name for a person's: `José de Vries` becomes `jose-de-vries`. `None` if it would lose letters.
+fn slug(text: &str) -> Option<String> {
+    let plain: String = text.nfd().filter(|c| !is_combining_mark(*c)).collect();
+    let words = plain.split(|c: char| !c.is_alphanumeric());
+    let slug = words
         .filter(|word| !word.is_empty())
         .collect::<Vec<_>>()
-        .join("-")
+        .join("-");
+    (slug.is_ascii() && !slug.is_empty()).then(|| slug.to_ascii_lowercase())
+}
+
+/// Whether a stored agent has neither the written name nor the account of a row.
+fn is_other_person(stored: &Member, written: &str, username: Option<&str>) -> bool {
+    let has_account = stored
+        .account
+        .as_ref()
+        .is_some_and(|own| Some(&*own.username) == username);
+    let shown = stored.display_name.as_deref();
+    !has_account && shown.is_some_and(|shown| shown.to_lowercase() != written.to_lowercase())
 }
 
 impl AgentChanges {
@@ -450,3 +471,4 @@ impl AgentChanges {
 }
 
 const EXAMPLES_MAX: usize = 20;
+const EXTENSION_DIGITS_MAX: usize = 6;
