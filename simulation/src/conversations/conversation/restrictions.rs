@@ -92,6 +92,8 @@ impl Restriction {
             Restriction::Deletion => &[
                 (&[404, 409], "is none of ours"),
                 (&[404], "there is no trunk"),
+                // The trunk was deleted between the INVITE and its admission.
+                (&[403], "said before"),
                 (&[403], "only a leg of your own trunks"),
                 (&[409], "nothing identifies the caller"),
                 (&[403, 409], "has been deleted"),

@@ -118,10 +118,11 @@ fn a_ring_that_ends_with_its_node_is_no_miss() {
     ladder.set("member anna", "pause_after = 1");
     let [carrier, desk] = peers(&ladder);
     let node = ladder.idle_node();
-    waits(carrier.to((tests::ladder::node_sip(node), 5060)));
+    let caller = waits(carrier.to((tests::ladder::node_sip(node), 5060)));
     desk.is_called().responds(180);
     ladder.wait(seconds(1));
     ladder.kill(node);
+    caller.receives("INVITE").responds(200);
     desk.within(10).is_called();
     assert_eq!(ladder.api().get("/v1/agent-days")["items"][0]["missed"], 0);
 }
