@@ -15,6 +15,8 @@ pub(super) struct HeldMember {
     name: Name,
     has_answered: bool,
     is_cancelled: bool,
+    /// Whether a flow's attempt was lost with the call's former home.
+    is_lost: bool,
     /// When its attempt began. `None` while a group has only chosen it.
     called_at: Option<ClusterTime>,
 }
@@ -152,6 +154,10 @@ pub(super) fn held_member(step: &CallStep<'_>) -> Option<HeldMember> {
         name: record.member()?.clone(),
         has_answered: has_callee(record),
         is_cancelled: is_cancelled(record),
+        is_lost: record
+            .ivr
+            .as_ref()
+            .is_some_and(|ivr| ivr.lost_attempt == Some(record.attempt)),
         called_at: (!is_at_group(record)).then_some(record.moments.attempt),
     })
 }
@@ -210,7 +216,8 @@ impl HeldMember {
                 .called_at
                 .is_some_and(|at| step.state.time.since(at) >= LONG_RING);
         // A callee's own 503 is a setback. Without one, the cluster has lost the address or the ports of the attempt.
-        let is_lost = matches!(command, CallCommand::Change(Change::Attempt(next)) if next.ended.status == 503 && next.setback.is_none())
+        let is_given_up = matches!(command, CallCommand::Change(Change::Attempt(next)) if next.ended.status == 503 && next.setback.is_none());
+        let is_lost = (self.is_lost || is_given_up)
             && self.called_at.is_some()
             && step.state.version().follows_members();
         match ended_by {

@@ -201,9 +201,12 @@ fn kw1_kw3_accounts_die_in_turn_and_every_call_reaches_the_other() {
             );
             // A silent account is given `no_response` before the other is tried.
             let waited = house.have_waited(count as usize);
-            let silent = matches!(how, Condition::Silent | Condition::Gone) && dead == 1;
-            assert_eq!(waited, silent, "account {dead} is {how:?}: {figures}");
-            if silent {
+            let silent = matches!(how, Condition::Silent | Condition::Gone);
+            // The second is tried first for as long as the silence of the first is remembered.
+            if dead == 1 || !silent {
+                assert_eq!(waited, silent, "account {dead} is {how:?}: {figures}");
+            }
+            if waited {
                 assert!(
                     figures["pdd_ms"]["p50"].as_f64() >= Some(4_000.0),
                     "{figures}"
@@ -313,7 +316,6 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     };
     let mute = house.becomes(1, Condition::Silent);
     let second = answering(2);
-    assert!(waits(), "the twin: nobody has asked the first");
     let asked =
         resources(&house.trio, 10_000, true).replace("interval = \"0s\"", "interval = \"2s\"");
     house.trio.node(1).apply(&asked);
@@ -325,11 +327,20 @@ fn kw27_an_account_that_does_not_answer_options_is_tried_last_until_it_does() {
     assert!(!waits());
     // SIPp counts each OPTIONS as a call that never ends, so it would not stop.
     wait::until("SIPp has counted all calls", || {
-        first.counts().successful + second.counts().successful >= 6
+        first.counts().successful + second.counts().successful >= 4
     });
     assert_eq!(
         (first.counts().successful, second.counts().successful),
-        (2, 4)
+        (2, 2)
     );
+
+    // The twin comes last, because a call that finds the first silent puts it last too.
+    house
+        .trio
+        .node(1)
+        .apply(&resources(&house.trio, 10_000, true));
+    drop(first);
+    let _mute = house.becomes(1, Condition::Silent);
+    assert!(waits(), "the twin: nobody asks the first");
     house.trio.assert_no_panic();
 }
