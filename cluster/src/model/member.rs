@@ -37,7 +37,7 @@ pub struct SetPresence {
     pub presence: Presence,
 }
 
-/// Pauses a member, and says why.
+/// Pauses a member with a reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
     /// The member.

@@ -88,7 +88,7 @@ pub struct NumberOptions {
     pub encoding: Option<String>,
 }
 
-/// How a list of agents is imported.
+/// The options of an import of agents.
 #[derive(Debug, Clone, Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AgentOptions {

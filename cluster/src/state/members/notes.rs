@@ -18,7 +18,7 @@ pub(super) struct Notes {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Note {
-    /// How its last call has failed. One with a duration ends with the member's rest.
+    /// The failure of its last call. A failure with a duration is cleared when that has passed.
     pub(super) setback: Option<Setback>,
     /// The group in which a PBX has refused calls, and the number of that group's next calls that go to others.
     pub(super) skips: Option<(Name, u32)>,

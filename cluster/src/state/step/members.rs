@@ -205,7 +205,7 @@ pub(super) fn follow_member(
 }
 
 impl HeldMember {
-    /// How a command has taken the call from it.
+    /// The reason for which a command has released the member's slot.
     fn release(&self, step: &CallStep<'_>, command: &CallCommand) -> Release {
         let ended_by = match command {
             CallCommand::Change(Change::End(end)) => Some(end.by),

@@ -66,7 +66,7 @@ pub(crate) struct CallProfile {
     day: u16,
 }
 
-/// What the placeholder `{queue.name}` stands for.
+/// The value of the placeholder `{queue.name}`.
 #[derive(Debug)]
 pub(crate) struct QueueName {
     /// The name of the queue, or else that of its flow.
