@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use simulation::agent::{Agent, Message, Text};
+use simulation::parties::agent::{Agent, Message, Text};
 
 use crate::peers::{self, Running};
 use crate::wait;

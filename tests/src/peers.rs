@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use env::{AudioCodec, Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
-use simulation::agent::{Agent, MediaPorts, Message};
+use simulation::parties::agent::{Agent, MediaPorts, Message};
 use trunk::Transport;
 
 use crate::ladder::{Leg, Peer, Runner};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use codec::{Encoder, Rate};
 use env::AudioCodec;
-use simulation::agent::{Agent, MediaPorts, Message};
+use simulation::parties::agent::{Agent, MediaPorts, Message};
 
 use crate::peers::{self, Running};
 use crate::record::Record;

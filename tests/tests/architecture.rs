@@ -124,7 +124,7 @@ const CONFINED: &[(&str, &[&str], usize)] = &[
 /// allocations (`GlobalAlloc` is an unsafe trait).
 const UNSAFE: &[&str] = &[
     "crates/syscall/src/",
-    "simulation/src/entropy.rs",
+    "simulation/src/world/entropy.rs",
     "crates/sip/tests/suite/allocations.rs",
     "crates/call/tests/suite/allocations.rs",
 ];
@@ -136,6 +136,7 @@ const ACYCLIC: &[&str] = &[
     "crates/call",
     "crates/node",
     "crates/trunk",
+    "simulation",
 ];
 
 /// Re-exports that only give a folder's modules their public path: the file, and the folder.

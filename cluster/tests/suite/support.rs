@@ -1,6 +1,6 @@
 //! A world for one node in virtual time, and the records that tests put through it.
 
-#[path = "../../../simulation/src/disk.rs"]
+#[path = "../../../simulation/src/world/disk.rs"]
 #[allow(
     dead_code,
     reason = "whole nodes in one world ask for more than a log does"

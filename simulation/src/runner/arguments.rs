@@ -8,11 +8,10 @@ use clap::{Args, Parser, value_parser};
 use trunk::{Transport, Word as _};
 
 use super::cuts::Share;
-use crate::fault::Kind;
-use crate::manners::Choice;
-use crate::plan::Spread;
-use crate::plan::WorldKind;
-use crate::stored::{Stored, StoredError};
+use crate::world::fault::Kind;
+use crate::world::plan::manners::Choice;
+use crate::world::plan::stored::{Stored, StoredError};
+use crate::world::plan::{Spread, WorldKind};
 use crate::{Cut, Plan};
 
 /// The options that follow the command.

@@ -10,9 +10,11 @@ use super::arguments::{Arguments, cut_options};
 use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::{groups, report};
-use crate::cuts::{self, FAULTS, Passed, Variant};
-use crate::fault::Who;
-use crate::stored::Stored;
+use crate::runner::variant::Variant;
+use crate::world::fault::Who;
+use crate::world::moments::{Moment, Passed};
+use crate::world::plan::cuts::{self, FAULTS};
+use crate::world::plan::stored::Stored;
 use crate::{Cut, Plan};
 
 /// Runs the command.
@@ -141,8 +143,8 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<PathBuf>, ExitCode> {
         for passed in moments {
             match passed.moment {
-                cuts::Moment::Message(_) => row.messages += 1,
-                cuts::Moment::Commit(_) => row.commits += 1,
+                Moment::Message(_) => row.messages += 1,
+                Moment::Commit(_) => row.commits += 1,
             }
         }
         let kinds = self

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use super::arguments::cut_arguments;
 use super::ladder::{Ladder, failed_call};
 use super::report;
-use crate::conversations::conversation_of;
+use crate::world::plan::numbers::conversation_of;
 use crate::{Cut, Plan, Run};
 
 /// Formats a failure for reading.
@@ -52,7 +52,7 @@ mod tests {
     use machine::Instant;
 
     use super::*;
-    use crate::invariants::Violation;
+    use crate::checks::oracle::Violation;
 
     #[test]
     fn a_failure_shows_seed_step_invariant_ladder_and_replay_command() {

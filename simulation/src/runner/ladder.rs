@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
 use crate::Run;
-use crate::invariants::Violation;
+use crate::checks::oracle::Violation;
 
 /// The ladder of a call, or of none: what happened to the world.
 pub struct Ladder {

@@ -6,8 +6,8 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::prelude::*;
 
-use crate::run::logged_errors::LoggedErrors;
-use crate::time::VirtualClock;
+use crate::checks::logged_errors::LoggedErrors;
+use crate::world::time::VirtualClock;
 
 struct SimulatedTime;
 

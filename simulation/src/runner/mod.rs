@@ -2,10 +2,12 @@
 //! that replays it. Exit codes: 0 success, 1 a failed run, 2 invalid usage.
 
 mod arguments;
+mod backup;
 mod children;
 mod cuts;
 mod failure;
 mod groups;
+mod injector;
 mod ladder;
 mod log;
 mod museum;
@@ -13,21 +15,23 @@ mod pairs;
 mod plans;
 mod progress;
 mod report;
-mod scale;
+pub(crate) mod run;
+pub mod scale;
 mod show;
 mod shrink;
 mod svg;
 mod sweep;
+mod variant;
 
 use std::process::ExitCode;
 
 use anstream::{print, println};
 
-use crate::conversations::Feature;
-use crate::fault::Kind;
-use crate::journal::Journal;
-use crate::run::RunOptions;
-use crate::stored::Stored;
+use crate::checks::journal::Journal;
+use crate::runner::run::RunOptions;
+use crate::world::fault::Kind;
+use crate::world::plan::script::Feature;
+use crate::world::plan::stored::Stored;
 use crate::{Plan, Run, interpose};
 
 use arguments::Arguments;
@@ -155,7 +159,7 @@ pub fn main(words: &[String]) -> ExitCode {
         }
         ("plants", None, None) => museum::list(),
         ("museum", None, None) => museum::run(&arguments),
-        ("scale", None, None) => scale::run(&arguments).unwrap_or_else(|code| code),
+        ("scale", None, None) => scale::table::run(&arguments).unwrap_or_else(|code| code),
         ("speed", None, None) => speed(&arguments),
         ("run" | "replay" | "show" | "plan" | "shrink", ..) => refuse(&format!(
             "{command} takes one world: --seed N or --plan NAME"

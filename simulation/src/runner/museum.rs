@@ -10,7 +10,7 @@ use machine::museum::{self, PLANTS, Plant};
 use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
-use crate::stored::Stored;
+use crate::world::plan::stored::Stored;
 
 /// A bug and the worlds in which it must be caught.
 struct Search {

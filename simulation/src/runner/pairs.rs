@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::conversations::{Feature, Features, Played};
+use crate::checks::conversations::Played;
+use crate::world::plan::script::{Feature, Features};
 
 /// Each pair that has met, and whether it has under a fault. The smaller feature comes first.
 #[derive(Default)]

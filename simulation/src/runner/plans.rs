@@ -9,8 +9,8 @@ use super::arguments::{Arguments, cut_options};
 use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::report;
-use crate::known_failures;
-use crate::stored::{Stored, StoredError};
+use crate::checks::known_failures;
+use crate::world::plan::stored::{Stored, StoredError};
 
 /// Plays the named plans, or a share of the stored ones. Fails if one has a violation that is no known failure.
 pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, ExitCode> {

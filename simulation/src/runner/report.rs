@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::conversations::{Feature, Features, Played};
-use crate::fault::Kind;
+use crate::checks::conversations::Played;
+use crate::world::fault::Kind;
+use crate::world::plan::script::{Feature, Features};
 use crate::{Plan, Run};
 
 /// A run in a few lines.
@@ -200,7 +201,8 @@ pub fn of_plan(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::{Exception, JudgedCalls};
+    use crate::checks::invariants::JudgedCalls;
+    use crate::world::fault::Exception;
 
     #[test]
     fn a_sweep_parses_the_output_of_a_run() {
@@ -215,7 +217,7 @@ mod tests {
             ..Default::default()
         };
         let found = "call #3: it rings".to_owned();
-        let violation = crate::invariants::Violation {
+        let violation = crate::checks::oracle::Violation {
             at: machine::Instant::ZERO,
             step: 9,
             clause: "I-9 nothing early",

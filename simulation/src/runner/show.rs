@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use super::arguments::Arguments;
 use super::ladder::{self, Content, Ladder, Message};
-use crate::conversations::device_name;
-use crate::deployment;
-use crate::fault::{Fault, Kind};
-use crate::invariants::Violation;
-use crate::journal::{CallLog, Entries, Moment};
-use crate::sip_text::{SipText, header};
+use crate::checks::journal::{CallLog, Entries, Moment};
+use crate::checks::oracle::Violation;
+use crate::world::deployment;
+use crate::world::fault::{Fault, Kind};
+use crate::world::plan::device_name;
+use crate::world::sip_text::{SipText, header};
 use crate::{Plan, Run};
 
 /// A line of the output. Lines are sorted by their time, and then by their place in the trace.

@@ -9,7 +9,8 @@ use anstream::println;
 use super::arguments::{Arguments, cut_arguments, cut_options};
 use super::children::{self, Outcome};
 use super::report;
-use crate::{Cut, Plan, conversations};
+use crate::world::plan::script;
+use crate::{Cut, Plan};
 
 /// The index of the first candidate that has the failure.
 type FirstFailing = Result<Option<usize>, ExitCode>;
@@ -72,7 +73,7 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> Result<ExitCode, ExitCode> {
         parts: None,
         ..cut.clone()
     };
-    let count = conversations::part_count(&Plan::of(seed, &with_all_parts));
+    let count = script::part_count(&Plan::of(seed, &with_all_parts));
     let parts = cut.parts.as_ref().map_or_else(
         || (0..count).collect(),
         |parts| parts.iter().copied().collect(),

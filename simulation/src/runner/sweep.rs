@@ -13,9 +13,8 @@ use super::groups::Groups;
 use super::pairs::Pairs;
 use super::progress::Progress;
 use super::report;
-use crate::branches::WANTED;
-use crate::fault::Kind;
-use crate::invariants::Exception;
+use crate::checks::branches::WANTED;
+use crate::world::fault::{Exception, Kind};
 use crate::{Cut, Plan};
 
 /// The totals of a sweep.

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use simulation::variety::Variety;
+use simulation::world::plan::variety::Variety;
 
 /// The trace of a seed's world, which must be a good one.
 fn trace(seed: u64) -> String {

@@ -1,6 +1,6 @@
 //! `banyan-sim cuts`. `cargo xtask prove` runs all points.
 
-use simulation::stored::Stored;
+use simulation::world::plan::stored::Stored;
 
 use crate::program::sim;
 

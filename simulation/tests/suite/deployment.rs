@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use env::{Batch, Datagrams, Outgoing, Stream};
-use simulation::deployment::{Deployment, Network, TLS_PORT};
-use simulation::{Members, Plan, World, plan};
+use simulation::world::deployment::{Deployment, Network, TLS_PORT};
+use simulation::world::plan;
+use simulation::{Members, Plan, World};
 use trunk::{Gateway, Name, Resource, SipTarget, Trunk};
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +137,7 @@ fn connection_line(at: SocketAddr) -> String {
 }
 
 fn invite(transport: &str, caller: SocketAddr, server: SocketAddr) -> String {
-    let id = simulation::deployment::host_of(caller.ip()).expect("a party");
+    let id = simulation::world::deployment::host_of(caller.ip()).expect("a party");
     let connection = connection_line(caller);
     let sdp = format!(
         "v=0\r\no=- 1 1 IN IP4 0.0.0.0\r\ns=-\r\n{connection}t=0 0\r\nm=audio 4000 RTP/AVP 0\r\n"

@@ -14,8 +14,9 @@ use api::InMemory;
 use env::Clock as _;
 use machine::{Instant, Rng};
 use node::{Node, NodeConfig};
-use simulation::agent::Agent;
-use simulation::{MemDisk, Plan, Process, World, interpose, plan};
+use simulation::parties::agent::Agent;
+use simulation::world::plan;
+use simulation::{MemDisk, Plan, Process, World, interpose};
 use trunk::Transport;
 
 const CALLS: usize = 1_500;

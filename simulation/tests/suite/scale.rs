@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simulation::scale::{Counts, Load, Setup};
+use simulation::runner::scale::{Counts, Load, Setup};
 
 const SECONDS: u64 = 2;
 

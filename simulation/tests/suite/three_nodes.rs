@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use simulation::known_failures;
-use simulation::stored::Stored;
+use simulation::checks::known_failures;
+use simulation::world::plan::stored::Stored;
 
 use crate::program::{MISTAKES, sim};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use serde_json::{Value, json};
-use simulation::api::{Api, Request, Response};
+use simulation::world::api::{Api, Request, Response};
 
 use super::Ladder;
 

@@ -1,6 +1,6 @@
 //! A message that a ladder may change before it is sent.
 
-use simulation::agent::Text;
+use simulation::parties::agent::Text;
 
 use super::leg::Leg;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use node::Resolve;
-use simulation::services::{Health, Service, Services};
+use simulation::world::services::{Health, Service, Services};
 use trunk::locate::{Naptr, RecordKind, Srv};
 use trunk::{Answer, Question, Records};
 

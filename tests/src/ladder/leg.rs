@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use env::Law;
-use simulation::agent::{Agent, Dialog, Message, Packet};
+use simulation::parties::agent::{Agent, Dialog, Message, Packet};
 
 use super::Runner;
 use super::draft::Draft;

@@ -38,7 +38,7 @@ pub use peer::Peer;
 pub use pki::Ca;
 use resources::Resources;
 pub(crate) use runner::Runner;
-pub use simulation::agent::{Message, Packet};
+pub use simulation::parties::agent::{Message, Packet};
 use stage::Stage;
 pub use stage::{DOMAIN, HOME, node_media, node_sip};
 pub use tones::Track;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use simulation::agent::{Agent, InviteCopies, Message, Registrar};
+use simulation::parties::agent::{Agent, InviteCopies, Message, Registrar};
 use trunk::Transport;
 
 use super::draft::Draft;

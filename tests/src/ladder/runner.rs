@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simulation::agent::Agent;
+use simulation::parties::agent::Agent;
 
 use super::{Ladder, PATIENCE};
 use crate::peers::Peers;

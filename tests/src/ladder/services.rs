@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use simulation::services::{Services, StreamPeer};
+use simulation::world::services::{Services, StreamPeer};
 
 use super::{Client, Ladder, PATIENCE, Track};
 

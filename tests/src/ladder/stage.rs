@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use env::{Clock as _, Network};
 use node::NodeConfig;
-use simulation::agent::Agent;
-use simulation::{Members, Plan, World, plan};
+use simulation::parties::agent::Agent;
+use simulation::world::plan;
+use simulation::{Members, Plan, World};
 use transport::{Tls, TlsNetwork};
 use trunk::settings::PortRange;
 use trunk::{Name, Transport};

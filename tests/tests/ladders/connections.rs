@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::HomeNetwork;
-use simulation::agent::InviteCopies;
+use simulation::parties::agent::InviteCopies;
 use tests::ladder::{Ladder, Leg, Peer, node_sip};
 
 const OURS: &str = "+31201234567";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::NodeConfig;
-use simulation::services::{Health, Service};
+use simulation::world::services::{Health, Service};
 use tests::ladder::{Ladder, Leg, Peer};
 
 use super::NUMBER;

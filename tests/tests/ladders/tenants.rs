@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simulation::agent::is_authorized;
+use simulation::parties::agent::is_authorized;
 use tests::ladder::{Ladder, Peer};
 use trunk::{
     Flow, FlowValue, Kind, ListChange, ListId, ListKind, Name, Party, Pattern, RecorderUri,

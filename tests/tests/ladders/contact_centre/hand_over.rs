@@ -1,7 +1,7 @@
 //! The API takes a caller from a bot, a menu or a queue to a person.
 
 use serde_json::Value;
-use simulation::services::StreamPeer;
+use simulation::world::services::StreamPeer;
 
 use super::super::transfer::settle;
 use super::hold::hold;

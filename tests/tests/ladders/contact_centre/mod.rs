@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use env::{BotCommand, Law};
 use serde_json::json;
-use simulation::services::{Health, Service};
+use simulation::world::services::{Health, Service};
 use tests::ladder::{Ladder, Leg, Peer, Track};
 use tests::record::Record;
 use tests::tone;

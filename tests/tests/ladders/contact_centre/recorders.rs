@@ -231,7 +231,7 @@ fn challenge(session: Leg<'_>, status: u16, nonce: &str) {
         .receives(request.name())
         .last();
     assert_eq!(repeated.cseq().0, request.cseq().0 + 1);
-    assert!(simulation::agent::is_authorized(
+    assert!(simulation::parties::agent::is_authorized(
         &repeated,
         answer,
         nonce,

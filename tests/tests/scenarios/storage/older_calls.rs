@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::iter;
 
 use serde_json::{Value, json};
-use simulation::agent::{Agent, Message};
+use simulation::parties::agent::{Agent, Message};
 use tests::loopback::LoopbackBlock;
 use tests::node::Node;
 use tests::peers::{self, Running};

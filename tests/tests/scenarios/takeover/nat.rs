@@ -15,7 +15,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use peer::load::{LoadArgs, Report};
-use simulation::agent::{Agent, MediaPorts};
+use simulation::parties::agent::{Agent, MediaPorts};
 use tests::held_calls::HeldCalls;
 use tests::netns::{Hosts, Net};
 use tests::{lane, length, peers, wait};

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 
-use simulation::agent::Agent;
+use simulation::parties::agent::Agent;
 use tests::peers::{self, Running};
 
 /// The recorder. Its thread ends when this is dropped.

@@ -1,0 +1,491 @@
+//! I-22 every account is registered, two of them from two nodes; I-23 one node at a time registers an account, and never
+//! in a storm.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{OutboundRegistration, State};
+use machine::Instant;
+use node::NodeHandle;
+use trunk::Name;
+
+use super::{Invariant, Sent, View};
+use crate::parties::accounts::Registrar;
+use crate::world::plan::accounts::{self, Accounts, GATEWAY};
+use crate::world::sip_text::{SipText, Start, header};
+
+/// I-23 on the wire. A series of REGISTERs (one Call-ID) is what one node makes for as long as a registration is its own.
+#[derive(Debug, Default)]
+pub struct OneRegistrant {
+    accounts: BTreeMap<String, Account>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    /// The series so far, in the order of their first requests.
+    series: Vec<Series>,
+}
+
+#[derive(Debug)]
+struct Series {
+    call_id: String,
+    node: u64,
+    /// The CSeq of the last REGISTER.
+    cseq: u32,
+    /// The source of its first REGISTER.
+    first_source: IpAddr,
+    /// Whether the last attempt came from there.
+    is_at_first: bool,
+    /// Whether the last attempt has sent credentials that no 200 has confirmed since the series began.
+    may_have_wrong_password: bool,
+    /// Whether any attempt got a 200.
+    was_granted: bool,
+    /// Whether the Contact of the last REGISTER names another address than its source.
+    has_other_contact: bool,
+    /// Whether a REGISTER has followed a 200 at once, to replace such a Contact.
+    has_moved_contact: bool,
+    /// The first send time of each REGISTER that does not answer a challenge.
+    sent_at: Vec<Instant>,
+    /// The number of those since the last 200.
+    failed_attempts: u32,
+}
+
+impl OneRegistrant {
+    /// Checks a REGISTER from a node.
+    fn check_register(
+        &mut self,
+        at: Instant,
+        (node, source): (u64, IpAddr),
+        message: &SipText<'_>,
+        user: &str,
+        has_credentials: bool,
+    ) -> Option<String> {
+        let account = self.accounts.entry(user.to_owned()).or_default();
+        let Some(index) = account
+            .series
+            .iter()
+            .position(|series| series.call_id == message.call_id)
+        else {
+            let series = Series {
+                call_id: message.call_id.to_owned(),
+                node,
+                cseq: message.cseq.0,
+                first_source: source,
+                is_at_first: true,
+                may_have_wrong_password: false,
+                was_granted: false,
+                has_other_contact: false,
+                has_moved_contact: false,
+                sent_at: vec![at],
+                failed_attempts: 1,
+            };
+            account.series.push(series);
+            return account.check_rate(at);
+        };
+        if index + 1 < account.series.len() {
+            let newer = account.series.last().map_or(0, |series| series.node);
+            return Some(format!(
+                "{user}: node {node} registers, and node {newer} has begun to"
+            ));
+        }
+        let series = account.series.get_mut(index)?;
+        if message.cseq.0 <= series.cseq {
+            return None;
+        }
+        series.cseq = message.cseq.0;
+        if has_credentials {
+            series.may_have_wrong_password = !series.was_granted;
+            return None;
+        }
+        // An attempt that fails at a floating address continues from the node's own, but never with a doubtful password.
+        let is_fallback = series.is_at_first
+            && source != series.first_source
+            && series.failed_attempts > 0
+            && !series.may_have_wrong_password;
+        series.is_at_first = source == series.first_source;
+        series.may_have_wrong_password = false;
+        let before = series.sent_at.last().copied().unwrap_or_default();
+        let waited = at.since(before);
+        let least = retry_interval_min(series.failed_attempts);
+        // When a floating address is accepted again, the Contact returns to it without a pause. That happens once.
+        let moves_contact =
+            series.failed_attempts == 0 && series.has_other_contact && !series.has_moved_contact;
+        series.has_moved_contact |= moves_contact;
+        series.sent_at.push(at);
+        series.failed_attempts += u32::from(!is_fallback);
+        if waited < least && !is_fallback && !moves_contact {
+            let failed_attempts = series.failed_attempts - 1;
+            return Some(format!(
+                "{user}: node {node} asks again after {waited:?}, {failed_attempts} times in vain"
+            ));
+        }
+        account.check_rate(at)
+    }
+
+    /// Records the Contact of an account's newest REGISTER.
+    fn record_contact(&mut self, user: &str, source: IpAddr, contact: &str) {
+        if let Some(account) = self.accounts.get_mut(user)
+            && let Some(series) = account.series.last_mut()
+        {
+            series.has_other_contact = !contact.contains(&format!("@{source}:"));
+        }
+    }
+
+    /// Records a registration that the registrar granted.
+    fn record_grant(&mut self, message: &SipText<'_>) {
+        let all = self
+            .accounts
+            .values_mut()
+            .flat_map(|account| &mut account.series);
+        for series in all.filter(|series| series.call_id == message.call_id) {
+            series.failed_attempts = 0;
+            series.was_granted = true;
+        }
+    }
+}
+
+impl Account {
+    /// Reports too many recent REGISTERs.
+    fn check_rate(&self, at: Instant) -> Option<String> {
+        let recent = |sent_at: &&Instant| at.since(**sent_at) < WINDOW;
+        let count = self
+            .series
+            .iter()
+            .flat_map(|series| &series.sent_at)
+            .filter(recent)
+            .count();
+        (count > REGISTERS_MAX).then(|| format!("it was asked {count} times in {WINDOW:?}"))
+    }
+}
+
+/// The minimum time between two REGISTERs of a series after `failed_attempts` without a 200, per `trunk::registrar`: at least
+/// half of 2 s doubled for each failure up to 5 min; one second after a 200, whatever it grants. Reduced by a fiftieth,
+/// since a node's clock may run fast.
+fn retry_interval_min(failed_attempts: u32) -> Duration {
+    let least = match failed_attempts {
+        0 => Duration::from_secs(1),
+        failures => Duration::from_secs(1 << (failures - 1).min(7)),
+    };
+    least * 98 / 100
+}
+
+impl Invariant for OneRegistrant {
+    fn clause(&self) -> &'static str {
+        "I-23 one node registers an account, and not in a storm"
+    }
+
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent
+            .message
+            .filter(|message| message.cseq.1 == "REGISTER")?;
+        match message.start {
+            Start::Request(_) if sent.to == accounts::at() => {
+                let user = header(sent.bytes, "To")?
+                    .split_once("sip:")?
+                    .1
+                    .split_once('@')?
+                    .0;
+                let has_credentials = header(sent.bytes, "Authorization").is_some();
+                let found = self.check_register(
+                    sent.at,
+                    (sent.process.node(), sent.from.ip()),
+                    &message,
+                    user,
+                    has_credentials,
+                );
+                if let Some(contact) = header(sent.bytes, "Contact") {
+                    self.record_contact(user, sent.from.ip(), contact);
+                }
+                found
+            }
+            Start::Response(200) if sent.from == accounts::at() => {
+                self.record_grant(&message);
+                None
+            }
+            _ => None,
+        }
+    }
+}
+
+/// I-22 at the registrar.
+#[derive(Debug)]
+pub struct Registered {
+    registrar: Arc<Registrar>,
+    accounts: Accounts,
+    /// The time at which checking starts.
+    settled: Instant,
+    /// Whether the network has changed bytes: a registrar that misread us is not asked again for long.
+    is_corrupted: CorruptionCheck,
+    missing_since: Option<Instant>,
+}
+
+/// Whether any message was corrupted.
+pub struct CorruptionCheck(pub Box<dyn Fn() -> bool + Send>);
+
+impl std::fmt::Debug for CorruptionCheck {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CorruptionCheck")
+    }
+}
+
+impl Registered {
+    /// Checks this registrar, from the time when all must have settled.
+    pub const fn new(
+        registrar: Arc<Registrar>,
+        accounts: Accounts,
+        settled: Instant,
+        is_corrupted: CorruptionCheck,
+    ) -> Registered {
+        Registered {
+            registrar,
+            accounts,
+            settled,
+            is_corrupted,
+            missing_since: None,
+        }
+    }
+
+    /// Checks the registrations in a replica, and describes any that is missing.
+    fn find_missing(&self, now: Instant, state: &State) -> Option<String> {
+        let gateway = Name::new(GATEWAY).ok()?;
+        let registrations: Vec<Option<&OutboundRegistration>> = (1..=self.accounts.count)
+            .map(|account| state.outbound_registration(&gateway, account))
+            .collect();
+        for (registration, account) in registrations.iter().zip(1..) {
+            let username = accounts::username(account);
+            let bound = self.registrar.bound(&username, now);
+            let Some(registration) =
+                registration.filter(|registration| state.is_claimed(registration))
+            else {
+                return Some(format!("nobody registers {username}"));
+            };
+            if !bound.contains_key(&registration.contact) {
+                let has: Vec<&String> = bound.keys().collect();
+                return Some(format!(
+                    "{username} is to be at {}, the registrar has {has:?}",
+                    registration.contact
+                ));
+            }
+        }
+        let is_floating = |home| {
+            state
+                .home(home)
+                .is_some_and(|home| home.floating().is_some())
+        };
+        if !floating_holders(state).is_empty()
+            && !registrations
+                .iter()
+                .flatten()
+                .all(|registration| is_floating(registration.home))
+        {
+            return Some(
+                "an account is registered from a fixed home, although a floating one is held"
+                    .to_owned(),
+            );
+        }
+        match registrations.as_slice() {
+            [Some(first), Some(second)]
+                if first.node == second.node && eligible_nodes(state) > 1 =>
+            {
+                Some(format!(
+                    "node {} registers both accounts, and {} nodes could",
+                    first.node,
+                    eligible_nodes(state)
+                ))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The nodes that hold a floating home, if the cluster's version confines registrations to those.
+fn floating_holders(state: &State) -> BTreeSet<call::NodeId> {
+    let floating = state.homes().filter(|(_, home)| home.floating().is_some());
+    if state.version().prefers_floating_homes() {
+        floating.filter_map(|(_, home)| home.holder).collect()
+    } else {
+        BTreeSet::new()
+    }
+}
+
+/// The number of nodes that could register an account.
+fn eligible_nodes(state: &State) -> usize {
+    let floating = floating_holders(state);
+    if !floating.is_empty() {
+        return floating.len();
+    }
+    let holds = |id| state.homes().any(|(_, home)| home.holder == Some(id));
+    state
+        .nodes()
+        .filter(|(id, node)| node.alive && node.drained.is_none() && holds(*id))
+        .count()
+}
+
+impl Invariant for Registered {
+    fn clause(&self) -> &'static str {
+        "I-22 every account is registered, two from two nodes"
+    }
+
+    fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        if view.at < self.settled || (self.is_corrupted.0)() {
+            return None;
+        }
+        let ready: Vec<&NodeHandle> = view.nodes.iter().filter(|node| node.is_ready()).collect();
+        let has_majority = ready.len() * 2 > view.up.len();
+        if !has_majority {
+            return None;
+        }
+        let missing = ready
+            .first()?
+            .cluster()
+            .read(|state| self.find_missing(view.at, state));
+        let Some(missing) = missing else {
+            self.missing_since = None;
+            return None;
+        };
+        // A recent message may still be in flight.
+        let since = *self.missing_since.get_or_insert(view.at);
+        (view.at.since(since) >= MISSING_MAX).then_some(missing)
+    }
+}
+
+/// The window for counting REGISTERs, and the most allowed in it. A node sends at most at 0, 3, 4, 7 and 8 s if 4 s are
+/// granted and every second request fails. Each takeover restarts the registration; it takes the end of a lease (250
+/// ms), and happens to a home a few times in fifteen seconds of faults.
+const WINDOW: Duration = Duration::from_secs(10);
+const REGISTERS_MAX: usize = 5 + 15;
+/// Time that a registration may be missing once all has settled: a REGISTER, a challenge and its answer.
+const MISSING_MAX: Duration = Duration::from_millis(500);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOURCE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+
+    fn message(call_id: &str, cseq: u32) -> SipText<'_> {
+        let start = Start::Request("REGISTER");
+        let cseq = (cseq, "REGISTER");
+        SipText {
+            start,
+            call_id,
+            cseq,
+            from_tag: "f",
+            to_tag: "",
+            branch: "b",
+            number: None,
+        }
+    }
+
+    fn at(ms: u64) -> Instant {
+        Instant::ZERO + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn i23_only_one_register_that_moves_the_contact_may_follow_a_200_at_once() {
+        for (contact, expected) in [
+            ("<sip:u@127.0.0.1:5060>", [true, true]),
+            ("<sip:u@10.0.0.3:5060>", [false, true]),
+        ] {
+            let mut one = OneRegistrant::default();
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false);
+            let found = [2, 3].map(|cseq| {
+                one.record_contact("u", SOURCE, contact);
+                one.record_grant(&message("a", cseq - 1));
+                one.check_register(at(30), (1, SOURCE), &message("a", cseq), "u", false)
+                    .is_some()
+            });
+            assert_eq!(found, expected, "{contact}");
+        }
+    }
+
+    #[test]
+    fn i23_a_former_owner_that_keeps_registering_is_found() {
+        let mut one = OneRegistrant::default();
+        assert_eq!(
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            None
+        );
+        assert_eq!(
+            one.check_register(at(5), (1, SOURCE), &message("a", 2), "u", true),
+            None
+        );
+        assert_eq!(
+            one.check_register(at(900), (2, SOURCE), &message("b", 1), "u", false),
+            None
+        );
+        assert_eq!(
+            one.check_register(at(900), (1, SOURCE), &message("c", 1), "another", false),
+            None
+        );
+        assert!(
+            one.check_register(at(950), (1, SOURCE), &message("a", 2), "u", true)
+                .is_some(),
+            "a retransmission counts too"
+        );
+    }
+
+    #[test]
+    fn i23_only_an_attempt_without_credentials_continues_from_another_address() {
+        for (has_credentials, is_found) in [(false, false), (true, true)] {
+            let mut one = OneRegistrant::default();
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false);
+            if has_credentials {
+                one.check_register(at(5), (1, SOURCE), &message("a", 2), "u", true);
+            }
+            let found = one.check_register(
+                at(10),
+                (1, [192, 0, 2, 1].into()),
+                &message("a", 3),
+                "u",
+                false,
+            );
+            assert_eq!(found.is_some(), is_found);
+        }
+    }
+
+    #[test]
+    fn i23_a_node_that_retries_too_soon_is_found() {
+        let mut one = OneRegistrant::default();
+        assert_eq!(
+            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
+            None
+        );
+        assert_eq!(
+            one.check_register(at(500), (1, SOURCE), &message("a", 1), "u", false),
+            None,
+            "a retransmission by Timer E is no new attempt"
+        );
+        assert_eq!(
+            one.check_register(at(1_000), (1, SOURCE), &message("a", 2), "u", false),
+            None
+        );
+        assert!(
+            one.check_register(at(2_500), (1, SOURCE), &message("a", 3), "u", false)
+                .is_some(),
+            "2 s are the least"
+        );
+        one.record_grant(&message("a", 3));
+        assert_eq!(
+            one.check_register(at(5_500), (1, SOURCE), &message("a", 4), "u", false),
+            None
+        );
+    }
+
+    #[test]
+    fn i23_many_owners_in_a_short_time_are_a_storm() {
+        let mut one = OneRegistrant::default();
+        let names: Vec<String> = (0..=REGISTERS_MAX).map(|n| format!("s{n}")).collect();
+        let found: Vec<bool> = names
+            .iter()
+            .zip(0..)
+            .map(|(id, n)| {
+                one.check_register(at(n), (n, SOURCE), &message(id, 1), "u", false)
+                    .is_some()
+            })
+            .collect();
+        assert_eq!(found.iter().position(|found| *found), Some(REGISTERS_MAX));
+    }
+}

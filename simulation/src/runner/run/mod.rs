@@ -1,0 +1,470 @@
+//! One run of a plan: builds its world, nodes and peers, plays its phases, and collects violations and statistics.
+//! The seed determines everything.
+
+mod phases;
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use env::Clock as _;
+use machine::Instant;
+use peer::Manner;
+
+use crate::checks::branches::Branches;
+use crate::checks::conversations::{CentreFigures, Played};
+use crate::checks::eavesdropper::{self, Eavesdropper};
+use crate::checks::invariants::{
+    JudgedCalls, View, all, durations, judge, media, of_accounts, one_sided_calls, two_way_audio,
+};
+use crate::checks::journal::Journal;
+use crate::checks::known_failures::{self, KnownFailure};
+use crate::checks::logged_errors;
+use crate::checks::oracle::{Oracle, Violation};
+use crate::checks::peer_behaviour::PeerBehaviour;
+use crate::parties::accounts::AccountParties;
+use crate::parties::peers::{self, Peer, PeerState};
+use crate::parties::rtp::RtpNetwork;
+use crate::runner::injector::Injector;
+use crate::world::fault::Kind;
+use crate::world::members::Members;
+use crate::world::moments::Passed;
+use crate::world::plan::{self, Plan, accounts, config};
+use crate::world::sip_text::SipText;
+use crate::world::time::VirtualClock;
+use crate::world::{DETECT, World};
+use phases::run_phases;
+
+/// The result of running a plan.
+#[derive(Debug)]
+pub struct Run {
+    /// Every message and every fault, line by line; empty unless requested.
+    pub trace: String,
+    /// The digest of the trace.
+    pub hash: u64,
+    /// The first violation of each invariant.
+    pub violations: Vec<Violation>,
+    /// The violations that a known failure explains. They are not among `violations`.
+    pub known: Vec<(&'static KnownFailure, Violation)>,
+    /// The run's statistics.
+    pub figures: Figures,
+}
+
+/// The outcome of a run in figures.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Figures {
+    /// Calls placed.
+    pub placed: usize,
+    /// Calls that a callee's end answered.
+    pub answered: usize,
+    /// Calls that were live when faults stopped.
+    pub survived: usize,
+    /// How strictly the placed calls were judged.
+    pub judged: JudgedCalls,
+    /// CDRs made.
+    pub cdrs: u64,
+    /// The number of effects of each kind of fault.
+    pub effects: Vec<(Kind, u64)>,
+    /// The count of each branch of the state machine.
+    pub branches: Vec<(String, u64)>,
+    /// The conversations, which count as placed calls too.
+    pub conversations: Vec<Played>,
+    /// The conversations that never began, because an older program stayed in the cluster.
+    pub not_played: usize,
+    /// How far those were judged.
+    pub judged_conversations: JudgedCalls,
+    /// The calls of the contact centre, which count as placed calls too.
+    pub centre: Option<CentreFigures>,
+    /// The number of steps: messages and other events.
+    pub steps: u64,
+    /// The duration of the run, in simulated milliseconds.
+    pub lasted_ms: u64,
+    /// The duration of recovery, in simulated milliseconds.
+    pub healed_ms: u64,
+    /// The messages and commits of a call flow, up to its cut.
+    pub moments: Vec<Passed>,
+}
+
+/// How a run is observed. No option changes what happens in its world.
+#[derive(Default)]
+pub(crate) struct RunOptions {
+    /// Whether the trace keeps its lines.
+    pub lines: bool,
+    pub journal: Option<Journal>,
+    /// Whether the run ends at its first violation that is no known failure, without the final checks.
+    pub stops_at_violation: bool,
+}
+
+impl Run {
+    /// Runs a plan, once per process. Without `lines` the trace keeps only its digest.
+    pub fn of(plan: &Plan, lines: bool) -> Run {
+        let options = RunOptions {
+            lines,
+            ..RunOptions::default()
+        };
+        Run::with(plan, &options)
+    }
+
+    /// The same, with further options.
+    pub(crate) fn with(plan: &Plan, options: &RunOptions) -> Run {
+        let panics = collect_panics();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .on_thread_unpark(VirtualClock::note_jump)
+            .build()
+            .expect("a runtime without input and output needs nothing of the system");
+        let mut run = runtime.block_on(play(plan, options));
+        let first = panics
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .first()
+            .cloned();
+        if let Some(found) = first {
+            let at = Instant::ZERO + Duration::from_millis(run.figures.lasted_ms);
+            run.violations.push(Violation {
+                at,
+                step: run.figures.steps,
+                clause: "nothing panics",
+                found,
+            });
+        }
+        for violation in std::mem::take(&mut run.violations) {
+            match known_failures::find(&violation, &run.figures.effects) {
+                Some(known) => run.known.push((known, violation)),
+                None => run.violations.push(violation),
+            }
+        }
+        run
+    }
+
+    /// Whether no invariant was violated, apart from known failures.
+    pub fn is_good(&self) -> bool {
+        self.violations.is_empty()
+    }
+}
+
+/// Collects panic messages, since a panic ends a task or an actor silently.
+fn collect_panics() -> Arc<Mutex<Vec<String>>> {
+    let collected = Arc::new(Mutex::new(Vec::new()));
+    let before = std::panic::take_hook();
+    let kept = collected.clone();
+    std::panic::set_hook(Box::new(move |panic| {
+        let panic_text = panic.to_string();
+        // openraft panics when a task of a killed process waits for its core, which is already dropped.
+        if !panic_text.contains("RaftCore should have already quit") {
+            kept.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(panic_text);
+            before(panic);
+        }
+    }));
+    collected
+}
+
+fn oracle(
+    plan: &Plan,
+    world: &World,
+    account_parties: Option<&AccountParties>,
+    journal: Option<&Journal>,
+) -> Arc<Oracle> {
+    let mut invariants = all(plan, DETECT, world);
+    if let Some(parties) = account_parties {
+        invariants.extend(of_accounts(plan, parties, world));
+    }
+    invariants.extend(journal.map(|journal| journal.observer(world)));
+    let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
+    let watch = oracle.clone();
+    let behaviour = Mutex::new(PeerBehaviour::new(world.effects.clone()));
+    let eavesdropper = plan
+        .account()
+        .map(|_| Mutex::new(Eavesdropper::new(plan, world.wire.clone())));
+    world.wire.watch(Arc::new(move |at, process, hop, bytes| {
+        // Invariants know each node and home by one address.
+        let hop = hop.with_primary_addresses();
+        let message = SipText::read(bytes);
+        if let Some((eavesdropper, message)) = eavesdropper.as_ref().zip(message.as_ref()) {
+            let found = eavesdropper
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .observe(at, process.node(), hop, (message, bytes));
+            if let Some(found) = found {
+                watch.found(at, eavesdropper::CLAUSE, found);
+            }
+        }
+        if Eavesdropper::is_party(hop) {
+            return;
+        }
+        watch.sent(at, process, hop, bytes);
+        if let Some(message) = message
+            && !crate::checks::conversations::is_party(hop)
+        {
+            behaviour
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .observe(&message, process.node() == 0);
+        }
+    }));
+    oracle
+}
+
+fn create_peers(plan: &Plan, world: &mut World) -> Vec<Peer> {
+    // The peers of a call flow must decide alike however many nodes have drawn before them.
+    let mut own = machine::Rng::from_u64(plan.seed);
+    let mut rng = || match plan.call_flow {
+        Some(_) => own.fork(),
+        None => world.rng(),
+    };
+    let callers = plan.callers.iter().enumerate().map(|(index, mix)| {
+        let calls = plan
+            .calls
+            .iter()
+            .filter(|call| call.caller == index)
+            .copied()
+            .collect();
+        (
+            plan::caller(index),
+            plan.variety.is_caller_over_tcp(index),
+            mix,
+            calls,
+            None,
+        )
+    });
+    let callees = plan.callees.iter().enumerate().map(|(index, mix)| {
+        let tcp = plan.variety.is_callee_over_tcp(index) && plan.desk() != Some(index);
+        // A callee checks credentials only if its gateway or trunk has them.
+        let challenges = plan.variety.manners.has(Manner::Challenge) && index < plan.gateways();
+        let is_guarded_desk = plan.desk() == Some(index)
+            && plan
+                .variety
+                .accounts
+                .is_some_and(|accounts| accounts.at_desk);
+        let guard = (challenges || is_guarded_desk).then(|| accounts::guard(index));
+        (plan::callee(index), tcp, mix, Vec::new(), guard)
+    });
+    let peers = callers.chain(callees).map(|(at, tcp, mix, calls, guard)| {
+        let transport = if tcp {
+            peer::Transport::Tcp
+        } else {
+            peer::Transport::Udp
+        };
+        let sends_internal_headers = plan.variety.insides;
+        let account = if plan::is_caller(at.ip()) {
+            plan.account()
+        } else {
+            None
+        };
+        Peer {
+            at,
+            transport,
+            mix: mix.clone(),
+            rng: rng(),
+            calls,
+            sends_internal_headers,
+            guard,
+            account,
+        }
+    });
+    peers.collect()
+}
+
+/// The world of a plan, without nodes and peers.
+fn world(plan: &Plan, lines: bool) -> World {
+    crate::world::entropy::seed_system_call(plan.seed);
+    let guarded = if plan.guarded { plan.homes } else { 0 };
+    let floats = (0..guarded).flat_map(|index| plan.deployment.bound(plan::home(index)));
+    let mut world = World::with((plan.seed, plan.timing), lines, floats);
+    world
+        .effects
+        .expect_storm(crate::world::fault::storm_start(&plan.faults));
+    world.threads = plan.threads;
+    world.kernel_relay = plan.deployment.kernel_relay;
+    world.wire.deploy(plan.deployment);
+    world
+}
+
+/// Starts the nodes, and applies the plan's resources.
+async fn found_cluster(plan: &Plan, world: &mut World) -> Members {
+    let drift = |id: u64| {
+        plan.faults
+            .iter()
+            .filter(move |fault| fault.who == crate::world::fault::Who::Node(id))
+    };
+    let ppm = |id: u64| {
+        drift(id)
+            .find(|fault| fault.kind == Kind::ClockDrift)
+            .map_or(0, |fault| fault.amount)
+    };
+    let links = |id: u64| std::net::SocketAddr::new(plan::node(id), 7000);
+    let configs = (1..=plan.nodes)
+        .map(|id| (links(id), ppm(id), config(plan, id, plan::node(id))))
+        .collect();
+    let members = Members::found(world, configs)
+        .await
+        .expect("nodes start on empty disks");
+    let first = members.alive().into_iter().next().expect("all are up");
+    while plan.prepaid().is_some()
+        && !first
+            .cluster()
+            .read(|state| state.version().bills_forwards())
+    {
+        tokio::time::sleep(STEP).await;
+    }
+    first
+        .cluster()
+        .put(plan.resources(None))
+        .await
+        .expect("it was not fenced off")
+        .expect("good resources");
+    members
+}
+
+async fn play(plan: &Plan, options: &RunOptions) -> Run {
+    let mut world = world(plan, options.lines);
+    let account_parties = crate::parties::accounts::start_parties(plan, &world);
+    let oracle = oracle(
+        plan,
+        &world,
+        account_parties.as_ref(),
+        options.journal.as_ref(),
+    );
+    let mut members = found_cluster(plan, &mut world).await;
+    let rtp_network = RtpNetwork::new(&world, plan);
+    let peer_state = PeerState::new(plan.variety.media.then_some(rtp_network));
+    let peers = create_peers(plan, &mut world);
+    let environment = world.peers();
+    let running_peers = futures::future::join_all(
+        peers
+            .into_iter()
+            .map(|peer| peers::run(&environment, peer, &peer_state)),
+    );
+    let clock = world.clock.clone();
+    let effects = world.effects.clone();
+    let mut figures = Figures::default();
+    let mut injector = Injector::new(&mut world, &mut members, &oracle, plan);
+    injector.reports_at_once = options.stops_at_violation;
+    let phases = run_phases(&mut injector, &peer_state, &mut figures);
+    tokio::select! {
+        biased;
+        _ = async { tokio::join!(biased; running_peers, phases) } => {}
+        violations = first_violation(&oracle), if options.stops_at_violation => {
+            return conclude(&world, violations, figures);
+        }
+    }
+    let nodes = members.alive();
+    if let Some(rtp_network) = &peer_state.rtp_network {
+        media::judge(&oracle, clock.now(), rtp_network, &effects, plan);
+        two_way_audio::judge(&oracle, clock.now(), rtp_network, &effects, plan);
+    }
+    figures.branches = replay_log(&members, &oracle, clock.now());
+    let histories = peer_state.histories.into_inner();
+    judge(&oracle, clock.now(), &histories, &effects, plan);
+    if let Some(node) = nodes.first() {
+        durations::judge(&oracle, clock.now(), node, &histories, &effects, plan);
+    }
+    logged_errors::judge(&oracle, plan);
+    one_sided_calls::judge(&oracle, clock.now(), &histories, &effects, plan);
+    let at = clock.now();
+    let up = members.up();
+    let waiting = members.waiting();
+    let links = &*world.links;
+    let violations = oracle.end(&View {
+        at,
+        nodes: &nodes,
+        changed: &nodes,
+        up: &up,
+        waiting: &waiting,
+        links,
+    });
+    let of_centre = figures.centre.iter().flat_map(|centre| &centre.placed);
+    let calls: Vec<u32> = histories.calls.keys().chain(of_centre).copied().collect();
+    figures.placed = calls.len() + figures.conversations.len();
+    let conversations = figures.conversations.iter().map(|played| played.number);
+    figures.judged_conversations = JudgedCalls::count(&effects, conversations.clone());
+    figures.judged = JudgedCalls::count(&effects, calls.into_iter().chain(conversations));
+    let answered = |history: &&crate::parties::peers::CallHistory| {
+        history.callees.iter().any(|end| end.answered.is_some())
+    };
+    figures.answered = histories.calls.values().filter(answered).count();
+    let made = nodes
+        .iter()
+        .map(|node| node.cluster().read(cluster::State::cdrs_made));
+    figures.cdrs = made.max().unwrap_or_default();
+    conclude(&world, violations, figures)
+}
+
+/// Waits for a violation that is no known failure, and returns all so far.
+async fn first_violation(oracle: &Oracle) -> Vec<Violation> {
+    // The injector wakes this task for each inspection.
+    poll_fn(|_| {
+        let violations = oracle.violations();
+        let is_new = |violation| known_failures::described_by(violation).is_none();
+        if violations.iter().any(is_new) {
+            Poll::Ready(violations)
+        } else {
+            Poll::Pending
+        }
+    })
+    .await
+}
+
+/// The result of a run that ends now.
+fn conclude(world: &World, violations: Vec<Violation>, mut figures: Figures) -> Run {
+    let World {
+        clock,
+        trace,
+        effects,
+        ..
+    } = world;
+    figures.effects = effects.counts().into_iter().collect();
+    figures.steps = trace.steps();
+    figures.lasted_ms = clock.now().as_nanos() / 1_000_000;
+    Run {
+        hash: trace.hash(),
+        trace: trace.text(),
+        violations,
+        known: Vec::new(),
+        figures,
+    }
+}
+
+/// Replays the longest log and compares the result with its node's state. Returns the branches that were taken.
+fn replay_log(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u64)> {
+    let alive = members.alive();
+    // A node without a vote applies entries before it writes them.
+    let written = alive
+        .iter()
+        .filter(|node| node.cluster().durable() > node.cluster().applied());
+    let Some(node) = written.max_by_key(|node| node.cluster().applied()) else {
+        return Vec::new();
+    };
+    let id = node.cluster().node();
+    let applied = node.cluster().applied();
+    let Some(branches) = members
+        .disk(id.0)
+        .and_then(|disk| Branches::of(disk, applied))
+    else {
+        return Vec::new();
+    };
+    let made = branches.state.digest();
+    let held = node.cluster().read(cluster::State::digest);
+    if made != held {
+        let found =
+            format!("node {id} holds {held:016x} at {applied}, and its log makes {made:016x}");
+        oracle.found(at, "I-31 the log alone makes the state", found);
+    }
+    if let Some(early) = branches.refused_early {
+        oracle.found(
+            at,
+            "I-2 lent room is recalled before a call is refused",
+            early,
+        );
+    }
+    if let Some(twice) = branches.twice {
+        oracle.found(at, "I-31 a batch is applied once", twice);
+    }
+    branches.taken.into_iter().collect()
+}
+
+const STEP: Duration = Duration::from_millis(100);
