@@ -41,6 +41,8 @@ pub struct Config {
     pub segment_len: u64,
     /// The number of log bytes written between snapshots.
     pub snapshot_every: u64,
+    /// The number of entries that the log keeps behind a snapshot. A node that lags further gets the snapshot.
+    pub entries_kept: u64,
     /// The size at which a file of CDRs or of the audit log is rotated.
     pub cdr_file_len: u64,
     /// The newest `apply` version that this process advertises: this program's, or an older one when the simulation
@@ -65,6 +67,7 @@ impl Config {
             pace: Pace::default(),
             segment_len: 16 << 20,
             snapshot_every: 128 << 20,
+            entries_kept: 1_000,
             cdr_file_len: 32 << 20,
             supports: APPLY_VERSION,
         }

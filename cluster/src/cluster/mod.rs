@@ -150,6 +150,7 @@ impl Cluster {
             node,
             shard: ShardId::MAIN,
             detect: config.detect,
+            entries_kept: config.entries_kept,
             log: log.clone(),
             seams: seams.clone(),
             rng,

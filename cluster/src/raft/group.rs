@@ -52,6 +52,7 @@ pub(crate) struct GroupParams {
     pub(crate) node: NodeId,
     pub(crate) shard: ShardId,
     pub(crate) detect: Duration,
+    pub(crate) entries_kept: u64,
     pub(crate) log: Log,
     pub(crate) seams: Seams,
     pub(crate) rng: machine::Rng,
@@ -70,6 +71,7 @@ impl Group {
             node,
             shard,
             detect,
+            entries_kept,
             log,
             seams,
             rng,
@@ -83,6 +85,10 @@ impl Group {
             frames,
             ..
         } = seams;
+        let config = Config {
+            max_in_snapshot_log_to_keep: entries_kept,
+            ..config
+        };
         let config = Arc::new(config.validate().map_err(|error| Stopped::new(&error))?);
         let ambient = Ambient::new(spawn.clone(), rng);
         let store = Store::new(log.clone(), frames.is_some().then_some(node));

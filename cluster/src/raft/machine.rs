@@ -146,6 +146,12 @@ impl Machine {
             .as_ref()
             .map(|(label, _)| label.clone())
             .unwrap_or_default();
+        // Otherwise this replica alone would miss the end of the snapshot's term.
+        let mut term = label.last.map_or(0, |at| at.leader_id.term);
+        if planted("snapshot-term-forgotten") {
+            term = 0;
+        }
+        replica.enter_term(term);
         Machine {
             replica,
             exchange,

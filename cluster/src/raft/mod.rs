@@ -482,7 +482,6 @@ fn config(detect: Duration) -> Config {
         max_payload_entries: PAYLOAD_ENTRIES_MAX,
         // Snapshots are asked for by the log's length in bytes.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: 1000,
         ..Config::default()
     };
     if planted("leader-restored") {

@@ -72,12 +72,18 @@ pub(super) async fn send(
     let mut bytes = Bytes::new();
     // The receiver starts again if the snapshot is damaged. One attempt allows for one such restart.
     for _ in 0..=2 * (len / CHUNK as u64 + 2) {
+        // The first question follows the link at once, and a node that is still starting drops it.
+        let within = if bytes.is_empty() {
+            QUESTION_TIMEOUT
+        } else {
+            CHUNK_TIMEOUT
+        };
         let chunk = Request::Chunk(Chunk {
             transfer,
             at,
             bytes,
         });
-        let Answer::Received(received) = ask(chunk, CHUNK_TIMEOUT).await? else {
+        let Answer::Received(received) = ask(chunk, within).await? else {
             return None;
         };
         exchange.note_snapshot_answer(to);
@@ -254,5 +260,7 @@ impl Inbox {
 const FILE: &str = "arriving.part";
 /// The bytes of a chunk.
 const CHUNK: usize = 1 << 20;
+/// An empty chunk is answered without a write.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);

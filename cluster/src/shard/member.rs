@@ -100,6 +100,7 @@ impl Member {
             node,
             shard: id,
             detect: config.detect,
+            entries_kept: config.entries_kept,
             log: log.clone(),
             seams: seams.clone(),
             rng,

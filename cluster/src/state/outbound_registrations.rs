@@ -415,6 +415,9 @@ impl State {
         }
         let mut former: Vec<String> = known.former.clone();
         former.push(known.contact.clone());
+        if planted("former-contact-stays") {
+            former.pop();
+        }
         former.retain(|other| other != contact);
         former.drain(..former.len().saturating_sub(FORMER_MAX));
         // The registrar knows the account by its former Contact still, and its Service-Route is the account's.

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use machine::ClusterTime;
+use machine::museum::planted;
 use record::{CallId, CallRecord, Cdr, HomeId, Incarnation, InviteKey, Mark, NodeId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -215,6 +216,7 @@ impl SectionReader {
             Section::Balances(balances) => state.balances = *balances,
             Section::Billing(part) => state.billing.take(part),
             Section::Spent(tenant, spent) => state.balances.spending_mut().put(tenant, spent),
+            Section::Pins(..) if planted("snapshot-without-prices") => {}
             Section::Pins(call, pins) => state.pins.put(call, pins),
             Section::DeletedParties(call, parties) => state.deleted_parties.put(call, parties),
             Section::FormerTenant(row) => self.former_tenants.put(row),

@@ -45,6 +45,7 @@ pub use observe::ended_calls::{DeliveryCounts, EndedCall, Subscription};
 pub use observe::metrics::{Drop, Metrics};
 pub use observe::refused_sources::Refusal;
 pub use runtime::pool::{Permit, Pool};
+pub use site::call_observer::{CallObserver, CommittedCall};
 pub use site::config::{ClusterConfig, Inviters, NodeConfig};
 pub use site::drain_wait::RINGING_WAIT;
 pub use site::health::{Aspect, Problem, Severity};

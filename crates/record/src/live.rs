@@ -880,7 +880,10 @@ pub fn slots_for(plan: &Plan, target: u16) -> Vec<Slot> {
 /// Replaces a leg by its update, but keeps a CSeq reservation that was committed meanwhile (I-12).
 fn update_leg(leg: &mut LegState, update: &LegState) {
     let reserved_to = leg.dialog.cseq.reserved_to();
-    *leg = update.clone();
+    let before = std::mem::replace(leg, update.clone());
+    if planted("old-remote-target-kept") {
+        leg.dialog.remote_target = before.dialog.remote_target;
+    }
     leg.dialog.cseq.reserve(reserved_to);
 }
 

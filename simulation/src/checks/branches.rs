@@ -29,7 +29,7 @@ pub struct Branches {
 }
 
 impl Branches {
-    /// Applies the entries of a disk's log up to an index; `None` if its beginning is gone.
+    /// Applies the entries of a disk's log up to an index; `None` if a snapshot has replaced some of them.
     pub fn of(disk: &MemDisk, applied: u64) -> Option<Branches> {
         let mut entries: Vec<(Position, Vec<u8>)> = Vec::new();
         let truncate = |entries: &mut Vec<(Position, Vec<u8>)>, from: u64| {
@@ -50,8 +50,8 @@ impl Branches {
             });
             seen.ok()?;
         }
-        let begins = entries.first().is_some_and(|(at, _)| at.index == 0);
-        if !begins {
+        let last = entries.last()?.0.index;
+        if last < applied || last + 1 != entries.len() as u64 {
             return None;
         }
         let mut branches = Branches::default();
@@ -298,7 +298,11 @@ const fn outcome_name(outcome: &Outcome) -> &'static str {
 
 /// Branches that a sweep should take; others that it takes are shown too. What belongs to no phase (`then`) is left
 /// out.
-pub const WANTED: [&str; 58] = [
+pub const WANTED: [&str; 62] = [
+    "snapshot=started-from",
+    "snapshot=installed",
+    "shard-snapshot=started-from",
+    "shard-snapshot=installed",
     "batch=applied",
     "batch=repeated",
     "batch=gap",

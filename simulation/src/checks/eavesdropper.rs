@@ -14,8 +14,6 @@ use crate::world::plan::{self, Plan};
 use crate::world::process::Process;
 use crate::world::sip_text::{SipText, Start, header};
 
-pub(crate) const CLAUSE: &str = "I-54 replayed credentials admit no call";
-
 /// The captured INVITEs, and the nodes to replay them to.
 pub(crate) struct Eavesdropper {
     wire: Arc<Wire>,

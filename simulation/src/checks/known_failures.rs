@@ -1,9 +1,10 @@
 //! Defects of the product that the simulation finds and that are not fixed yet.
 //!
-//! A run reports them and still passes, so that a sweep can find new ones. A new entry states the wrong value
-//! that it expects, so that it hides no other defect. The commit that fixes a cause deletes its entry.
+//! A run reports them and still passes, so that a sweep can find new ones. A new entry has a circumstance of its
+//! own, so that it hides no other defect. The commit that fixes a cause deletes its entry.
 
-use crate::checks::oracle::Violation;
+use super::Clause;
+use super::oracle::{Circumstance, Violation};
 use crate::world::fault::Kind;
 
 /// A defect, with the signature by which a run recognises it.
@@ -13,12 +14,9 @@ pub struct KnownFailure {
     pub name: &'static str,
     /// The stored plans that show it.
     pub plans: &'static [&'static str],
-    /// The numbers of the invariants that it breaks.
-    invariant: &'static str,
-    /// The parts of the violation's description. `|` separates alternatives.
-    texts: &'static [&'static str],
-    /// The words that a conversation's circumstances must have, with alternatives in the same way.
-    circumstances: &'static [&'static str],
+    /// The invariants that it breaks.
+    clauses: &'static [Clause],
+    circumstance: Circumstance,
     /// One of these faults must have taken effect, if there are any.
     faults: &'static [Kind],
 }
@@ -29,46 +27,33 @@ pub const ALL: &[KnownFailure] = &[
     KnownFailure {
         name: "bye-into-unrecorded-connection",
         plans: &["bye-into-unrecorded-connection"],
-        invariant: "I-44",
-        texts: &["is not released"],
-        circumstances: &["unrecorded-connection"],
+        clauses: &[Clause::Released],
+        circumstance: Circumstance::UnrecordedConnection,
         faults: &[],
     },
     // An INVITE without a response can't be cancelled (RFC 3261 §9.1), and a copy could ring beside the next target.
     KnownFailure {
         name: "silent-attempt-left-at-lost-entry",
         plans: &["silent-attempt-left-at-lost-entry"],
-        invariant: "I-44",
-        texts: &["an absent agent is not released"],
-        circumstances: &["redirected-by-order", "cluster-changed"],
+        clauses: &[Clause::Released],
+        circumstance: Circumstance::FirstResponseLost,
         faults: &[Kind::Isolation],
     },
     // A witness is not probed, so neither node can tell whose link has failed, and no home moves.
     KnownFailure {
         name: "dead-link-of-two-nodes",
         plans: &["dead-link-of-two-nodes"],
-        invariant: "I-8 I-42",
-        texts: &["hears nothing for"],
-        circumstances: &["two-nodes"],
+        clauses: &[Clause::ShortSilence, Clause::TwoWayAudio],
+        circumstance: Circumstance::DeadLinkOfTwoNodes,
         faults: &[Kind::DeadLink],
     },
 ];
 
 impl KnownFailure {
-    /// Whether a violation has its invariant, texts and circumstances.
+    /// Whether a violation has one of its invariants, and its circumstance.
     fn describes(&self, violation: &Violation) -> bool {
-        let bracketed = violation
-            .found
-            .split('[')
-            .skip(1)
-            .filter_map(|rest| Some(rest.split_once(']')?.0));
-        let words: Vec<&str> = bracketed.flat_map(str::split_whitespace).collect();
-        let is_own_number = |word| self.invariant.split(' ').any(|number| number == word);
-        let has_word = |part: &&str| part.split('|').any(|word| words.contains(&word));
-        let has_text = |part: &&str| part.split('|').any(|text| violation.found.contains(text));
-        violation.clause.split(' ').any(is_own_number)
-            && self.circumstances.iter().all(has_word)
-            && self.texts.iter().all(has_text)
+        self.clauses.contains(&violation.clause)
+            && violation.circumstance == Some(self.circumstance)
     }
 
     /// The same, in a run where these faults took effect.
@@ -78,7 +63,7 @@ impl KnownFailure {
     }
 }
 
-/// The entry whose invariant and text a violation has, whatever the faults were.
+/// The entry whose invariant and circumstance a violation has, whatever the faults were.
 pub(crate) fn described_by(violation: &Violation) -> Option<&'static KnownFailure> {
     ALL.iter().find(|known| known.describes(violation))
 }
@@ -98,29 +83,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_is_known_only_with_the_invariant_the_text_and_the_fault() {
-        let known = KnownFailure {
-            name: "example",
-            plans: &[],
-            invariant: "I-8 I-44",
-            texts: &["no BYE|no ACK"],
-            circumstances: &["held"],
-            faults: &[Kind::Crash],
+    fn a_violation_is_known_only_with_the_invariant_the_circumstance_and_the_fault() {
+        let check = |clause, circumstance, fault| {
+            let violation = Violation::new(Instant::ZERO, clause, String::new());
+            find(&violation.under(circumstance), &[(fault, 1)]).is_some()
         };
-        let check = |clause, found: &str, fault| {
-            let violation = Violation {
-                at: Instant::ZERO,
-                step: 1,
-                clause,
-                found: found.to_owned(),
-            };
-            known.explains(&violation, &[(fault, 1)])
-        };
-        assert!(check("I-44 ends", "no ACK [direct held]", Kind::Crash));
-        assert!(!check("I-4 ends", "no ACK [held]", Kind::Crash));
-        assert!(!check("I-44 ends", "no 200 [held]", Kind::Crash));
-        assert!(!check("I-44 ends", "no ACK [] held", Kind::Crash));
-        assert!(!check("I-44 ends", "no ACK [held]", Kind::Isolation));
+        let two_nodes = Some(Circumstance::DeadLinkOfTwoNodes);
+        assert!(check(Clause::TwoWayAudio, two_nodes, Kind::DeadLink));
+        assert!(!check(Clause::Released, two_nodes, Kind::DeadLink));
+        assert!(!check(Clause::TwoWayAudio, None, Kind::DeadLink));
+        assert!(!check(Clause::TwoWayAudio, two_nodes, Kind::Crash));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::world::fault::{Kind, storm_start};
 use crate::world::plan::Plan;
@@ -47,7 +48,7 @@ pub(crate) fn judge(oracle: &Oracle, plan: &Plan) {
     let logged = std::mem::take(&mut *LOGGED.lock().expect("no holder panics"));
     for (at, text) in logged {
         if !is_expected(&text, plan) {
-            oracle.found(at, "I-84 no node logs an unexpected error", text);
+            oracle.found(at, Clause::NoLoggedError, text);
         }
     }
 }

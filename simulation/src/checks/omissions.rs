@@ -4,9 +4,6 @@ use super::conversations::Played;
 use crate::world::moments::Passed;
 use crate::world::plan::Plan;
 
-/// The clause of a run that has not tested what its plan claims.
-pub(crate) const CLAUSE: &str = "a call flow does what its plan describes";
-
 /// Describes what a run has left out of its call flow.
 pub(crate) fn find_omission(plan: &Plan, moments: &[Passed], played: &[Played]) -> Option<String> {
     let flow = plan.call_flow.as_ref()?;

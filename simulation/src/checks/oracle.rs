@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use machine::Instant;
 use node::NodeHandle;
 
-use super::invariants::{Invariant, Sent, View};
-use crate::checks::known_failures;
+use super::invariants::{Checks, Invariant, Sent, View};
+use super::{Clause, known_failures};
 use crate::world::network::Hop;
 use crate::world::process::Process;
 use crate::world::sip_text::SipText;
@@ -22,9 +22,43 @@ pub struct Violation {
     /// The number of trace steps before it.
     pub step: u64,
     /// Which invariant.
-    pub clause: &'static str,
+    pub clause: Clause,
+    /// What tells a known failure from another violation of that invariant.
+    pub circumstance: Option<Circumstance>,
     /// A description of the violation.
     pub found: String,
+}
+
+/// A circumstance under which the product is known to fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Circumstance {
+    /// A peer's BYE went into a connection that its failed node had not recorded yet.
+    UnrecordedConnection,
+    /// A node was lost just as a callee began to ring.
+    FirstResponseLost,
+    /// A link is dead, and only two nodes carry calls.
+    DeadLinkOfTwoNodes,
+}
+
+impl Violation {
+    /// A violation without a circumstance, before any step.
+    pub const fn new(at: Instant, clause: Clause, found: String) -> Violation {
+        Violation {
+            at,
+            step: 0,
+            clause,
+            circumstance: None,
+            found,
+        }
+    }
+
+    /// The same under a circumstance, if there is one.
+    pub fn under(self, circumstance: Option<Circumstance>) -> Violation {
+        Violation {
+            circumstance,
+            ..self
+        }
+    }
 }
 
 impl fmt::Display for Violation {
@@ -35,7 +69,11 @@ impl fmt::Display for Violation {
             f,
             "step {}, {ms}.{us:03} ms: {}: {}",
             self.step, self.clause, self.found
-        )
+        )?;
+        match self.circumstance {
+            Some(circumstance) => write!(f, " [{circumstance:?}]"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -43,7 +81,7 @@ impl fmt::Display for Violation {
 pub struct Oracle(Mutex<OracleState>);
 
 struct OracleState {
-    invariants: Vec<Box<dyn Invariant>>,
+    checks: Checks,
     violations: Vec<Violation>,
     nodes: Vec<NodeHandle>,
     trace: Arc<Trace>,
@@ -76,44 +114,33 @@ impl OracleState {
         at: Instant,
         mut check: impl FnMut(&mut dyn Invariant) -> Option<String>,
     ) {
-        let OracleState {
-            invariants,
-            violations,
-            trace,
-            ..
-        } = self;
-        for invariant in invariants {
+        let mut violations = Vec::new();
+        for (clause, invariant) in &mut self.checks.0 {
             if let Some(found) = check(&mut **invariant) {
-                keep_first(
-                    violations,
-                    Violation {
-                        at,
-                        step: trace.steps(),
-                        clause: invariant.clause(),
-                        found,
-                    },
-                );
+                let clause = clause.expect("an observer reports nothing");
+                violations.push(Violation::new(at, clause, found));
             }
         }
+        for violation in violations {
+            self.keep_first(violation);
+        }
     }
-}
 
-/// Keeps the first violation of each invariant. A known failure does not hide another violation of its invariant.
-fn keep_first(violations: &mut Vec<Violation>, new: Violation) {
-    let key = |violation: &Violation| (violation.clause, known_failures::described_by(violation));
-    if violations
-        .iter()
-        .all(|violation| key(violation) != key(&new))
-    {
-        violations.push(new);
+    /// Keeps the first violation of each invariant. A known failure does not hide another violation of its invariant.
+    fn keep_first(&mut self, new: Violation) {
+        let key = |one: &Violation| (one.clause, known_failures::described_by(one));
+        if self.violations.iter().all(|known| key(known) != key(&new)) {
+            let step = self.trace.steps();
+            self.violations.push(Violation { step, ..new });
+        }
     }
 }
 
 impl Oracle {
     /// Creates an oracle for these invariants, in a world with this trace.
-    pub fn new(invariants: Vec<Box<dyn Invariant>>, trace: Arc<Trace>) -> Oracle {
+    pub fn new(checks: Checks, trace: Arc<Trace>) -> Oracle {
         Oracle(Mutex::new(OracleState {
-            invariants,
+            checks,
             violations: Vec::new(),
             nodes: Vec::new(),
             trace,
@@ -161,15 +188,13 @@ impl Oracle {
     }
 
     /// Records a violation found outside the watched invariants.
-    pub fn found(&self, at: Instant, clause: &'static str, found: String) {
-        let mut state = self.lock();
-        let violation = Violation {
-            at,
-            step: state.trace.steps(),
-            clause,
-            found,
-        };
-        keep_first(&mut state.violations, violation);
+    pub fn found(&self, at: Instant, clause: Clause, found: String) {
+        self.report(Violation::new(at, clause, found));
+    }
+
+    /// The same for one that may have a circumstance.
+    pub fn report(&self, violation: Violation) {
+        self.lock().keep_first(violation);
     }
 
     /// The first violation of each invariant so far.

@@ -42,26 +42,6 @@ pub struct CallHistory {
     pub callees: Vec<End>,
 }
 
-impl End {
-    /// An end with these times and this outcome.
-    #[cfg(test)]
-    pub(crate) const fn of(
-        peer: SocketAddr,
-        call: CallRef,
-        (began, answered, ended): (Instant, Option<Instant>, Option<(Instant, Outcome)>),
-    ) -> End {
-        End {
-            peer,
-            call,
-            began,
-            answered,
-            refused: None,
-            hung_up: None,
-            ended,
-        }
-    }
-}
-
 impl CallHistory {
     /// All its ends.
     pub fn ends(&self) -> impl Iterator<Item = &End> {

@@ -44,6 +44,7 @@ pub(crate) struct Phone {
     /// When one of its transactions first timed out.
     pub timed_out: Option<Instant>,
     retry_at: Instant,
+    /// When a caller refreshes its session, and when a callee gives it up.
     refresh_at: Option<Instant>,
     /// The CSeq of the INVITE whose ACK it waits for.
     unacknowledged: Option<u32>,
@@ -235,6 +236,9 @@ impl Phone {
         if self.is_live() {
             self.receiver.receive(now, audio);
             if self.answered.is_some() {
+                // It wraps after 1 to 3 s, so that a successor needs the rollover counter of SRTP (RFC 3711 §3.3.1).
+                audio.first_sequence =
+                    u16::MAX - 50 - (self.began.as_nanos() / 1_000_000 % 100) as u16;
                 self.transmitter.send(audio, self.tone);
             }
         }
@@ -270,8 +274,13 @@ impl Phone {
         {
             self.end(now, agent, Ending::TimedOut("final response"));
         }
-        if self.refresh_at.take_if(|at| now >= *at).is_some() {
-            self.change(Change::Refresh);
+        match self.refresh_at.take_if(|at| now >= *at) {
+            Some(_) if self.is_caller => self.change(Change::Refresh),
+            Some(_) => {
+                self.timed_out.get_or_insert(now);
+                self.end(now, agent, Ending::TimedOut("session refresh"));
+            }
+            None => {}
         }
         let may_request = self.is_up() && self.requested.is_none() && self.unacknowledged.is_none();
         if let Some(change) = self.wanted()
@@ -470,6 +479,9 @@ impl Phone {
     /// Responds to an INVITE or UPDATE with 200.
     fn accept(&mut self, now: Instant, agent: &mut Agent) {
         self.changed = now;
+        if !self.is_caller {
+            self.schedule_refresh(now);
+        }
         let response = agent.response(self.dialog, 200);
         self.send_session_message(agent, response, if self.is_caller { "uas" } else { "uac" });
     }
@@ -484,9 +496,12 @@ impl Phone {
         agent.send(self.dialog, &text);
     }
 
+    /// The refresher has half of the 90 s, and the other side hangs up after two thirds (RFC 4028 §10).
     fn schedule_refresh(&mut self, now: Instant) {
-        self.refresh_at =
-            (self.has_session_timer && self.is_caller).then(|| now + Duration::from_secs(45));
+        let seconds = if self.is_caller { 45 } else { 60 };
+        self.refresh_at = self
+            .has_session_timer
+            .then(|| now + Duration::from_secs(seconds));
     }
 
     fn end(&mut self, now: Instant, agent: &mut Agent, ending: Ending) {

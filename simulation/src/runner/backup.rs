@@ -15,6 +15,7 @@ use machine::{Instant, Rng};
 use node::NodeHandle;
 use trunk::{Kind, Money, Word as _};
 
+use crate::checks::Clause;
 use crate::runner::injector::Injector;
 use crate::world::api::{Api, Request, Response};
 use crate::world::plan::{self, FIRST, Plan};
@@ -178,7 +179,7 @@ pub(crate) async fn judge(injector: &mut Injector<'_>) {
     if let Err(found) = backup.restore(injector.members, &fresh).await {
         injector
             .oracle
-            .found(injector.world.clock.now(), CLAUSE, found);
+            .found(injector.world.clock.now(), Clause::Restorable, found);
     }
     for id in FRESH {
         fresh.decommission(injector.world, id);
@@ -356,7 +357,6 @@ fn success(response: Option<&Response>) -> Result<&Response, String> {
     }
 }
 
-const CLAUSE: &str = "I-76 a restored cluster has what was backed up";
 const BALANCE: &str = "/v1/balances/backed-up";
 /// The nodes of the fresh cluster.
 const FRESH: [u64; 3] = [201, 202, 203];

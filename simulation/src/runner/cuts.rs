@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anstream::println;
 
-use super::arguments::{Arguments, cut_options};
+use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::{groups, report};
@@ -323,7 +323,7 @@ fn replay(file: &Path) -> Vec<String> {
         "--plan".to_owned(),
         file.display().to_string(),
     ];
-    words.extend(cut_options(&Cut::default()));
+    words.extend(Cut::default().options());
     words
 }
 

@@ -3,7 +3,6 @@
 
 use std::fmt::Write as _;
 
-use super::arguments::cut_arguments;
 use super::ladder::{Ladder, failed_call};
 use super::report;
 use crate::world::plan::numbers::conversation_of;
@@ -30,8 +29,7 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
     let _ = writeln!(text, "{}", report::of_plan(plan));
     let _ = writeln!(
         text,
-        "commits, takeovers and CDRs: banyan-sim show --seed {seed}{}",
-        cut_arguments(cut)
+        "commits, takeovers and CDRs: banyan-sim show --seed {seed}{cut}"
     );
     let _ = writeln!(text, "{}", Ladder::of_failure(run).text());
     if failed_call(run).and_then(conversation_of).is_some() {
@@ -39,11 +37,7 @@ pub fn of(seed: u64, plan: &Plan, run: &Run, cut: &Cut) -> String {
             "add `--log simulation=debug` for the conversation's orders, audio and records\n",
         );
     }
-    let _ = writeln!(
-        text,
-        "replay: banyan-sim replay --seed {seed}{}",
-        cut_arguments(cut)
-    );
+    let _ = writeln!(text, "replay: banyan-sim replay --seed {seed}{cut}");
     text
 }
 
@@ -52,6 +46,7 @@ mod tests {
     use machine::Instant;
 
     use super::*;
+    use crate::checks::Clause;
     use crate::checks::oracle::Violation;
 
     #[test]
@@ -67,7 +62,8 @@ mod tests {
         let violation = Violation {
             at: Instant::from_nanos(4_200_000),
             step: 17,
-            clause: "I-9 nothing early",
+            clause: Clause::CommitBeforeSend,
+            circumstance: None,
             found: "call #3: it rings".to_owned(),
         };
         let run = Run {
@@ -83,7 +79,7 @@ mod tests {
             lines[..3],
             [
                 "seed 42 fails at step 17, after 4.200 ms",
-                "invariant: I-9 nothing early",
+                "invariant: I-9 nothing is promised before it is committed",
                 "found: call #3: it rings",
             ]
         );
@@ -102,7 +98,8 @@ mod tests {
         let violations = vec![Violation {
             at: Instant::ZERO,
             step: 1,
-            clause: "I-9 nothing early",
+            clause: Clause::CommitBeforeSend,
+            circumstance: None,
             found,
         }];
         let run = Run {

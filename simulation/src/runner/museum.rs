@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn a_search_that_runs_out_of_time_is_not_a_miss() {
-        let arguments = Arguments::parse(&[]).unwrap();
+        let arguments = <Arguments as clap::Parser>::parse_from(["museum"]);
         let cut_off = || run_search(&Search::of(&PLANTS[0], &[])[0], &arguments, || true).unwrap();
         let mut totals = Totals::default();
         totals.add(&[cut_off()]);

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anstream::println;
 
-use super::arguments::{Arguments, cut_options};
+use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
 use super::report;
@@ -82,7 +82,7 @@ fn find_timing(known: &str, plan: &str, arguments: &Arguments) -> Result<Option<
 }
 
 fn world(plan: &str, timing: u64, arguments: &Arguments) -> Vec<String> {
-    let mut options = cut_options(&arguments.cut);
+    let mut options = arguments.cut.options();
     options.extend(["--plan".to_owned(), plan.to_owned()]);
     children::world(timing, &options)
 }

@@ -201,6 +201,7 @@ pub fn of_plan(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checks::Clause;
     use crate::checks::invariants::JudgedCalls;
     use crate::world::fault::Exception;
 
@@ -213,14 +214,15 @@ mod tests {
                 exceptions: [(Exception::FlowLost, 2)].into(),
             },
             effects: vec![(Kind::Loss, 3), (Kind::Crash, 1)],
-            branches: vec![("boot=booted".to_owned(), 3)],
+            branches: [("boot=booted".to_owned(), 3)].into(),
             ..Default::default()
         };
         let found = "call #3: it rings".to_owned();
         let violation = crate::checks::oracle::Violation {
             at: machine::Instant::ZERO,
             step: 9,
-            clause: "I-9 nothing early",
+            clause: Clause::CommitBeforeSend,
+            circumstance: None,
             found,
         };
         let stdout = of_run(
@@ -238,6 +240,6 @@ mod tests {
         assert_eq!(figure(&stdout, "placed"), 7);
         assert_eq!(effects(&stdout), [(Kind::Loss, 3), (Kind::Crash, 1)].into());
         assert_eq!(branches(&stdout), [("boot=booted".to_owned(), 3)].into());
-        assert_eq!(clauses(&stdout), ["I-9 nothing early"]);
+        assert_eq!(clauses(&stdout), [Clause::CommitBeforeSend.to_string()]);
     }
 }

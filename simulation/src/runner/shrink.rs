@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anstream::println;
 
-use super::arguments::{Arguments, cut_arguments, cut_options};
+use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::report;
 use crate::world::plan::script;
@@ -18,7 +18,7 @@ type FirstFailing = Result<Option<usize>, ExitCode>;
 /// Shrinks a failing seed.
 pub fn shrink(seed: u64, arguments: &Arguments) -> Result<ExitCode, ExitCode> {
     let cut = &arguments.cut;
-    let world = |cut: &Cut| children::world(seed, &cut_options(cut));
+    let world = |cut: &Cut| children::world(seed, &cut.options());
     let first = children::run(world(cut))?;
     let clauses = report::clauses(&first.stdout);
     let is_same = |run: &Outcome| match &arguments.keep {
@@ -42,10 +42,10 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> Result<ExitCode, ExitCode> {
         for (index, result) in children::in_order(arguments.jobs, worlds).enumerate() {
             let (cut, outcome) = result?;
             if is_same(&outcome) {
-                println!("{seed}{}: fails so too", cut_arguments(cut));
+                println!("{seed}{}: fails so too", cut.to_string());
                 return Ok(Some(index));
             }
-            println!("{seed}{}: does not", cut_arguments(cut));
+            println!("{seed}{}: does not", cut.to_string());
         }
         Ok(None)
     };
@@ -88,7 +88,7 @@ pub fn shrink(seed: u64, arguments: &Arguments) -> Result<ExitCode, ExitCode> {
     println!("{}", report::of_plan(&plan));
     println!(
         "replay: banyan-sim replay --seed {seed}{}",
-        cut_arguments(&small)
+        small.to_string()
     );
     super::save(plan, arguments)?;
     Ok(ExitCode::FAILURE)

@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 
 use anstream::{print, println};
 
-use super::arguments::{Arguments, cut_options};
+use super::arguments::Arguments;
 use super::children::{self, Outcome, cpu_seconds, program};
 use super::groups::Groups;
 use super::pairs::Pairs;
@@ -134,7 +134,7 @@ pub fn sweep(seeds: Range<u64>, arguments: &Arguments, shows_coverage: bool) -> 
     let stops_at_failure = !shows_coverage && !arguments.keep_going;
     let mut progress = Progress::start();
     let is_out_of_time = progress.time_limit(arguments.minutes);
-    let options = cut_options(&arguments.cut);
+    let options = arguments.cut.options();
     let worlds = seeds
         .clone()
         .take_while(|_| !is_out_of_time())
@@ -231,7 +231,7 @@ fn rerun(seed: u64, cut: &Cut) -> String {
     let mut command = Command::new(program());
     command
         .args(["run", "--seed", &seed.to_string()])
-        .args(cut_options(cut));
+        .args(cut.options());
     match command.output() {
         Ok(output) => {
             format!(

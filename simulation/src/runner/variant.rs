@@ -37,6 +37,8 @@ impl Variant {
     pub fn of(self, flow: &Plan) -> Plan {
         let mut plan = flow.clone();
         add_earlier_calls(&mut plan);
+        // The node that returns starts from a snapshot, and mostly needs another to catch up.
+        plan.snapshot_kib.get_or_insert(64);
         if self.transport == Transport::Tcp {
             use_tcp(&mut plan);
         }

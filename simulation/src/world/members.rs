@@ -63,6 +63,7 @@ impl Machine {
     /// Starts its current process.
     fn start(&mut self, world: &mut World) -> Starting {
         self.api = OnceLock::new();
+        self.config.call_observer = world.call_observer.clone();
         if !self.config.is_witness {
             self.config.recordings =
                 Some(self.services.open_recordings(self.config.id.0, &self.spool));

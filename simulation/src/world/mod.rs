@@ -18,13 +18,14 @@ pub(crate) mod process;
 pub(crate) mod relay;
 pub mod services;
 pub mod sip_text;
+mod snapshots;
 mod streams;
 mod threads;
 pub(crate) mod time;
 pub(crate) mod trace;
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use call::{Incarnation, NodeId};
@@ -43,6 +44,7 @@ use crate::world::network::{Latency, MemoryNetwork, Wire};
 use crate::world::process::Process;
 use crate::world::relay::MemoryRelay;
 use crate::world::services::{NodeServices, Services};
+use crate::world::snapshots::WatchedDisk;
 use crate::world::threads::LateThread;
 use crate::world::time::{NodeClock, VirtualClock, VirtualSpawn, assign_task};
 use crate::world::trace::Trace;
@@ -71,6 +73,10 @@ pub struct World {
     pub resolve: Arc<dyn Resolve>,
     /// The number of call threads per node.
     pub threads: u64,
+    /// Sees the calls of the nodes that start from now on.
+    pub(crate) call_observer: Option<Arc<dyn node::CallObserver>>,
+    /// Each start from a snapshot, and each installation of one.
+    pub(crate) snapshots: Arc<Mutex<Vec<String>>>,
     /// The process of all parties.
     pub(crate) peers: Arc<Process>,
     world_rng: WorldRng,
@@ -155,6 +161,8 @@ impl World {
             kernel_relay: false,
             resolve,
             threads: 1,
+            call_observer: None,
+            snapshots: Arc::default(),
             peers: Process::of_peers(),
             world_rng,
         }
@@ -220,7 +228,7 @@ impl World {
                 wire: self.wire.clone(),
                 process: process.clone(),
             }),
-            disk: Arc::new(disk.clone()),
+            disk: Arc::new(WatchedDisk::new(disk.clone(), self.snapshots.clone())),
             relay,
             documents: Some(Arc::new(services)),
             frames,

@@ -1,5 +1,5 @@
-//! Extracts a few fields of a SIP message by text search. Independent of the node's parser, so that a bug there can't
-//! hide from the invariants.
+//! The simulation's reader of SIP text, for parties and checks. It is independent of the node's parser, so that a bug
+//! there can't hide.
 
 /// A request, or the status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,23 +35,15 @@ const DIGITS: usize = 7;
 
 /// Which call a message belongs to: its callee's number is in each of them.
 pub fn number_in(bytes: &[u8]) -> Option<u32> {
-    let prefix = PREFIX.as_bytes();
-    let at = bytes
-        .windows(prefix.len())
-        .position(|window| window == prefix)?;
-    let digits = bytes.get(at + prefix.len()..at + prefix.len() + DIGITS)?;
+    let start = memchr::memmem::find(bytes, PREFIX.as_bytes())? + PREFIX.len();
+    let digits = bytes.get(start..start + DIGITS)?;
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
 impl SipText<'_> {
     /// Reads a message; `None` if it is not SIP.
     pub fn read(bytes: &[u8]) -> Option<SipText<'_>> {
-        let head = bytes
-            .windows(4)
-            .position(|window| window == b"\r\n\r\n")
-            .map_or(bytes, |end| &bytes[..end]);
-        let text = std::str::from_utf8(head).ok()?;
-        let mut lines = text.split("\r\n");
+        let mut lines = head(bytes).split("\r\n");
         let first = lines.next()?;
         let start = match first.strip_prefix("SIP/2.0 ") {
             Some(rest) => Start::Response(rest.get(..3)?.parse().ok()?),
@@ -100,15 +92,16 @@ impl SipText<'_> {
 
 /// A message's lines up to its body.
 pub fn head(bytes: &[u8]) -> &str {
-    let end = bytes
-        .windows(4)
-        .position(|window| window == b"\r\n\r\n")
-        .unwrap_or(bytes.len());
-    std::str::from_utf8(bytes.get(..end).unwrap_or_default()).unwrap_or_default()
+    let end = body_start(bytes).map_or(bytes.len(), |start| start - 4);
+    std::str::from_utf8(&bytes[..end]).unwrap_or_default()
+}
+
+fn body_start(bytes: &[u8]) -> Option<usize> {
+    memchr::memmem::find(bytes, b"\r\n\r\n").map(|end| end + 4)
 }
 
 /// The values of all lines of a name, in order.
-pub fn headers<'a>(bytes: &'a [u8], name: &'a str) -> impl Iterator<Item = &'a str> {
+pub fn headers<'a>(bytes: &'a [u8], name: &str) -> impl Iterator<Item = &'a str> {
     let lines = head(bytes)
         .split("\r\n")
         .skip(1)
@@ -119,7 +112,7 @@ pub fn headers<'a>(bytes: &'a [u8], name: &'a str) -> impl Iterator<Item = &'a s
 }
 
 /// The value of the first line of a name.
-pub fn header<'a>(bytes: &'a [u8], name: &'a str) -> Option<&'a str> {
+pub fn header<'a>(bytes: &'a [u8], name: &str) -> Option<&'a str> {
     headers(bytes, name).next()
 }
 
@@ -142,18 +135,19 @@ pub fn message_length(bytes: &[u8]) -> Option<usize> {
     if blank > 0 {
         return Some(blank);
     }
-    let head = bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
-    let text = std::str::from_utf8(bytes.get(..head)?).ok()?;
-    let length = text
-        .split("\r\n")
-        .find_map(|line| line.strip_prefix("Content-Length:"));
-    let body: usize = length
-        .and_then(|length| length.trim().parse().ok())
-        .unwrap_or(0);
+    let head = body_start(bytes)?;
+    let length = header(bytes, "Content-Length").and_then(|length| length.parse().ok());
+    let body: usize = length.unwrap_or(0);
     (bytes.len() >= head + body).then_some(head + body)
 }
 
-fn parameter<'a>(value: &'a str, name: &str) -> &'a str {
+/// The URI between the angle brackets of a field's value.
+pub fn uri_in(value: &str) -> Option<&str> {
+    value.split_once('<')?.1.split('>').next()
+}
+
+/// The value of a parameter, named as in `;tag=`; empty if there is none.
+pub fn parameter<'a>(value: &'a str, name: &str) -> &'a str {
     let Some((_, rest)) = value.split_once(name) else {
         return "";
     };

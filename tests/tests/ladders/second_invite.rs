@@ -71,6 +71,20 @@ fn a_second_invite_continues_the_ringing_call_on_a_full_trunk() {
     }
 }
 
+#[test]
+fn a_second_invite_continues_a_call_that_still_waits_for_its_admission() {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set("trunk pbx", "access.networks = ['192.0.2.0/24']");
+    ladder.set_round_trip(Duration::from_millis(100));
+    let [pbx, carrier] = [ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1")];
+    let a = pbx.calls(FAR);
+    ladder.wait(Duration::from_millis(20));
+    pbx.disconnects();
+    a.second_invite().send();
+    carrier.answers(a).hangs_up_on(a);
+    assert_one_answered_call(&ladder);
+}
+
 /// This is what RFC 3263 §4.3 describes: only the branch differs.
 #[test]
 fn a_second_invite_with_the_same_cseq_continues_the_call_too() {
@@ -206,18 +220,26 @@ fn a_second_invite_at_another_home_outlives_the_calls_node() {
 
 #[test]
 fn a_second_invite_is_a_new_call_while_the_first_has_its_connection() {
-    for at_other_node in [false, true] {
-        let ladder = Ladder::new(1, RESOURCES);
-        ladder.set("trunk pbx", "limits.concurrent = 2");
-        let [pbx, carrier] = peers(&ladder);
-        let (a, first) = ringing([pbx, carrier]);
-        if at_other_node {
-            pbx.to((node_sip(ladder.idle_node()), 5060));
-        }
-        a.second_invite().send();
-        carrier.answers(a).hangs_up_on(a);
-        first.receives_nothing(5);
-    }
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set("trunk pbx", "limits.concurrent = 2");
+    let [pbx, carrier] = peers(&ladder);
+    let (a, first) = ringing([pbx, carrier]);
+    a.second_invite().send();
+    carrier.answers(a).hangs_up_on(a);
+    first.receives_nothing(5);
+}
+
+/// The first connection may be half-open.
+#[test]
+fn a_later_invite_on_another_connection_continues_the_call() {
+    let ladder = Ladder::new(1, RESOURCES);
+    let [pbx, carrier] = peers(&ladder);
+    let (a, b) = ringing([pbx, carrier]);
+    pbx.to((node_sip(ladder.idle_node()), 5060));
+    a.second_invite().send().receives(180);
+    carrier.is_not_called();
+    b.answers(a).talks_with(a).hangs_up_on(a);
+    assert_one_answered_call(&ladder);
 }
 
 #[test]

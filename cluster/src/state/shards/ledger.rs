@@ -384,6 +384,9 @@ impl Ledger<'_> {
         self.state
             .takeovers
             .count_losses(self.state.time, record.home);
+        if planted("orphan-not-announced") {
+            return true;
+        }
         self.deltas.push(Delta::HandedOver(record));
         true
     }

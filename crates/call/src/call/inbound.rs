@@ -263,6 +263,7 @@ impl Call {
             dialogs,
             dialer,
             abandoned,
+            transfers,
             ..
         } = self;
         if dialogs.is_early(index) && dialogs.exchanges().request(index).is_some() {
@@ -284,7 +285,8 @@ impl Call {
                 .or_else(of_leg)
                 .or_else(|| abandoned.account(profile, call_id))
         };
-        if let Some(hangup) = dialogs.answered(cx, media, index, message, account) {
+        let transferor = transfers.as_ref().and_then(|all| all.transferor());
+        if let Some(hangup) = dialogs.answered(cx, media, index, message, transferor, account) {
             self.hang_up(hangup);
         }
     }

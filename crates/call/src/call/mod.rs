@@ -305,6 +305,11 @@ impl Call {
         self.cx.is_answered() && self.cx.waiting().next().is_none()
     }
 
+    /// Whether the call is admitted, has not ended, and waits for no commit. Its record then has all that it will get.
+    pub fn is_committed(&self) -> bool {
+        self.cx.is_active() && self.cx.waiting().next().is_none()
+    }
+
     fn ringing(&mut self) -> Option<Ringing<'_>> {
         let Call {
             cx,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dialog::Dialog;
 use machine::Instant;
+use machine::museum::planted;
 use record::{Flow, LegState, Side};
 use sip::{Message, Uri};
 use trunk::Hop;
@@ -113,7 +114,10 @@ impl Leg {
     }
 
     /// A leg that was committed `passed` ago.
-    pub fn restore(cx: &CallContext, side: Side, state: &LegState, passed: Duration) -> Leg {
+    pub fn restore(cx: &CallContext, side: Side, state: &LegState, mut passed: Duration) -> Leg {
+        if planted("session-timer-restarts") {
+            passed = Duration::ZERO;
+        }
         let left = state
             .session_left_ms
             .map(|left| Duration::from_millis(left.into()).saturating_sub(passed));

@@ -23,6 +23,7 @@ mod versions;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use machine::museum::planted;
 use record::{Admit, CallRecord, Flow, ForeignStream, LegState, Mark, Phase, Ports, Side};
 use sdp::{Codecs, Rewrite, Session, Streams};
 use sip::OwnedMessage;
@@ -167,7 +168,10 @@ impl Media {
         } else {
             Relay::Unset
         };
-        let marks = record.marks.clone();
+        let mut marks = record.marks.clone();
+        if planted("srtp-marks-forgotten") {
+            marks.clear();
+        }
         let refusals = record.refusals();
         // The relay's first entry must have the hold.
         let is_held_by_order = record

@@ -104,7 +104,8 @@ impl Retrying<'_> {
         let party = self.cx.caller();
         let (old, new) = (first.message().view(), second.invite.view());
         let called = |invite| called_number(invite, party, 0, self.cx.resources());
-        let mut is_lost = !self.cx.context().status.is_open(first.flow().connection);
+        let mut is_lost = !self.cx.context().status.is_open(first.flow().connection)
+            || SecondInvite::has_left((&old, first.flow()), (&new, second.flow));
         if planted("second-invite-takes-open-call") {
             is_lost = true;
         }

@@ -110,6 +110,11 @@ impl Transfers {
         self.internal_invite.is_some()
     }
 
+    /// The side that the running transfer replaces.
+    pub fn transferor(&self) -> Option<Side> {
+        self.internal_invite.as_ref().map(InternalInvite::side)
+    }
+
     /// The in-dialog requests in progress, on present and former legs.
     pub fn requests(&self) -> impl Iterator<Item = &SentRequest> + Clone {
         let former = self.former.iter().flat_map(Former::requests);

@@ -18,7 +18,7 @@ use crate::wire::home_status::{HomeStatus, LiveCalls};
 use crate::wire::interface::Interface;
 
 /// State shared by all calls of one home, at one version of the resources.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Context {
     /// The home that peers see.
     pub home: HomeId,
@@ -243,6 +243,16 @@ impl Secret {
             hasher.write(part);
         }
         hasher.finish128().as_u128()
+    }
+}
+
+impl std::fmt::Debug for Context {
+    // The rest belongs to the node, and has all of its resources.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Context")
+            .field("home", &self.home)
+            .field("epoch", &self.epoch)
+            .finish_non_exhaustive()
     }
 }
 

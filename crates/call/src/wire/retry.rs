@@ -3,6 +3,7 @@
 //! That node puts its own header fields before the caller's: the party's assertion, a challenge, and the call's id.
 
 use bytes::Bytes;
+use machine::museum::planted;
 use record::{CallId, Flow, InviteKey};
 use sip::{Framing, Message, OwnedMessage};
 
@@ -42,6 +43,16 @@ impl SecondInvite {
             .rev()
             .map(key)
             .collect()
+    }
+
+    /// Whether a caller has given up its first INVITE, although its connection looks open. The forks of a proxy would
+    /// have one CSeq (RFC 3261 §16.6).
+    pub fn has_left(first: (&Message<'_>, Flow), second: (&Message<'_>, Flow)) -> bool {
+        if planted("half-open-caller-doubled") {
+            return false;
+        }
+        let cseq = |invite: &Message<'_>| invite.cseq().ok().map(|(number, _)| number);
+        first.1.remote != second.1.remote && cseq(first.0) < cseq(second.0)
     }
 
     /// A copy of an INVITE with the fields that `read` takes.

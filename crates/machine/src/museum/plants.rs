@@ -11,6 +11,17 @@ pub static PLANTS: &[Plant] = &[
     plant("invite-before-attempt", "the next callee gets its INVITE before the attempt is committed", "I-9"),
     plant("refusal-before-commit", "the caller hears a final refusal before the end is committed", "I-9"),
     plant("bye-answered-before-commit", "a BYE is answered before the end is committed", "I-9"),
+    plant("reinvite-trying-before-commit", "a re-INVITE gets its 100 before it is committed", "I-9"),
+    plant("snapshot-without-prices", "a snapshot is read without the tariffs of live calls", "I-31"),
+    plant("snapshot-term-forgotten", "a node that starts from a snapshot misses the end of its term", "I-31"),
+    plant("srtp-marks-forgotten", "a successor's SRTP indices begin at 0", "I-42, I-98"),
+    plant("former-legs-rollovers-kept", "after a takeover, a leg that replaces another continues its SRTP indices", "I-66")
+        .by_test("a_leg_that_is_added_after_a_takeover_counts_its_rollovers_from_0"),
+    plant("session-timer-restarts", "a session timer ignores the time since its commit", "I-17, I-98"),
+    plant("ringing-forgotten", "a successor forgets that its caller has had an 18x", "I-26, I-98"),
+    plant("old-remote-target-kept", "the record keeps a leg's former Contact", "I-43, I-98"),
+    plant("former-contact-stays", "a successor does not unregister the former Contact", "I-22"),
+    plant("orphan-not-announced", "a call that leaves a lost holder's shard is not restored", "I-8"),
     plant("epoch-unchecked", "what a former holder proposes is applied", "I-7"),
     plant("epoch-unchanged", "a home changes hands without a new epoch", "I-7"),
     plant("lost-home-kept", "a node does not leave a home that another holds", "I-7, sipwise/rtpengine#522"),
@@ -484,6 +495,7 @@ pub static PLANTS: &[Plant] = &[
         .by_test("a_second_invite_at_another_home_outlives_the_calls_node"),
     plant("second-invite-takes-open-call", "a second INVITE takes the place of one that still has its connection", "I-8")
         .by_test("a_second_invite_is_a_new_call_while_the_first_has_its_connection"),
+    plant("half-open-caller-doubled", "a second INVITE is a new call if the first one's connection is half-open", "I-12"),
     plant("held-sends-dropped", "a message for a connection is dropped while the node has no lease", "I-8")
         .by_test("held_messages_are_sent_once_and_in_order"),
     plant(

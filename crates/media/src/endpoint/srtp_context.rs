@@ -1,6 +1,7 @@
 //! The SRTP state of one endpoint.
 
 use env::{SideKeys, SrtpMark};
+use machine::museum::planted;
 
 use crate::packet::RtpHeader;
 use crate::srtp::{Receiver, Refused, Sender, Unsent};
@@ -33,9 +34,19 @@ impl SrtpContext {
         self.keys.is_some()
     }
 
-    /// Whether any key has been set.
-    pub fn has_begun(&self) -> bool {
-        self.receiver.is_some() || !self.senders.is_empty()
+    /// Takes the checkpoints that a restored call has now.
+    pub fn resume(&mut self, marks: Vec<SrtpMark>) {
+        if self.receiver.is_none() && self.senders.is_empty() {
+            self.recorded = Some(marks);
+            return;
+        }
+        if planted("former-legs-rollovers-kept") {
+            return;
+        }
+        // A transfer has dropped those of the former leg. The new peer counts its rollovers from 0 (RFC 3711 §3.3.1).
+        if let Some(recorded) = &mut self.recorded {
+            recorded.retain(|earlier| marks.iter().any(|mark| mark.count == earlier.count));
+        }
     }
 
     /// Applies the negotiated keys. An unchanged key keeps its state (RFC 4568 §7.1.4).
@@ -120,3 +131,38 @@ impl SrtpContext {
 
 /// The most senders that are kept: one for each suite, and some for attempts that failed.
 const KEYS_MAX: usize = 8;
+
+#[cfg(test)]
+mod tests {
+    use env::{SrtpCount, SrtpKey, SrtpSuite};
+
+    use super::*;
+    use crate::packet::read_rtp;
+    use crate::srtp::GROWTH_MAX;
+
+    /// One packet under the key that consists of this byte.
+    fn seal(context: &mut SrtpContext, byte: u8) -> Vec<u8> {
+        let suite = SrtpSuite::ALL[0];
+        let send = SrtpKey::new(suite, &vec![byte; suite.key_length() + suite.salt_length()]);
+        context.update(Some(SideKeys {
+            send,
+            receive: None,
+        }));
+        let mut packet = vec![0x80, 8, 0, 9, 0, 0, 0, 160, 0, 0, 0, 7, 0xD5];
+        let (length, header) = (packet.len(), read_rtp(&packet).unwrap());
+        packet.resize(length + GROWTH_MAX, 0);
+        context.seal(&mut packet, length, Some(&header)).unwrap();
+        packet
+    }
+
+    #[test]
+    fn a_leg_that_is_added_after_a_takeover_counts_its_rollovers_from_0() {
+        let mut restored = SrtpContext::new(Some(vec![SrtpMark {
+            count: SrtpCount::Sent(7),
+            value: 2,
+        }]));
+        assert_ne!(seal(&mut restored, 1), seal(&mut SrtpContext::new(None), 1));
+        restored.resume(Vec::new());
+        assert_eq!(seal(&mut restored, 2), seal(&mut SrtpContext::new(None), 2));
+    }
+}

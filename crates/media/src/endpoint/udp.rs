@@ -70,7 +70,7 @@ impl UdpEndpoint {
         }
     }
 
-    /// Applies a new offer or answer, which may name another peer. `resumed` counts only until SRTP is first used.
+    /// Applies a new offer or answer, which may name another peer.
     pub fn update(
         &mut self,
         now: Instant,
@@ -82,8 +82,8 @@ impl UdpEndpoint {
         self.kind = kind;
         self.local = config.local;
         self.receives = config.receives;
-        if resumed.is_some() && !self.srtp.has_begun() {
-            self.srtp = SrtpContext::new(resumed);
+        if let Some(resumed) = resumed {
+            self.srtp.resume(resumed);
         }
         self.srtp.update(config.keys);
         self.silence.update(now, silence, !is_held(config));

@@ -167,13 +167,13 @@ impl Receiver {
             .map(|mark| mark.value);
         let mark = recorded.unwrap_or(FIRST_MARK).max(FIRST_MARK);
         let expected = resume(mark, header.sequence);
-        // Reception does not wait for checkpoints, so the peer may be one round further. A mark also outlives its key.
-        let later = recorded.map(|_| expected + ROUND);
+        // The peer may be one round further: reception does not wait for checkpoints, and all packets before its first
+        // wrap may have been lost. A mark also outlives its key.
         let earlier = (0..(expected / ROUND).min(ROUNDS_MAX))
             .map(|round| round * ROUND + u64::from(header.sequence));
         let secured = SecuredPacket::from_slice(bytes);
-        let mut indices = std::iter::once(expected)
-            .chain(later)
+        let mut indices = [expected, expected + ROUND]
+            .into_iter()
             .chain(earlier)
             .filter(|index| *index >= lowest);
         let opened = indices.find_map(|index| {

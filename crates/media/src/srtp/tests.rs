@@ -130,6 +130,16 @@ fn a_successor_receives_with_the_committed_rollover_counter_or_the_next() {
 }
 
 #[test]
+fn a_stream_is_received_if_all_packets_before_its_first_rollover_were_lost() {
+    let key = key(SrtpSuite::ALL[0]);
+    let mut sender = Sender::new(key, None);
+    seal(&mut sender, 0xFFFF).expect("sent");
+    sender.recorded(sent(2));
+    let secured = seal(&mut sender, 0).expect("sent");
+    assert!(open(&mut Receiver::new(key, Vec::new()), &secured).is_ok());
+}
+
+#[test]
 fn replayed_and_forged_packets_are_rejected_and_the_stream_continues() {
     for suite in SrtpSuite::ALL {
         let mut sender = Sender::new(key(suite), None);

@@ -88,6 +88,16 @@ impl CallDirectory {
         self.by_key.get(&key.without_callee()).copied()
     }
 
+    /// The unanswered calls whose INVITEs have the Call-ID, From tag and CSeq of this key.
+    pub(crate) fn in_setup_of(&self, key: &InviteKey) -> impl Iterator<Item = CallId> {
+        let [first, last] = [0, u64::MAX].map(|branch| InviteKey {
+            branch,
+            ..key.without_callee()
+        });
+        let calls = self.by_key.range(first..=last).map(|(_, id)| *id);
+        calls.filter(|id| self.is_in_setup(*id))
+    }
+
     /// All calls, oldest first.
     pub(crate) fn ids(&self) -> Vec<CallId> {
         self.by_id.keys().copied().collect()

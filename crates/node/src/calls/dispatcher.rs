@@ -114,6 +114,14 @@ impl Dispatcher {
         })
     }
 
+    /// The unanswered calls whose INVITEs have the Call-ID, From tag and CSeq of one of these keys.
+    pub(crate) fn in_setup_of(&self, keys: &[InviteKey]) -> Vec<CallId> {
+        let directory = lock(&self.common.directory);
+        keys.iter()
+            .flat_map(|key| directory.in_setup_of(key))
+            .collect()
+    }
+
     /// The number of calls.
     pub(crate) fn len(&self) -> usize {
         self.load().0

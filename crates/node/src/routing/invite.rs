@@ -286,30 +286,35 @@ impl Invites {
         }
         let keys =
             SecondInvite::first_keys(&incoming.context.secret, &incoming.message, incoming.flow);
-        let calls: Vec<CallId> = cluster.read(|state| {
+        let mut calls: Vec<CallId> = cluster.read(|state| {
             keys.iter()
                 .flat_map(|key| state.live_calls_of(key))
                 .collect()
         });
+        // The state lacks a call that still waits for its admission.
+        calls.extend(self.calls.in_setup_of(&keys));
         let resources = &incoming.context.resources;
         let called = call::called_number(&incoming.message, party, 0, resources);
         calls.into_iter().find(|call| {
             // This node may lack the record of a shard's call.
             cluster.record(*call).is_none_or(|record| {
                 let first = Message::parse(&record.admit.invite, Framing::Datagram);
-                first.is_ok_and(|first| call::called_number(&first, party, 0, resources) == called)
-                    && !self.has_open_connection(&record)
+                first.is_ok_and(|first| {
+                    call::called_number(&first, party, 0, resources) == called
+                        && !self.still_waits(&record, &first, incoming)
+                })
             })
         })
     }
 
-    /// Whether the caller of a spread call still has the connection of its INVITE to this node. The call can't know that.
-    fn has_open_connection(&self, record: &CallRecord) -> bool {
+    /// Whether the caller of a spread call still waits on the connection of its `first` INVITE. Only this node knows that.
+    fn still_waits(&self, record: &CallRecord, first: &Message<'_>, second: &Incoming<'_>) -> bool {
         let flow = record
             .retry_flow
             .as_deref()
             .unwrap_or(&record.admit.ingress);
         record.admit.carried_in.is_some()
+            && !SecondInvite::has_left((first, *flow), (&second.message, second.flow))
             && self
                 .transport
                 .connection_used_by(record.id, *flow)

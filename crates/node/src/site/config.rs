@@ -14,6 +14,7 @@ use transport::{StreamLimits, Tls};
 use trunk::{Name, Transport};
 
 use crate::relay::RtpCapture;
+use crate::site::call_observer::CallObserver;
 use crate::site::networks::{HomeNetwork, InterfaceConfig};
 use crate::site::overload_limits::OverloadLimits;
 
@@ -101,6 +102,12 @@ pub struct NodeConfig {
     pub supports: u32,
     /// The length of a log segment, if not the default (`cluster::Config::segment_len`).
     pub segment_len: Option<u64>,
+    /// The number of log bytes between snapshots, if not the default (`cluster::Config::snapshot_every`).
+    pub snapshot_every: Option<u64>,
+    /// The number of entries behind a snapshot, if not the default (`cluster::Config::entries_kept`).
+    pub entries_kept: Option<u64>,
+    /// Sees each call whenever all of its changes are committed. Only the simulation has one.
+    pub call_observer: Option<Arc<dyn CallObserver>>,
     /// Reports what the node is waiting for during start-up.
     pub waiting: cluster::Waiting,
 }
@@ -188,6 +195,9 @@ impl NodeConfig {
             cluster: None,
             supports: APPLY_VERSION,
             segment_len: None,
+            snapshot_every: None,
+            entries_kept: None,
+            call_observer: None,
             waiting: cluster::Waiting::default(),
         }
     }

@@ -1,6 +1,7 @@
 //! The foundation that all parts of a node share: I/O, configuration, the replicated state, metrics, randomness and
 //! readiness. It depends on none of those parts.
 
+pub(crate) mod call_observer;
 pub(crate) mod config;
 pub(crate) mod drain_wait;
 pub(crate) mod health;

@@ -66,6 +66,8 @@ impl Replica {
         settings.region.clone_from(&config.region);
         settings.supports = config.supports;
         settings.segment_len = config.segment_len.unwrap_or(settings.segment_len);
+        settings.snapshot_every = config.snapshot_every.unwrap_or(settings.snapshot_every);
+        settings.entries_kept = config.entries_kept.unwrap_or(settings.entries_kept);
         settings.waiting = config.waiting.clone();
         settings.floating.clone_from(&config.floating);
         if let Some(cluster) = &config.cluster {

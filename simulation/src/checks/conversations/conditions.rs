@@ -22,8 +22,6 @@ pub(super) struct Conditions {
     cluster: Vec<(u64, u64, Option<u64>, u64)>,
     /// When that changed.
     changes: Vec<Instant>,
-    /// When a leader of this release must have reported the calendar. Until then, calls are timed as in release 0.4.
-    calendar_since: Option<Instant>,
 }
 
 impl Conditions {
@@ -34,7 +32,6 @@ impl Conditions {
             disturbances: Vec::new(),
             cluster: Vec::new(),
             changes: Vec::new(),
-            calendar_since: None,
         }
     }
 
@@ -46,9 +43,6 @@ impl Conditions {
                 continue;
             };
             let epochs = node.cluster().read(|state| {
-                if state.version().keeps_calendar() {
-                    self.calendar_since.get_or_insert(now + RECOVERY);
-                }
                 is_serving &= state
                     .homes()
                     .all(|(_, home)| home.floating().is_none() || home.holder.is_some());
@@ -97,11 +91,6 @@ impl Conditions {
             .iter()
             .find(|fault| fault.explains_timeout(at))
             .map(|fault| fault.until)
-    }
-
-    /// Whether a call that began at this time is timed by wall clocks, and one of those has been set.
-    pub fn is_timed_by_wrong_clock(&self, began: Instant) -> bool {
-        self.calendar_since.is_none_or(|since| began < since) && self.has_wrong_clock()
     }
 
     /// The disturbances that may have delayed a message of this time, or else an empty range there.

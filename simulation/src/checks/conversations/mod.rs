@@ -22,6 +22,7 @@ use trunk::Name;
 
 pub use centre::CentreFigures;
 
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::parties::{Hosts, Stream};
 use crate::world::World;
@@ -205,14 +206,14 @@ impl Conversations {
     pub(crate) fn report(&self, world: &World, oracle: &Oracle) {
         if let Some(centre) = &self.centre {
             for (at, clause, found) in &centre.verdict().violations {
-                oracle.found(*at, clause, found.clone());
+                oracle.found(*at, *clause, found.clone());
             }
         }
         for conversation in self.tenants.iter().flat_map(|tenant| &tenant.conversations) {
             let number = conversation.call_number();
             for (at, clause, found) in &conversation.verdict.violations {
-                if !world.effects.is_corrupted(number) || oracle::UNCONDITIONAL.contains(clause) {
-                    oracle.found(*at, clause, format!("call #{number}: {found}"));
+                if !world.effects.is_corrupted(number) || clause.is_unconditional() {
+                    oracle.found(*at, *clause, format!("call #{number}: {found}"));
                 }
             }
         }
@@ -222,15 +223,15 @@ impl Conversations {
     pub fn judge(&mut self, world: &World, members: &Members, oracle: &Oracle) -> Vec<Played> {
         if let Some(neighbours) = &self.neighbours {
             for (at, found) in &neighbours.violations {
-                oracle.found(*at, neighbours::APART, found.clone());
+                oracle.found(*at, Clause::TenantsApart, found.clone());
             }
             for (at, found) in &neighbours.month_closing.violations {
-                oracle.found(*at, neighbours::closing::NUMBERED, found.clone());
+                oracle.found(*at, Clause::Statements, found.clone());
             }
             if !neighbours.is_over() {
                 oracle.found(
                     world.clock.now(),
-                    oracle::REQUESTS,
+                    Clause::Requests,
                     "the neighbours do not come to an end".to_owned(),
                 );
             }

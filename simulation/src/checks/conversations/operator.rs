@@ -233,8 +233,16 @@ fn deletions(hosts: &Hosts) -> Vec<Request> {
     paths.extend(
         Delivery::all(hosts).filter_map(|delivery| Some(format!("/v1/flows/{}", delivery.flow()?))),
     );
-    for name in Delivery::all(hosts).filter_map(|delivery| delivery.agent()) {
+    for delivery in Delivery::all(hosts) {
+        let Some(name) = delivery.agent() else {
+            continue;
+        };
         paths.push(format!("/v1/members/{name}"));
+        paths.extend(
+            delivery
+                .pbx_member()
+                .map(|pbx| format!("/v1/members/{pbx}")),
+        );
         paths.push(format!("/v1/groups/{name}"));
     }
     paths.push(format!("/v1/trunks/{}", hosts.name()));

@@ -202,16 +202,20 @@ impl<'a> Delivery<'a> {
         number + &flow.unwrap_or_default() + &self.agent_toml().unwrap_or_default()
     }
 
+    /// All persons of a registered PBX use its account, whose calls would be the agent's own without this member.
+    pub fn pbx_member(&self) -> Option<String> {
+        let name = self.agent()?;
+        let is_account = self.addresses().pop()?.starts_with("account:");
+        is_account.then(|| format!("{name}-pbx"))
+    }
+
     fn agent_toml(&self) -> Option<String> {
         let name = self.agent()?;
         let tenant = self.hosts.name();
         let target = self.addresses().pop().expect("the person is the last");
-        // All persons of a registered PBX use its account, whose calls would otherwise be the agent's own.
-        let pbx = if target.starts_with("account:") {
-            format!("[[member]]\nname = '{name}-pbx'\ntrunk = '{tenant}'\ntarget = '{target}'\n")
-        } else {
-            String::new()
-        };
+        let pbx = self.pbx_member().map_or_else(String::new, |pbx| {
+            format!("[[member]]\nname = '{pbx}'\ntrunk = '{tenant}'\ntarget = '{target}'\n")
+        });
         Some(format!(
             "{pbx}[[group]]\nname = '{name}'\ntenant = '{tenant}'\n\
              [[member]]\nname = '{name}'\ntrunk = '{tenant}'\ntarget = '{target}'\n\

@@ -12,8 +12,9 @@ use trunk::{Name, Scope};
 use super::Tick;
 use super::conversation::{self, COMMITTED_WITHIN, Context, Conversation};
 use super::operator::Operator;
-use super::oracle::{BALANCE, BUSY, CHANNELS, Deadlines, Expectation, REQUESTS, Rate, millionths};
+use super::oracle::{Deadlines, Expectation, Rate, millionths};
 use super::resources::{CAP, Delivery, PAYMENT};
+use crate::checks::Clause;
 use crate::parties::agent::Message;
 use crate::parties::{Devices, Hosts, Recorder, Registration};
 use crate::world::plan::Device;
@@ -97,7 +98,7 @@ impl Tenant {
         let is_calm = tick.conditions.is_calm(tick.now);
         let refusal = self.shared.operator.poll(tick.now, tick.members, is_calm);
         if is_calm && let Some(refusal) = refusal {
-            self.fail(REQUESTS, refusal);
+            self.fail(Clause::Requests, refusal);
         }
         self.poll_recorder(tick);
         self.observe_flows(tick);
@@ -189,9 +190,10 @@ impl Tenant {
             .iter_mut()
             .filter(|conversation| !conversation.is_over())
         {
-            conversation
-                .verdict
-                .fail(REQUESTS, "its script does not come to an end".to_owned());
+            conversation.verdict.fail(
+                Clause::Requests,
+                "its script does not come to an end".to_owned(),
+            );
             conversation.abandon(&mut self.shared.context(tick, conversation.id()));
         }
     }
@@ -219,7 +221,7 @@ impl Tenant {
             .sum();
         if self.shared.hosts.has(Feature::Cap) && spent > CAP as i64 {
             self.fail(
-                BALANCE,
+                Clause::Balance,
                 format!("{spent} millionths are spent, and the cap is {CAP}"),
             );
         }
@@ -233,7 +235,7 @@ impl Tenant {
                 .unwrap_or_default();
             if (balance.money.0, balance.reserved.0) != (PAYMENT as i64 - spent, 0) {
                 self.fail(
-                    BALANCE,
+                    Clause::Balance,
                     format!(
                         "{spent} millionths are spent, {} left and {} reserved",
                         balance.money, balance.reserved
@@ -272,7 +274,7 @@ impl Tenant {
             .read(|state| state.slots().filter(|(known, ..)| **known == scope).count());
         let text = || format!("its trunk uses {used} channels, not {range:?}");
         (!range.contains(&used)).then(|| Expectation {
-            clause: CHANNELS,
+            clause: Clause::TransferChannels,
             text: text(),
             within: Duration::from_secs(2),
         })
@@ -291,7 +293,7 @@ impl Tenant {
             )?);
             let calls = tick.member_status(&name)?.calls;
             (calls != expected).then(|| Expectation {
-                clause: BUSY,
+                clause: Clause::MemberBusy,
                 text: format!("{name} is busy with {calls} calls, not {expected}"),
                 within: Duration::from_secs(2),
             })
@@ -450,7 +452,7 @@ impl Tenant {
     }
 
     /// Reports a violation of the whole tenant with its first conversation.
-    fn fail(&mut self, clause: &'static str, found: String) {
+    fn fail(&mut self, clause: Clause, found: String) {
         self.conversations[0].verdict.fail(clause, found);
     }
 

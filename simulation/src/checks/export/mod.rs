@@ -18,6 +18,7 @@ use trunk::Name;
 
 use self::host::VirtualHost;
 use self::sink::MemorySink;
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::world::network::lock;
 use crate::{Members, Plan, Process, VirtualSpawn, World};
@@ -49,13 +50,13 @@ impl Export {
             if delivered > stored {
                 oracle.found(
                     now,
-                    CLAUSE,
+                    Clause::Exported,
                     format!("{delivered} CDRs count as delivered, and the sink has {stored}"),
                 );
             }
         }
         if let Some(found) = lock(&self.sink).take_violation() {
-            oracle.found(now, CLAUSE, found);
+            oracle.found(now, Clause::Exported, found);
         }
     }
 
@@ -120,5 +121,3 @@ impl Export {
         ))
     }
 }
-
-pub(crate) const CLAUSE: &str = "I-75 every CDR reaches the sink, in order";

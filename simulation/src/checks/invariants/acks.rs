@@ -169,10 +169,6 @@ impl Acknowledged {
 }
 
 impl Invariant for Acknowledged {
-    fn clause(&self) -> &'static str {
-        "I-14 a callee's answer is acknowledged as often as it comes"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.connection.is_some() {
             return None;

@@ -47,10 +47,6 @@ fn is_valid_reason(reason: &str) -> bool {
 }
 
 impl Invariant for NodesAreAvailable {
-    fn clause(&self) -> &'static str {
-        "I-47 no running node is unavailable for over 5 s"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let leads = |handle: &&NodeHandle| handle.cluster().leads().is_some() && handle.is_ready();
         let leading = view.nodes.iter().find(leads).map(NodeHandle::cluster);

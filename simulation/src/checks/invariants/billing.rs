@@ -27,10 +27,6 @@ fn check_order(cdr: &Cdr) -> Option<String> {
 }
 
 impl Invariant for NoNegativeBill {
-    fn clause(&self) -> &'static str {
-        "I-30 no bill is negative"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             node.cluster()

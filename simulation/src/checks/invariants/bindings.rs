@@ -35,10 +35,6 @@ impl BindingReplicated {
 }
 
 impl Invariant for BindingReplicated {
-    fn clause(&self) -> &'static str {
-        "I-8 an account that was registered stays so on every node"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if self.desk.done().is_none() && view.at > FIRST {
             return Some("the PBX could not register while nothing was wrong".to_owned());

@@ -10,6 +10,7 @@ use machine::Instant;
 use peer::{Outcome, Violation};
 
 use super::one_sided_calls::may_be_uncommitted;
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::parties::peers::{CallHistories, CallHistory, End};
 use crate::world::fault::{Effects, Exception, Kind};
@@ -71,7 +72,7 @@ pub fn judge(
     if histories.unknown > 0 && !is_corrupted {
         oracle.found(
             at,
-            CALLED,
+            Clause::RightNumber,
             format!(
                 "{} calls to numbers that were not dialled",
                 histories.unknown
@@ -82,7 +83,7 @@ pub fn judge(
     if !is_corrupted && let Some(peer) = effects.any_closed_for_data() {
         oracle.found(
             at,
-            CONNECTION_LASTS,
+            Clause::ConnectionLasts,
             format!("the connection of {peer} is closed because of the data received on it"),
         );
     }
@@ -95,17 +96,9 @@ pub fn judge(
         && !effects.any_adopted()
         && let Some(stray) = histories.strays.first()
     {
-        oracle.found(at, STRAY, stray.clone());
+        oracle.found(at, Clause::NoStray, stray.clone());
     }
 }
-
-const SURVIVES: &str = "I-8 an answered call survives";
-const ENDS: &str = "I-10 I-11 both legs end";
-const RINGS: &str = "I-41 never two rings at once";
-const PLANNED: &str = "I-15 I-16 I-41 a call ends as its ends decide";
-const CALLED: &str = "I-11 a call goes to the number that was dialled";
-const CONNECTION_LASTS: &str = "I-49 a connection stays open while its data can be parsed";
-const STRAY: &str = "I-11 no peer receives a stray message";
 
 /// The context in which a call is judged.
 struct Context<'a> {
@@ -128,16 +121,17 @@ impl Context<'_> {
 #[derive(Default)]
 struct Verdict {
     /// The invariants that it broke, each with a description.
-    violations: Vec<(&'static str, String)>,
+    violations: Vec<(Clause, String)>,
     exceptions: BTreeSet<Exception>,
 }
 
 fn judge_call(history: &CallHistory, cx: &Context<'_>) -> Verdict {
     let mut verdict = Verdict::default();
     if let Some(end) = history.ends().find(|end| end.ended.is_none()) {
-        verdict
-            .violations
-            .push((ENDS, format!("at {} it never ends", end.peer)));
+        verdict.violations.push((
+            Clause::BothLegsEnd,
+            format!("at {} it never ends", end.peer),
+        ));
     }
     if let Some((first, second)) = simultaneous_callees(history, JITTER + cx.delay()) {
         if let Some(exception) =
@@ -147,7 +141,7 @@ fn judge_call(history: &CallHistory, cx: &Context<'_>) -> Verdict {
             verdict.exceptions.insert(exception);
         } else {
             verdict.violations.push((
-                RINGS,
+                Clause::OneRing,
                 format!("{} and {} ring at once", first.peer, second.peer),
             ));
         }
@@ -163,15 +157,14 @@ fn judge_call(history: &CallHistory, cx: &Context<'_>) -> Verdict {
             verdict.exceptions.insert(exception);
         } else {
             let clause = if end.answered.is_some() {
-                SURVIVES
+                Clause::CallSurvives
             } else {
-                PLANNED
+                Clause::PlannedEnd
             };
             let found = format!(
-                "at {} it ends at {} ms: {result}{}",
+                "at {} it ends at {} ms: {result}",
                 end.peer,
                 at.as_nanos() / 1_000_000,
-                circumstances(history, cx.effects)
             );
             verdict.violations.push((clause, found));
         }
@@ -191,12 +184,25 @@ fn is_planned(end: &End, history: &CallHistory, cx: &Context<'_>) -> bool {
     let Some((at, result)) = &end.ended else {
         return false;
     };
+    let has_passed = |seconds: Option<u32>, since: Option<Instant>| {
+        seconds.zip(since).is_some_and(|(seconds, since)| {
+            let since = cx.effects.unavailability_at(since).start - cx.delay();
+            since + Duration::from_secs(seconds.into()) <= *at + super::deadlines::TOLERANCE
+        })
+    };
     match result {
         Outcome::Completed | Outcome::Cancelled | Outcome::Declined | Outcome::Challenged => true,
 
         // Another invariant checks refusals by limits.
         Outcome::Refused(_) => {
-            is_calling_end(end, history) && (cx.limited || history.callees.iter().any(has_refused))
+            let has_rung_out = |_| has_passed(cx.plan.limits.ring_s, Some(end.began));
+            let has_failed = |callee| has_refused(callee) || has_rung_out(callee);
+            is_calling_end(end, history) && (cx.limited || history.callees.iter().any(has_failed))
+        }
+        // `deadlines` demands these ends.
+        Outcome::HungUp => {
+            let mut answers = history.ends().map(|end| end.answered);
+            answers.any(|answered| has_passed(cx.plan.limits.max_duration_s, answered))
         }
         Outcome::Broken(
             violation @ Violation::UnexpectedResponse {
@@ -215,7 +221,7 @@ fn is_planned(end: &End, history: &CallHistory, cx: &Context<'_>) -> bool {
         ) => end
             .answered
             .is_some_and(|answered| *at < answered + cx.delay()),
-        Outcome::HungUp | Outcome::TimedOut(_) | Outcome::Broken(_) => false,
+        Outcome::TimedOut(_) | Outcome::Broken(_) => false,
     }
 }
 
@@ -235,7 +241,7 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
     }) {
         return Some(Exception::FixedHomeLost);
     }
-    if may_be_uncommitted(cx.number, history, cx.effects, cx.plan) {
+    if is_uncommitted(cx.number, history, cx.effects, cx.plan) {
         return Some(Exception::EmergencyWithoutMajority);
     }
     // Even in a storm, the cluster does not hang up on two parties that have lost no message.
@@ -300,6 +306,25 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
     }
 }
 
+/// Whether a node may have carried an emergency call without a commit.
+pub(super) fn is_uncommitted(
+    number: u32,
+    history: &CallHistory,
+    effects: &Effects,
+    plan: &Plan,
+) -> bool {
+    let mut ends = history.ends();
+    ends.any(|end| {
+        may_be_uncommitted(
+            number,
+            end.began,
+            end.answered.unwrap_or(end.began),
+            effects,
+            plan,
+        )
+    })
+}
+
 /// Whether a call was adopted while the 2xx of a second fork could still be retransmitted.
 fn was_adopted_at_answer(end: &End, cx: &Context<'_>) -> bool {
     let (Some(answered), Some(adoption)) = (end.answered, cx.effects.adoption(cx.number)) else {
@@ -345,7 +370,7 @@ fn departure(end: &End) -> Option<Instant> {
 }
 
 /// When the caller or a callee that had answered first left.
-pub(super) fn first_departure(history: &CallHistory) -> Option<Instant> {
+fn first_departure(history: &CallHistory) -> Option<Instant> {
     let answered = history.callees.iter().filter(|end| end.answered.is_some());
     history
         .caller
@@ -353,19 +378,6 @@ pub(super) fn first_departure(history: &CallHistory) -> Option<Instant> {
         .chain(answered)
         .filter_map(departure)
         .min()
-}
-
-/// The tags by which the signatures of known failures distinguish plain calls.
-pub(super) fn circumstances(history: &CallHistory, effects: &Effects) -> &'static str {
-    if history
-        .ends()
-        .filter_map(departure)
-        .any(|at| effects.was_node_lost_near(at))
-    {
-        " [ended-in-takeover]"
-    } else {
-        ""
-    }
 }
 
 /// Whether a re-INVITE got 403 because the far end challenged it and accepts no credentials.

@@ -12,10 +12,6 @@ use super::{Invariant, View};
 pub struct CdrsWritten;
 
 impl Invariant for CdrsWritten {
-    fn clause(&self) -> &'static str {
-        "I-29 no CDR is lost"
-    }
-
     fn end(&mut self, view: &View<'_>) -> Option<String> {
         let mut copies: BTreeMap<u64, usize> = BTreeMap::new();
         for node in view.nodes {

@@ -46,10 +46,6 @@ impl OneCdrPerCall {
 }
 
 impl Invariant for OneCdrPerCall {
-    fn clause(&self) -> &'static str {
-        "I-28 exactly one CDR per admitted call"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let own = in_shards(node);

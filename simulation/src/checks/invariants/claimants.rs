@@ -31,10 +31,6 @@ fn is_evicted(state: &State, node: call::NodeId) -> bool {
 }
 
 impl Invariant for OneClaimant {
-    fn clause(&self) -> &'static str {
-        "I-7 at most one node may send for a home"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         // A violation needs an evicted node, and most of the time there is none.
         let has_evicted = |state: &State| state.nodes().any(|(_, node)| !node.alive);

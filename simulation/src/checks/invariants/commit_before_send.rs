@@ -1,21 +1,23 @@
 //! I-9: no message is sent before the change it depends on is committed, emergency calls aside: no 100 before the
-//! admission, no INVITE before its attempt, no 200 to the caller and no ACK to the callee before the answer, no refusal
-//! and no 200 to a BYE before the end, no 200 to a CANCEL before the cancellation.
+//! admission or the re-INVITE, no INVITE before its attempt, no 200 to the caller and no ACK to the callee before the
+//! answer, no refusal and no 200 to a BYE before the end, no 200 to a CANCEL before the cancellation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{CallRecord, Phase};
-
+use call::{CallId, CallRecord, Phase};
 use machine::Instant;
 use machine::museum::planted;
 use node::NodeHandle;
+use trunk::Target;
 
-use super::{Invariant, Sent, View, in_shards, number_of, record_of, records};
+use super::{
+    Invariant, Sent, View, call_number, in_shards, is_dialling, is_party, leg_of, records,
+};
 use crate::world::fault::Effects;
 use crate::world::plan::variety::Variety;
-use crate::world::plan::{is_callee, is_caller, node_at};
+use crate::world::plan::{Plan, node_at};
 use crate::world::sip_text::{SipText, Start};
 
 /// I-9: compares each message that a node sends with the state applied there.
@@ -33,10 +35,12 @@ pub struct CommitBeforeSend {
     misdirected: BTreeSet<String>,
     /// Calls that some replica has had, and since when.
     admitted: BTreeMap<u32, Instant>,
+    /// The most attempts that each record of a call has had. A conversation has several records.
+    committed: BTreeMap<u32, BTreeMap<CallId, usize>>,
     /// Calls that some callee has answered or refused: their CANCEL comes too late.
     decided: BTreeSet<u32>,
-    /// The CSeq of each caller's newest INVITE outside a dialog.
-    invite_cseq: BTreeMap<u32, u32>,
+    /// The peers' re-INVITEs, by Call-ID and CSeq.
+    reinvites: BTreeSet<(String, u32)>,
     /// Whether floating addresses are kept without a majority, and so carry emergency calls too.
     keeps_floating: bool,
     /// The early ACKs, by Call-ID and To tag. A callee that was given up rightly gets one, and then a BYE follows at once.
@@ -52,15 +56,15 @@ struct EarlyAck {
     bye_due: Instant,
 }
 
-/// The state of a call in a node's replica.
+/// The state of a message's leg in a node's replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Known {
-    /// Ringing, with the number of attempts.
-    Rings(usize),
+    Rings,
     /// The caller has given up: an answer that crosses it is acknowledged and ended at once.
-    GivenUp(usize),
-    /// Answered, with the number of attempts.
-    Answered(usize),
+    GivenUp,
+    Answered,
+    /// The same, and the record has the message's re-INVITE.
+    Reinvited,
     Nothing,
 }
 
@@ -69,6 +73,8 @@ enum Known {
 enum Promise {
     /// To the caller: its call is known.
     Trying,
+    /// To either: a successor completes its re-INVITE.
+    Reinvite,
     /// To the callee: the attempt with this number exists.
     Invite(usize),
     /// To the caller: it is answered.
@@ -84,99 +90,131 @@ enum Promise {
 }
 
 impl Promise {
-    const fn description(self) -> &'static str {
+    /// Whether the replica's state allows this commitment. `attempts`: the number of those that are committed.
+    const fn is_allowed_by(self, known: Known, attempts: usize) -> bool {
         match self {
-            Promise::Trying => "a provisional answer to the caller",
-            Promise::Invite(_) => "a fresh INVITE to the callee",
-            Promise::Answer => "a 200 to the caller",
-            Promise::Ack => "an ACK to the callee",
-            Promise::Refusal => "a refusal to the caller",
-            Promise::Bye => "a 200 to a BYE",
-            Promise::Cancel => "a 200 to a CANCEL",
-        }
-    }
-
-    /// Whether the replica's state allows this commitment.
-    const fn is_allowed_by(self, known: Known) -> bool {
-        match (self, known) {
-            (Promise::Trying, known) => !matches!(known, Known::Nothing),
+            Promise::Trying => !matches!(known, Known::Nothing),
+            Promise::Reinvite => !matches!(known, Known::Answered),
             // The INVITE of an attempt abandoned while its node had no lease may leave after another was answered.
-            (
-                Promise::Invite(count),
-                Known::Rings(attempts) | Known::GivenUp(attempts) | Known::Answered(attempts),
-            ) => count <= attempts,
-            (Promise::Invite(_), Known::Nothing) => false,
-            (Promise::Answer | Promise::Ack | Promise::Cancel, known) => {
-                !matches!(known, Known::Rings(_))
-            }
-            (Promise::Refusal, known) => !matches!(known, Known::Rings(_) | Known::GivenUp(_)),
-            (Promise::Bye, known) => !matches!(known, Known::Answered(_)),
+            Promise::Invite(count) => count <= attempts && !matches!(known, Known::Nothing),
+            Promise::Answer | Promise::Ack | Promise::Cancel => !matches!(known, Known::Rings),
+            Promise::Refusal => !matches!(known, Known::Rings | Known::GivenUp),
+            Promise::Bye => !matches!(known, Known::Answered | Known::Reinvited),
         }
     }
 }
 
-/// The state of a call in a node's replica of the main group, or else in the shard that carries it.
-fn known(node: &NodeHandle, nodes: &[NodeHandle], number: u32) -> Known {
-    let is_current = |record: &CallRecord| {
-        node.cluster().read(|state| {
+/// The record of a message's leg in a node's replica of the main group, or else in the shard that carries it. No record
+/// names an attempt's Call-ID, so a request takes any of its call, and first one that dials.
+fn record_for(
+    node: &NodeHandle,
+    sent: &Sent<'_>,
+    message: &SipText<'_>,
+) -> Option<Arc<CallRecord>> {
+    let mut records: Vec<_> = sent.nodes.iter().flat_map(in_shards).collect();
+    node.cluster().read(|state| {
+        records.retain(|record| {
             state
                 .home(record.home)
                 .is_some_and(|home| home.epoch <= record.epoch)
-        })
-    };
-    let in_shard = || {
-        nodes
-            .iter()
-            .flat_map(in_shards)
-            .find(|record| number_of(record) == Some(number) && is_current(record))
-    };
-    let Some(record) = node
-        .cluster()
-        .read(|state| record_of(state, number).cloned())
-        .or_else(in_shard)
-    else {
-        return Known::Nothing;
-    };
-    match &record.phase {
+        });
+        records.splice(..0, state.calls().cloned());
+    });
+    let of_leg = records
+        .iter()
+        .find(|record| leg_of(record, message.call_id).is_some());
+    let is_request = matches!(message.start, Start::Request(_));
+    let of_call = records
+        .iter()
+        .filter(|record| is_request && call_number(record) == message.number);
+    of_leg
+        .or_else(|| of_call.min_by_key(|record| !is_dialling(record)))
+        .cloned()
+}
+
+fn known(record: &CallRecord, message: &SipText<'_>) -> Known {
+    let is_request_of =
+        |bytes| SipText::read(bytes).is_some_and(|request| request.branch == message.branch);
+    let confirm = match &record.phase {
+        // An INVITE that its caller has followed by another is refused or challenged, whatever comes of the next.
+        Phase::Ringing { .. }
+            if message.is_final_to_invite() >= Some(300)
+                && !is_request_of(&record.admit.invite) =>
+        {
+            return Known::Nothing;
+        }
         Phase::Ringing {
             cancelled: true, ..
-        } => Known::GivenUp(record.attempts.len()),
-        Phase::Ringing { .. } => Known::Rings(record.attempts.len()),
-        Phase::Answered { .. } => Known::Answered(record.attempts.len()),
+        } => return Known::GivenUp,
+        // A flow answers at once, so its CANCEL comes too late.
+        Phase::Ringing { .. }
+            if message.cseq.1 == "CANCEL"
+                && record.target().is_some_and(Target::is_application) =>
+        {
+            return Known::GivenUp;
+        }
+        Phase::Ringing { .. } => return Known::Rings,
+        Phase::Answered { confirm, .. } => confirm,
+    };
+    let Some(side) = leg_of(record, message.call_id) else {
+        return if is_dialling(record) {
+            Known::Rings
+        } else {
+            Known::Answered
+        };
+    };
+    // A transfer continues without its transferor.
+    let transfer = record
+        .transfers
+        .as_ref()
+        .and_then(|all| all.dialling.as_ref());
+    let has_left = transfer.is_some_and(|transfer| transfer.has_left && transfer.side == side);
+    let is_other_dialog =
+        message.cseq.1 == "BYE" && *confirm.leg(side).dialog.remote_tag != *message.from_tag;
+    match &record.reinvite {
+        _ if has_left || is_other_dialog => Known::Nothing,
+        Some(pending) if is_request_of(&pending.request) => Known::Reinvited,
+        _ => Known::Answered,
     }
 }
 
 impl CommitBeforeSend {
-    /// Creates the check for this variety. Skips calls whose bytes the network corrupted.
-    pub fn new(effects: Arc<Effects>, variety: Variety) -> CommitBeforeSend {
+    /// Creates the check for a plan. Skips calls whose bytes the network corrupted.
+    pub fn new(plan: &Plan, effects: Arc<Effects>) -> CommitBeforeSend {
         CommitBeforeSend {
             effects,
-            variety,
+            variety: plan.variety,
             invites: BTreeMap::new(),
             attempts: BTreeMap::new(),
             newest: BTreeMap::new(),
             misdirected: BTreeSet::new(),
             admitted: BTreeMap::new(),
+            committed: BTreeMap::new(),
             decided: BTreeSet::new(),
-            invite_cseq: BTreeMap::new(),
-            keeps_floating: false,
+            reinvites: BTreeSet::new(),
+            keeps_floating: plan.keeps_floating().is_some(),
             early_acks: BTreeMap::new(),
             released: BTreeSet::new(),
         }
     }
 
-    /// The same, for nodes that may keep floating addresses.
-    pub fn keeping(self, keeps_floating: bool) -> CommitBeforeSend {
-        CommitBeforeSend {
-            keeps_floating,
-            ..self
-        }
+    /// Notes a record, and returns the number of attempts that its call has committed.
+    fn note(&mut self, now: Instant, record: &CallRecord) -> usize {
+        let Some(number) = call_number(record) else {
+            return usize::MAX;
+        };
+        self.admitted.entry(number).or_insert(now);
+        let of_call = self.committed.entry(number).or_default();
+        let most = of_call.entry(record.id).or_default();
+        *most = record.attempts.len().max(*most);
+        of_call.values().sum()
     }
 
     /// The commitment that a message implies, if any.
-    fn promise(&mut self, message: &SipText<'_>, to_callee: bool) -> Option<Promise> {
+    fn promise(&mut self, message: &SipText<'_>) -> Option<Promise> {
+        let reinvite = (message.call_id.to_owned(), message.cseq.0);
         match (message.start, message.cseq.1) {
-            (Start::Request("INVITE"), _) if to_callee => {
+            (Start::Request("INVITE"), _) => {
                 let known = self.invites.entry(message.call_id.to_owned()).or_default();
                 known.insert(message.branch.to_owned());
                 if !message.to_tag.is_empty() {
@@ -192,7 +230,7 @@ impl CommitBeforeSend {
                 self.newest.insert(number, message.call_id.to_owned());
                 Some(promise)
             }
-            (Start::Request("ACK"), _) if to_callee => {
+            (Start::Request("ACK"), _) => {
                 let refusal = self
                     .invites
                     .get(message.call_id)
@@ -208,35 +246,28 @@ impl CommitBeforeSend {
                 let given_up = next.is_some_and(|call_id| call_id != message.call_id);
                 (!refusal && !given_up).then_some(Promise::Ack)
             }
-            (Start::Response(..200), "INVITE") if !to_callee => Some(Promise::Trying),
-            (Start::Response(200..300), "INVITE") if !to_callee => Some(Promise::Answer),
-            // An INVITE without credentials, or with stale ones, is asked for them again, whatever came of the next.
-            (Start::Response(407), "INVITE") if self.is_superseded(message) => None,
-            (Start::Response(300..), "INVITE") if !to_callee => Some(Promise::Refusal),
+            (Start::Response(status), "INVITE") if self.reinvites.contains(&reinvite) => {
+                (status < 200).then_some(Promise::Reinvite)
+            }
+            (Start::Response(..200), "INVITE") => Some(Promise::Trying),
+            (Start::Response(200..300), "INVITE") => Some(Promise::Answer),
+            (Start::Response(300..), "INVITE") => Some(Promise::Refusal),
             (Start::Response(200..300), "BYE") => Some(Promise::Bye),
-            (Start::Response(200..300), "CANCEL") if !to_callee => Some(Promise::Cancel),
+            (Start::Response(200..300), "CANCEL") => Some(Promise::Cancel),
             _ => None,
         }
     }
 
-    /// Whether a response is to the first INVITE of a call, or to one that its caller has followed by another.
-    fn is_superseded(&self, message: &SipText<'_>) -> bool {
-        let newest = message
-            .number
-            .and_then(|number| self.invite_cseq.get(&number));
-        message.cseq.0 == 1 || newest.is_some_and(|newest| message.cseq.0 < *newest)
-    }
-
     /// Whether a message is allowed regardless of the replica's state.
-    fn needs_no_commit(&self, promise: Promise, number: u32, known: Known) -> bool {
+    fn needs_no_commit(&self, promise: Promise, number: u32, known: Known, branch: &str) -> bool {
         match promise {
             // It was admitted, and may be over: a copy of its INVITE came late.
             Promise::Trying => self.admitted.contains_key(&number),
-            // An earlier copy could not leave its machine, and the call has ended since.
+            // An earlier copy could not leave its machine or went to another host, and the call has ended since.
             Promise::Invite(_) => {
                 known == Known::Nothing
                     && self.admitted.contains_key(&number)
-                    && self.effects.is_affected(number)
+                    && (self.effects.is_affected(number) || self.misdirected.contains(branch))
             }
             Promise::Cancel => self.decided.contains(&number),
             _ => false,
@@ -252,7 +283,7 @@ impl CommitBeforeSend {
         sender: &NodeHandle,
     ) -> bool {
         let is_own_address = node_at(sent.from.ip()).is_some();
-        if self.variety.is_emergency(number)
+        if (self.variety.is_emergency(number) || sent.is_of_emergency_conversation())
             && (self.keeps_floating || is_own_address)
             && self.effects.any_unavailable(Instant::ZERO, sent.at)
         {
@@ -271,15 +302,9 @@ impl CommitBeforeSend {
 }
 
 impl Invariant for CommitBeforeSend {
-    fn clause(&self) -> &'static str {
-        "I-9 nothing is promised before it is committed"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let node = sent.process.node();
-        let to_caller = is_caller(sent.to.ip());
-        let to_callee = is_callee(sent.to.ip());
         // A callee's response to the CANCEL itself decides nothing.
         if node == 0
             && message
@@ -288,14 +313,15 @@ impl Invariant for CommitBeforeSend {
         {
             self.decided.extend(message.number);
         }
-        if node == 0 && message.start == Start::Request("INVITE") && message.to_tag.is_empty() {
-            self.invite_cseq
-                .extend(message.number.map(|number| (number, message.cseq.0)));
+        let is_invite = message.start == Start::Request("INVITE");
+        if node == 0 && is_invite && !message.to_tag.is_empty() {
+            self.reinvites
+                .insert((message.call_id.to_owned(), message.cseq.0));
         }
-        if node != 0 && !to_caller && !to_callee && message.start == Start::Request("INVITE") {
+        if node != 0 && is_invite && !is_party(sent.to.ip()) {
             self.misdirected.insert(message.branch.to_owned());
         }
-        if node == 0 || !(to_caller || to_callee) {
+        if node == 0 || !is_party(sent.to.ip()) {
             return None;
         }
         let number = message.number?;
@@ -305,52 +331,59 @@ impl Invariant for CommitBeforeSend {
             self.early_acks.remove(&dialog());
             self.released.insert(dialog());
         }
-        // The emergency call of a conversation tries every gateway, also those of plain calls.
-        if self.effects.is_corrupted(number)
-            || crate::world::plan::numbers::conversation_of(number).is_some()
-        {
+        if self.effects.is_corrupted(number) {
             return None;
         }
-        let promise = self.promise(&message, to_callee)?;
+        let promise = self.promise(&message)?;
         let sender = sent.node(node)?;
-        let known = known(sender, sent.nodes, number);
-        // The call has ended since the first copy went to another host.
-        if matches!((promise, known), (Promise::Invite(_), Known::Nothing))
-            && self.admitted.contains_key(&number)
-            && self.misdirected.contains(message.branch)
+        if promise == Promise::Reinvite
+            && !sender
+                .cluster()
+                .read(|state| state.version().records_reinvites())
         {
             return None;
         }
         // A message relayed for the node that adopted the call is checked against that node's replica.
         let applied = sender.cluster().applied();
-        let is_allowed_by = |handle: &NodeHandle| {
-            let cluster = handle.cluster();
-            cluster.applied() >= applied
-                && promise.is_allowed_by(self::known(handle, sent.nodes, number))
-        };
-        let is_violation = !sent.nodes.iter().any(is_allowed_by)
-            && !self.needs_no_commit(promise, number, known)
-            && !self.is_allowed_without_majority(promise, number, sent, sender);
-        if !is_violation {
+        let others = sent
+            .nodes
+            .iter()
+            .filter(|other| other.cluster().applied() >= applied);
+        for other in others {
+            let record = record_for(other, sent, &message);
+            let attempts = record
+                .as_ref()
+                .map_or(0, |record| self.note(sent.at, record));
+            let known = record.map_or(Known::Nothing, |record| known(&record, &message));
+            if promise.is_allowed_by(known, attempts) {
+                return None;
+            }
+        }
+        let record = record_for(sender, sent, &message);
+        let known = record
+            .as_ref()
+            .map_or(Known::Nothing, |record| known(record, &message));
+        if self.needs_no_commit(promise, number, known, message.branch)
+            || self.is_allowed_without_majority(promise, number, sent, sender)
+            || record
+                .as_ref()
+                .is_some_and(|record| sent.is_for_starting_node(record))
+        {
             return None;
         }
-        let record = sender
-            .cluster()
-            .read(|state| record_of(state, number).cloned());
         let holder = sender
             .cluster()
             .read(|state| state.home(record.as_ref()?.home)?.holder);
-        if record.is_some_and(|record| sent.is_for_starting_node(&record)) {
-            return None;
-        }
         let found = format!(
-            "node {node} sends {} of call #{number}: {known:?}",
-            promise.description()
+            "call #{number}: node {node} promises {} {promise:?}: {known:?}",
+            sent.to
         );
-        let may_be_given_up = self
-            .effects
-            .lost_message(number, sent.at, sent.at)
-            .is_some()
+        // A flow gives up a target when its time to ring is over.
+        let may_be_given_up = record.is_some_and(|record| record.ivr.is_some())
+            || self
+                .effects
+                .lost_message(number, sent.at, sent.at)
+                .is_some()
             || self.effects.counts().keys().any(|kind| kind.needs_names());
         if matches!(promise, Promise::Ack) && may_be_given_up {
             if self.released.contains(&dialog()) {
@@ -379,13 +412,8 @@ impl Invariant for CommitBeforeSend {
         if let Some((_, ack)) = overdue {
             return Some(ack.violation);
         }
-        for number in view
-            .changed
-            .iter()
-            .flat_map(records)
-            .filter_map(|record| number_of(&record))
-        {
-            self.admitted.entry(number).or_insert(view.at);
+        for record in view.changed.iter().flat_map(records) {
+            self.note(view.at, &record);
         }
         None
     }
@@ -402,7 +430,7 @@ mod tests {
 
     #[test]
     fn i9_only_a_callee_that_is_given_up_is_acknowledged_before_an_answer_is_committed() {
-        let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
+        let mut early = CommitBeforeSend::new(&Plan::default(), Arc::default());
         let mut sends = |start, method, call_id, branch, to_tag| {
             let message = SipText {
                 start,
@@ -413,7 +441,7 @@ mod tests {
                 branch,
                 number: Some(1),
             };
-            early.promise(&message, true)
+            early.promise(&message)
         };
         assert_eq!(
             sends(Start::Request("INVITE"), "INVITE", "a", "a1", ""),
@@ -442,11 +470,11 @@ mod tests {
     fn i9_each_message_requires_its_commit() {
         let all = [
             Known::Nothing,
-            Known::Rings(1),
-            Known::GivenUp(1),
-            Known::Answered(1),
+            Known::Rings,
+            Known::GivenUp,
+            Known::Answered,
         ];
-        let is_allowed_by = |promise: Promise| all.map(|known| promise.is_allowed_by(known));
+        let is_allowed_by = |promise: Promise| all.map(|known| promise.is_allowed_by(known, 1));
         assert_eq!(is_allowed_by(Promise::Trying), [false, true, true, true]);
         assert_eq!(is_allowed_by(Promise::Invite(1)), [false, true, true, true]);
         assert_eq!(is_allowed_by(Promise::Invite(2)), [false; 4]);
@@ -459,7 +487,7 @@ mod tests {
 
     #[test]
     fn i9_a_bye_explains_an_early_ack_that_the_network_has_corrupted() {
-        let mut early = CommitBeforeSend::new(Arc::default(), Variety::plain());
+        let mut early = CommitBeforeSend::new(&Plan::default(), Arc::default());
         early.early_acks.insert(
             ("a".to_owned(), String::new()),
             EarlyAck {

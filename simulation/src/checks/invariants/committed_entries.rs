@@ -38,10 +38,6 @@ impl NothingLost {
 }
 
 impl Invariant for NothingLost {
-    fn clause(&self) -> &'static str {
-        "I-45 no committed change is lost"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let applied = view.nodes.iter().map(|node| node.cluster().applied()).max();
         self.applied = self.applied.max(applied.unwrap_or_default());

@@ -78,10 +78,6 @@ impl NoLeak {
 }
 
 impl Invariant for NoLeak {
-    fn clause(&self) -> &'static str {
-        "I-35 credentials go to their own gateway and realm only"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.process.node() == 0 {
             let message = sent.message?;

@@ -91,10 +91,6 @@ impl LeavesDeadLink {
 }
 
 impl Invariant for LeavesDeadLink {
-    fn clause(&self) -> &'static str {
-        "I-79 a home leaves a dead link, and no other"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if view.at < self.next {
             return None;

@@ -33,10 +33,6 @@ pub fn deck(price: u64) -> Resource {
 pub struct DeckIsWhole;
 
 impl Invariant for DeckIsWhole {
-    fn clause(&self) -> &'static str {
-        "I-60 a large change is seen whole or not at all"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let deck = node

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use cluster::State;
+
 use super::{Invariant, View};
+use crate::checks::debug_text::differences;
 
 /// I-31. Each index that any node is seen at is remembered; at the end the digests over all bytes must agree.
 #[derive(Debug, Default)]
@@ -22,10 +25,6 @@ impl EqualDigests {
 }
 
 impl Invariant for EqualDigests {
-    fn clause(&self) -> &'static str {
-        "I-31 equal state at equal index"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let cluster = node.cluster();
@@ -34,11 +33,7 @@ impl Invariant for EqualDigests {
             if index == 0 {
                 return None;
             }
-            self.compare(
-                cluster.node().0,
-                index,
-                cluster.read(cluster::State::digest),
-            )
+            self.compare(cluster.node().0, index, cluster.read(State::digest))
         })
     }
 
@@ -46,26 +41,18 @@ impl Invariant for EqualDigests {
         if let Some(found) = self.inspect(view) {
             return Some(found);
         }
-        let full: Vec<(u64, u64, u64)> = view
-            .changed
-            .iter()
-            .map(|node| {
-                let cluster = node.cluster();
-                (
-                    cluster.node().0,
-                    cluster.applied(),
-                    cluster.read(cluster::State::full_digest),
-                )
-            })
-            .collect();
-        let mut at: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
+        let mut at = BTreeMap::new();
         // The liveness check requires equal indexes. Here one replica may be a batch ahead.
-        full.into_iter().find_map(|(node, index, digest)| {
-            let (first, known) = *at.entry(index).or_insert((node, digest));
+        view.changed.iter().find_map(|node| {
+            let (cluster, index) = (node.cluster(), node.cluster().applied());
+            let digest = cluster.read(State::full_digest);
+            let (first, known) = *at.entry(index).or_insert((cluster, digest));
             (known != digest).then(|| {
-                format!(
-                    "node {first} ends at {index} with {known:016x}, node {node} with {digest:016x}"
-                )
+                let [ours, theirs] =
+                    [first, cluster].map(|replica| replica.read(|state| format!("{state:?}")));
+                let fields = differences([&ours, &theirs]).join("; ");
+                let nodes = [first.node().0, cluster.node().0];
+                format!("nodes {nodes:?} differ at index {index}: {fields}")
             })
         })
     }

@@ -47,10 +47,6 @@ impl LiveFirst {
 }
 
 impl Invariant for LiveFirst {
-    fn clause(&self) -> &'static str {
-        "I-24 targets that are down are tried last"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent
             .message

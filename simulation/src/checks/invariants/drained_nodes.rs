@@ -62,10 +62,6 @@ impl DrainedIsEmpty {
 }
 
 impl Invariant for DrainedIsEmpty {
-    fn clause(&self) -> &'static str {
-        "a drained node gives its homes away"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.connection.is_some()
             && sent

@@ -39,10 +39,6 @@ pub(super) fn disks_forget(plan: &Plan) -> bool {
 }
 
 impl Invariant for Durable {
-    fn clause(&self) -> &'static str {
-        "I-8 what is applied is on the disks of a majority"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let newest = view
             .changed

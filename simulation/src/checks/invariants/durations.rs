@@ -1,4 +1,4 @@
-//! I-71 for plain calls: a record lasts as long as the parties talked, give or take the time without service at its end.
+//! I-71: a CDR lasts from its call's answer to its end, give or take the time without service at either.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -6,114 +6,125 @@ use std::time::Duration;
 use cluster::CdrFilter;
 use machine::Instant;
 use node::NodeHandle;
+use serde_json::Value;
 
-use super::call_outcomes::first_departure;
+use super::legs::{Leg, Legs};
 use super::one_sided_calls::may_be_uncommitted;
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
-use crate::parties::peers::{CallHistories, CallHistory};
-use crate::world::fault::{Effects, Exception, Kind};
+use crate::world::fault::{Effects, Exception};
 use crate::world::plan::Plan;
-use crate::world::sip_text::number_in;
 use crate::world::time::TRANSACTION_TIMEOUT;
 
-/// Judges the records on a node's disk, when all calls are over.
+/// Judges the CDRs on a node's disk, when all calls are over.
 pub fn judge(
     oracle: &Oracle,
     at: Instant,
     node: &NodeHandle,
-    histories: &CallHistories,
+    legs: &Legs,
     effects: &Effects,
     plan: &Plan,
 ) {
-    let has_wrong_clock = plan
-        .faults
-        .iter()
-        .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong));
-    // Below format version 16, wall clocks time a call.
-    if plan.old && has_wrong_clock {
-        return;
-    }
-    for record in node
+    for cdr in node
         .cluster()
         .cdrs(&CdrFilter::default())
         .unwrap_or_default()
     {
-        let number = record["to"]
-            .as_str()
-            .and_then(|to| number_in(to.as_bytes()));
-        let Some((&number, history)) =
-            number.and_then(|number| histories.calls.get_key_value(&number))
-        else {
+        let Some((number, bounds)) = bounds(&cdr, legs, effects, plan) else {
             continue;
         };
-        let follows_calendar = plan.variety.is_emergency(number) && has_wrong_clock;
-        if record["answered_at"].is_null()
-            || effects.is_corrupted(number)
-            || follows_calendar
-            || may_be_uncommitted(number, history, effects, plan)
-        {
-            continue;
-        }
-        let Some(bounds) = bounds(number, history, effects, has_wrong_clock) else {
-            continue;
-        };
-        let billed = Duration::from_millis(
-            record["duration_ms"]
-                .as_u64()
-                .expect("an answered call has one"),
-        );
-        // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection, or the
-        // release of the address to which it sends.
-        let is_silent = record["packets_a"].is_null() && record["packets_b"].is_null();
-        let loss = effects
-            .first_lost_bye(number)
-            .and_then(|at| effects.lost_transaction(number, "BYE", at));
-        let was_cut_off = matches!(
-            loss,
-            Some(Exception::ConnectionLost | Exception::FixedHomeLost)
-        );
-        let unnoticed = if is_silent && was_cut_off {
-            PROBED_WITHIN
-        } else {
-            Duration::ZERO
-        };
-        if billed + unnoticed + TOLERANCE < *bounds.start() || billed > *bounds.end() + TOLERANCE {
-            let found = format!("call #{number}: {billed:?} are recorded, expected {bounds:?}");
-            oracle.found(at, "I-71 a record has the duration of its call", found);
+        let billed = Duration::from_millis(cdr["duration_ms"].as_u64().expect("it is answered"));
+        let is_lost = cdr["reason"]
+            .to_string()
+            .contains("lost with most of its nodes");
+        let is_within =
+            *bounds.start() <= billed + TOLERANCE && billed <= *bounds.end() + TOLERANCE;
+        if !is_within && !effects.excuses(number, is_lost.then_some(Exception::Storm)) {
+            let found = format!(
+                "call #{number}: {} has {billed:?}, expected {bounds:?}",
+                cdr["id"]
+            );
+            oracle.found(at, Clause::Duration, found);
         }
     }
 }
 
-/// The answer is committed between the callee's 200 and the caller's, and the end between the first party's and the last's.
+/// The call of an answered CDR, and the bounds of its duration.
 fn bounds(
-    number: u32,
-    history: &CallHistory,
+    cdr: &Value,
+    legs: &Legs,
     effects: &Effects,
-    has_wrong_clock: bool,
-) -> Option<RangeInclusive<Duration>> {
-    let connected = history.caller.as_ref()?.answered?;
-    let callee = history.callees.iter().find(|end| end.answered.is_some())?;
-    // A callee counts as answered at its ACK, which may have waited for a majority or a retransmission.
-    let picked_up = effects.unavailability_at(callee.answered?).start - effects.delay(number);
-    let picked_up = picked_up.max(callee.began);
-    let left = first_departure(history)? - effects.delay(number);
-    let over = history
-        .ends()
-        .filter_map(|end| Some(end.ended.as_ref()?.0))
-        .max()?;
-    // A party's end is noted only at the response to its BYE, which may be lost or wait for a connection.
-    let hung_up = [history.caller.as_ref()?.hung_up, callee.hung_up]
-        .into_iter()
-        .chain([effects.first_lost_bye(number)])
-        .flatten()
-        .fold(left, Instant::min);
-    let earliest = effects.unavailability_at(hung_up).start
-        - effects.unmeasured_outage(picked_up..left, has_wrong_clock);
-    let mut latest = effects.unavailability_at(over).end;
-    if effects.lost_message(number, left, over).is_some() {
-        latest += TRANSACTION_TIMEOUT;
+    plan: &Plan,
+) -> Option<(u32, RangeInclusive<Duration>)> {
+    cdr["answered_at"].as_str()?;
+    let [caller, callee] = ["call_id_a", "call_id_b"].map(|field| legs.get(cdr[field].as_str()?));
+    let Leg { number, began, .. } = *caller.or(callee)?;
+    // The CDR of a forwarded leg belongs to the record of its call, and begins with that leg's answer.
+    let is_forward = cdr["direction"] == "forward";
+    let id = call::CallId::from_hex(cdr["id"].as_str()?.as_bytes())?;
+    let record = legs.records.get(&id.original())?;
+    let (unanswered, answered) = if is_forward {
+        record.connection
+    } else {
+        record.answer
+    };
+    let (last_seen, gone) = record.end;
+    let answered = answered.unwrap_or(last_seen);
+    let follows_clocks = record.has_no_calendar || plan.emergency_at(number).is_some();
+    if effects.is_corrupted(number)
+        || follows_clocks && plan.has_wrong_clock()
+        || may_be_uncommitted(number, began, answered, effects, plan)
+    {
+        return None;
     }
-    Some(earliest.since(connected)..=latest.since(picked_up))
+    // The answer may have waited for its commit.
+    let picked_up = callee.and_then(|leg| leg.answered).unwrap_or(unanswered);
+    let picked_up = picked_up
+        .min(effects.unavailability_at(unanswered - TOLERANCE).start + TOLERANCE)
+        .max(began.min(unanswered));
+
+    // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
+    let all = || {
+        legs.legs
+            .values()
+            .filter(|leg| leg.number == number && leg.held.is_some())
+    };
+    let hang_ups = all().filter_map(|leg| {
+        leg.end()
+            .filter(|end| end.is_by_peer && !leg.is_replaced && end.at >= answered)
+    });
+    let lost_bye = effects.first_lost_bye(number);
+    let left = hang_ups
+        .map(|end| end.at)
+        .chain(lost_bye)
+        .chain(effects.stranded(number).map(|time| time.start));
+    let left = left.fold(last_seen, Instant::min) - effects.delay(number);
+    let mut earliest = effects.unavailability_at(left).start
+        - effects.unmeasured_outage(picked_up..left, plan.has_wrong_clock());
+    // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection.
+    if lost_bye.is_some() && cdr["packets_a"].is_null() && cdr["packets_b"].is_null() {
+        earliest = earliest - PROBED_WITHIN;
+    }
+    // A caller that has lost its connection, and so its answer, pays for no time.
+    let is_in_time = |at| at < began + TRANSACTION_TIMEOUT;
+    if caller.is_some_and(|leg| !leg.answered.is_some_and(is_in_time))
+        && effects.lost_message(number, began, last_seen).is_some()
+    {
+        earliest = answered;
+    }
+
+    let mut latest = effects
+        .unavailability_at(last_seen)
+        .end
+        .max(gone.unwrap_or(last_seen));
+    let ends: Option<Vec<Instant>> = all().map(|leg| Some(leg.end()?.at)).collect();
+    if let Some(over) = ends.into_iter().flatten().max() {
+        let unheard = effects
+            .exception(number, left, over)
+            .map_or(Duration::ZERO, |_| TRANSACTION_TIMEOUT);
+        latest = latest.min(effects.unavailability_at(over).end + unheard + effects.delay(number));
+    }
+    Some((number, earliest.since(answered)..=latest.since(picked_up)))
 }
 
 /// The time after the loss of a connection until its peer is probed: T2 and T1, for a caller that has just been answered.

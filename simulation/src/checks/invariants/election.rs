@@ -55,10 +55,6 @@ impl LeaderIsElected {
 }
 
 impl Invariant for LeaderIsElected {
-    fn clause(&self) -> &'static str {
-        "I-59 a connected majority has a leader within six seconds"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let is_connected = view.up.len() * 2 > self.voters
             && view.up.iter().all(|a| {

@@ -27,10 +27,6 @@ fn rule(bytes: &[u8]) -> Option<&str> {
 }
 
 impl Invariant for EmergencyCallsPass {
-    fn clause(&self) -> &'static str {
-        "I-27 no limit and no rule refuses an emergency call"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message.filter(|message| {
             message

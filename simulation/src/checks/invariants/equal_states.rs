@@ -24,10 +24,6 @@ fn differ(one: &NodeHandle, other: &NodeHandle) -> Option<String> {
 }
 
 impl Invariant for EqualStates {
-    fn clause(&self) -> &'static str {
-        "I-46 nodes that serve have equal states"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let serving = || view.nodes.iter().filter(|node| node.is_ready());
         let changed = view.changed.iter().filter(|node| node.is_ready());

@@ -33,10 +33,6 @@ impl LeavesFailingHook {
 }
 
 impl Invariant for LeavesFailingHook {
-    fn clause(&self) -> &'static str {
-        "I-95 a home leaves a node whose hook fails"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let (failing, runs) = self.guards.failing_hooks().pop_first()?;
         let since = *runs.first()?;

@@ -190,10 +190,6 @@ fn is_stateless(tag: &str) -> bool {
 }
 
 impl Invariant for OneFinal {
-    fn clause(&self) -> &'static str {
-        "I-13 one INVITE, one answer, one call"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message

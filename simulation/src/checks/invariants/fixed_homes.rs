@@ -266,10 +266,6 @@ fn owner(state: &State, home: HomeId) -> Option<NodeId> {
 }
 
 impl Invariant for Rehomed {
-    fn clause(&self) -> &'static str {
-        "I-8 who talks in an adopted call is told where it lives"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let node = sent.process.node();
         let from = sent.from.ip();

@@ -113,10 +113,6 @@ fn is_forwarded(sent: &Sent<'_>, number: u32) -> bool {
 }
 
 impl Invariant for NewFlow {
-    fn clause(&self) -> &'static str {
-        "I-19 in-dialog requests use the newest connection"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let connection = sent.connection?;
         let message = sent.message?;

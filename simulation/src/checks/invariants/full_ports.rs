@@ -36,10 +36,6 @@ impl FullPortRange {
 }
 
 impl Invariant for FullPortRange {
-    fn clause(&self) -> &'static str {
-        "I-2 no refusal while a media port is free"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message.number?;

@@ -198,10 +198,6 @@ impl RightNextHop {
 }
 
 impl Invariant for RightNextHop {
-    fn clause(&self) -> &'static str {
-        "I-43 each message goes to the right next hop"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.connection.is_some() {
             return None;

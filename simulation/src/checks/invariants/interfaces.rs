@@ -17,10 +17,6 @@ impl OneInterface {
 }
 
 impl Invariant for OneInterface {
-    fn clause(&self) -> &'static str {
-        "I-7 a floating address is on one machine"
-    }
-
     fn inspect(&mut self, _: &View<'_>) -> Option<String> {
         self.0.conflict().or_else(|| self.0.reported_claim())
     }

@@ -16,13 +16,8 @@ use crate::world::plan::Plan;
 use crate::world::plan::variety::Variety;
 use crate::world::sip_text::Start;
 
-/// The check, if the plan keeps addresses.
-pub fn checks(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
-    Some(Box::new(KeptSafely::new(plan, world.guards.clone())?))
-}
-
 /// I-63.
-struct KeptSafely {
+pub(super) struct KeptSafely {
     guards: Arc<Guards>,
     limit: Duration,
     variety: Variety,
@@ -39,7 +34,7 @@ struct KeptSafely {
 }
 
 impl KeptSafely {
-    fn new(plan: &Plan, guards: Arc<Guards>) -> Option<KeptSafely> {
+    pub(super) fn new(plan: &Plan, guards: Arc<Guards>) -> Option<KeptSafely> {
         use crate::world::fault::Kind::{Crash, CrashOfTwo, Isolation};
         let has_no_delays = plan
             .faults
@@ -113,10 +108,6 @@ fn judge(now: Instant, limit: Duration, kept: &Holding, all: &[Holding]) -> Opti
 }
 
 impl Invariant for KeptSafely {
-    fn clause(&self) -> &'static str {
-        "I-63 a kept address only answers, and yields to an announcement"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let node = sent.process.node();
@@ -206,7 +197,6 @@ pub fn is_ok_to_bye(sent: &Sent<'_>) -> bool {
 /// An invariant that does not see some of the datagrams from kept addresses, because I-63 covers them.
 pub struct ExceptKept {
     guards: Option<Arc<Guards>>,
-
     is_excepted: fn(&Sent<'_>) -> bool,
     inner: Box<dyn Invariant>,
 }
@@ -221,7 +211,6 @@ impl ExceptKept {
     ) -> ExceptKept {
         ExceptKept {
             guards: plan.keeps_floating().map(|_| world.guards.clone()),
-
             is_excepted,
             inner: Box::new(inner),
         }
@@ -229,10 +218,6 @@ impl ExceptKept {
 }
 
 impl Invariant for ExceptKept {
-    fn clause(&self) -> &'static str {
-        self.inner.clause()
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let is_kept = |guards: &Arc<Guards>| {
             (self.is_excepted)(sent) && unleased_sender(guards, sent).is_some()

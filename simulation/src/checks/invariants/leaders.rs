@@ -40,10 +40,6 @@ impl OneLeader {
 }
 
 impl Invariant for OneLeader {
-    fn clause(&self) -> &'static str {
-        "I-32 at most one leader per term"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;

@@ -62,10 +62,6 @@ fn beyond(leader: &NodeHandle, node: &NodeHandle, left: Duration) -> Option<Dura
 }
 
 impl Invariant for NoLongLease {
-    fn clause(&self) -> &'static str {
-        "I-7 no lease outlasts what its leader counts on"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let newest = view
             .nodes

@@ -126,10 +126,6 @@ impl Limits {
 }
 
 impl Invariant for Limits {
-    fn clause(&self) -> &'static str {
-        "I-1 active calls never exceed the limit"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let cluster = node.cluster();

@@ -58,10 +58,6 @@ impl LostMessages {
 }
 
 impl Invariant for LostMessages {
-    fn clause(&self) -> &'static str {
-        "the messages that a node's failure has taken"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message.number?;

@@ -6,15 +6,12 @@ use std::time::Duration;
 use machine::Instant;
 use peer::Manner;
 
-use crate::checks::oracle::Oracle;
+use crate::checks::Clause;
+use crate::checks::oracle::{Circumstance, Oracle, Violation};
 use crate::parties::peers::{End, PeerState};
 use crate::parties::rtp::{RtpNetwork, RtpReception};
 use crate::world::fault::{Effects, Exception, Kind, Who};
 use crate::world::plan::{Plan, is_caller};
-
-const BOTH_WAYS: &str = "liveness: surviving calls talk both ways";
-const CROSSED: &str = "I-37 media goes to the other end of the call alone";
-const BRIEF: &str = "I-8 a takeover is a short silence";
 
 /// Whether the call was adopted and the far end forbids re-INVITEs, so that its RTP is lost.
 fn is_rtp_lost(plan: &Plan, number: u32, peer: SocketAddr, effects: &Effects) -> bool {
@@ -49,7 +46,7 @@ pub fn check_all_receive(
         {
             oracle.found(
                 at,
-                BOTH_WAYS,
+                Clause::SurvivorsTalk,
                 format!(
                     "call #{number}: {end} has heard nothing for {} ms",
                     silent.as_millis()
@@ -82,7 +79,7 @@ fn exception_for_silence(
             .iter()
             .any(|fault| fault.kind == Kind::NatRebinding && fault.who == Who::Peer(caller))
     };
-    let is_unreachable = effects.was_silently_lost(number)
+    let is_unreachable = effects.half_open_until(number).is_some()
         || plan
             .calls
             .iter()
@@ -110,7 +107,7 @@ fn exception_for_silence(
     if plan.variety.manners.has(Manner::PlainAnswer) && history.callees.iter().any(was_missed) {
         return Some(Exception::Storm);
     }
-    super::one_sided_calls::may_be_uncommitted(number, history, effects, plan)
+    super::call_outcomes::is_uncommitted(number, history, effects, plan)
         .then_some(Exception::EmergencyWithoutMajority)
 }
 
@@ -159,7 +156,7 @@ pub fn judge(
             && !effects.excuses(*number, corrupts(*at).then_some(Exception::Storm))
     });
     if let Some((_, _, description)) = misdirected {
-        oracle.found(at, CROSSED, description.clone());
+        oracle.found(at, Clause::MediaApart, description.clone());
     }
     for ((number, end), reception) in &received.ends {
         if is_skipped(plan, *number, *end, effects) {
@@ -172,30 +169,36 @@ pub fn judge(
         let mut gaps = reception.gaps.iter();
         let long = gaps.find(|gap| is_too_long(*number, reception, **gap, effects, plan));
         if let Some((from, until)) = long {
-            let tags = circumstances((*from, *until), plan);
-            let ms = until.since(*from).as_millis();
-            let from = from.as_nanos() / 1_000_000;
-            oracle.found(
+            oracle.report(gap_violation(
                 at,
-                BRIEF,
-                format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on{tags}"),
-            );
+                Clause::ShortSilence,
+                (*number, *end),
+                (*from, *until),
+                plan,
+            ));
         }
     }
 }
 
-/// The tag of a gap that ends with a dead link between two nodes and a witness, for the known failures.
-pub(super) fn circumstances((from, until): (Instant, Instant), plan: &Plan) -> &'static str {
+/// The violation of an end that hears nothing for too long.
+pub(super) fn gap_violation(
+    at: Instant,
+    clause: Clause,
+    (number, end): (u32, SocketAddr),
+    (from, until): (Instant, Instant),
+    plan: &Plan,
+) -> Violation {
     let is_of_dead_link = plan.faults.iter().any(|fault| {
         fault.kind == Kind::DeadLink
             && from < fault.until
             && (fault.from..fault.until + FAULT_AFTERMATH).contains(&until)
     });
-    if is_of_dead_link && plan.witness && plan.nodes == 3 {
-        " [two-nodes]"
-    } else {
-        ""
-    }
+    let has_two_nodes = plan.witness && plan.nodes == 3;
+    let ms = until.since(from).as_millis();
+    let from = from.as_nanos() / 1_000_000;
+    let found = format!("call #{number}: {end} hears nothing for {ms} ms from {from} ms on");
+    Violation::new(at, clause, found)
+        .under((is_of_dead_link && has_two_nodes).then_some(Circumstance::DeadLinkOfTwoNodes))
 }
 
 /// The time for which the faults during a gap may stop the audio, by `docs/operate/failures.md`.

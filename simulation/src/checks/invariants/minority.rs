@@ -79,10 +79,6 @@ pub(super) fn are_all_connected(view: &View<'_>) -> bool {
 }
 
 impl Invariant for SilentMinority {
-    fn clause(&self) -> &'static str {
-        "I-33 a minority sends nothing"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         self.check_send(sent.at, sent.process.node(), sent.from.ip())
     }

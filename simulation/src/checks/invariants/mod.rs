@@ -2,6 +2,7 @@
 //! milliseconds; the first violation of each is kept.
 
 mod acks;
+mod all;
 mod availability;
 mod billing;
 mod bindings;
@@ -9,17 +10,17 @@ mod call_outcomes;
 mod cdr_files;
 mod cdrs;
 mod claimants;
-mod commit_before_leg;
 mod commit_before_send;
 mod committed_entries;
 mod credentials;
 mod dead_links;
+pub(crate) mod deadlines;
 mod decks;
 mod digests;
 mod down_targets;
 mod drained_nodes;
 mod durability;
-pub mod durations;
+pub(crate) mod durations;
 mod election;
 mod emergencies;
 mod equal_states;
@@ -34,6 +35,7 @@ mod interfaces;
 mod keep_floating;
 mod leaders;
 mod leases;
+pub(crate) mod legs;
 mod limits;
 mod lost_messages;
 pub mod media;
@@ -41,7 +43,7 @@ mod minority;
 mod monotonic;
 mod nat_rebinding;
 mod offers;
-pub mod one_sided_calls;
+pub(crate) mod one_sided_calls;
 mod open_dialogs;
 mod outages;
 mod paid_legs;
@@ -51,6 +53,8 @@ mod rates;
 mod redirects;
 mod refusals;
 mod registrants;
+pub(crate) mod restored_calls;
+mod second_rings;
 mod senders;
 mod sequence;
 mod shard_handover;
@@ -71,69 +75,22 @@ mod witnesses;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
-use call::CallRecord;
+use call::{CallRecord, Phase, Side};
 use cluster::{CdrFilter, LiveCall, State};
 use machine::Instant;
 use node::NodeHandle;
 
-use crate::parties::accounts::AccountParties;
-use crate::world::World;
-use crate::world::fault::Kind;
 use crate::world::links::Links;
 use crate::world::network::Hop;
-use crate::world::plan::{self, Plan, accounts};
+use crate::world::plan::{device_name, is_peer};
 use crate::world::process::Process;
 use crate::world::sip_text::{SipText, header, number_in};
 
-pub use acks::Acknowledged;
-pub use availability::NodesAreAvailable;
-pub use billing::NoNegativeBill;
-pub use bindings::BindingReplicated;
-pub use cdrs::OneCdrPerCall;
-pub use claimants::OneClaimant;
-pub use commit_before_send::CommitBeforeSend;
-pub use committed_entries::NothingLost;
-pub use credentials::NoLeak;
-pub use decks::deck;
-pub use digests::EqualDigests;
-pub use down_targets::LiveFirst;
-pub use drained_nodes::DrainedIsEmpty;
-pub use durability::Durable;
-pub use emergencies::EmergencyCallsPass;
-pub use equal_states::EqualStates;
-pub use final_responses::OneFinal;
-pub use flows::NewFlow;
-pub use hops::RightNextHop;
-pub use interfaces::OneInterface;
-pub use keep_floating::ExceptKept;
-pub use leaders::OneLeader;
-pub use leases::NoLongLease;
-pub use limits::Limits;
-pub(crate) use lost_messages::note_shed_transfer;
-pub use minority::SilentMinority;
-pub use monotonic::Monotonic;
-pub use offers::OneOffer;
-pub use prepaid_credit::WithinCredit;
-pub use shard_handover::CallsAwaited;
-pub use stalled_shards::NoShardStall;
-pub use topology_hiding::TopologyHidden;
-pub use unleased_proposals::NoProposalWithoutLease;
-
+pub use all::Checks;
 pub use call_outcomes::{JudgedCalls, judge};
-pub use cdr_files::CdrsWritten;
-pub use fixed_homes::Rehomed;
-pub use redirects::Redirected;
-pub use refusals::NoFalseRefusal;
-pub use registrants::{CorruptionCheck, OneRegistrant, Registered};
-pub use senders::OneSender;
-pub use sequence::Sequence;
-pub use shards::{EqualShards, WithinGrant};
-pub use slots::Slots;
-pub use unknown_sources::UnknownSourcesIgnored;
-pub use versions::VersionSupported;
-pub use windows::CountedOnce;
+pub use decks::deck;
+pub(crate) use lost_messages::note_shed_transfer;
 
 /// A message as it is sent.
 #[derive(Clone, Copy)]
@@ -208,8 +165,6 @@ pub struct View<'a> {
 
 /// A condition that must always hold.
 pub trait Invariant: Send {
-    /// Its number and statement, as reports show them.
-    fn clause(&self) -> &'static str;
     /// Checks a datagram as it is sent. Returns the violation, if any.
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let _ = sent;
@@ -230,6 +185,33 @@ pub trait Invariant: Send {
 pub(crate) fn number_of(record: &CallRecord) -> Option<u32> {
     number_in(record.admit.facts.to.as_bytes())
         .filter(|number| crate::world::plan::numbers::conversation_of(*number).is_none())
+}
+
+/// The call number of any record. One of a transfer may have it only as its caller.
+fn call_number(record: &CallRecord) -> Option<u32> {
+    let facts = &record.admit.facts;
+    number_in(facts.to.as_bytes()).or_else(|| number_in(facts.from.as_bytes()))
+}
+
+/// The side of a record whose present leg has this Call-ID.
+fn leg_of(record: &CallRecord, call_id: &str) -> Option<Side> {
+    match &record.phase {
+        Phase::Ringing { .. } => (record.admit.facts.call_id == call_id).then_some(Side::Ingress),
+        Phase::Answered { confirm, .. } => Side::BOTH
+            .into_iter()
+            .find(|side| *confirm.leg(*side).dialog.call_id == *call_id),
+    }
+}
+
+/// Whether no callee has answered a record yet.
+fn is_dialling(record: &CallRecord) -> bool {
+    matches!(record.phase, Phase::Ringing { .. }) || record.is_in_flow()
+}
+
+/// Whether a host makes or takes calls. Recorders and portability servers do neither.
+fn is_party(address: IpAddr) -> bool {
+    let is_other = |name: &str| matches!(name, "Recorder" | "Portability");
+    is_peer(address) || device_name(address).is_some_and(|name| !is_other(&name))
 }
 
 /// Shows a check a request of call #1 that node 1 sends to this port of the first callee.
@@ -333,185 +315,4 @@ impl AppliedIndexes {
         let before = self.0.insert(node, applied).unwrap_or(0);
         applied.saturating_sub(before) > 2
     }
-}
-
-/// The invariants checked at every step of a run of this plan. Leases last half of `detect`.
-pub fn all(plan: &Plan, detect: Duration, world: &World) -> Vec<Box<dyn Invariant>> {
-    let effects = &world.effects;
-    let homes: Vec<IpAddr> = (0..plan.homes).map(plan::home).collect();
-    let minority = SilentMinority::new(homes.clone(), detect / 2, effects.clone());
-    let keeps = plan.keeps_floating().is_some();
-    let commit_before_send = CommitBeforeSend::new(effects.clone(), plan.variety).keeping(keeps);
-    let mut all = channel_invariants();
-    all.extend(attempt_invariants(plan, world));
-    all.extend::<[Box<dyn Invariant>; _]>([
-        Box::new(CountedOnce::new(plan)),
-        Box::new(NoFalseRefusal::new(effects.clone())),
-        Box::new(full_ports::FullPortRange::new(plan, effects.clone())),
-        Box::new(ExceptKept::new(
-            plan,
-            world,
-            |_| true,
-            OneSender::new(homes.clone(), plan.has_hooks()),
-        )),
-        Box::new(OneClaimant),
-        Box::new(NoLongLease::new(detect / 2)),
-        Box::new(ExceptKept::new(plan, world, |_| true, minority)),
-        Box::new(ExceptKept::new(
-            plan,
-            world,
-            keep_floating::is_ok_to_bye,
-            commit_before_send,
-        )),
-        Box::new(Sequence::new(effects.clone(), keeps)),
-        // Before the checks that need to know of adoptions.
-        Box::new(Rehomed::new(plan, effects.clone())),
-        Box::new(OneFinal::new(effects.clone(), plan.variety)),
-        Box::new(Acknowledged::new(&plan.faults, effects.clone())),
-        Box::new(OneOffer::new(effects.clone())),
-        Box::new(OneCdrPerCall::new(effects.clone())),
-        Box::new(NoNegativeBill),
-        Box::new(NewFlow::new(effects.clone())),
-        Box::new(CdrsWritten),
-        Box::new(spread::OneSipAddress::new(plan, effects.clone())),
-        Box::new(EqualStates),
-        Box::new(NothingLost::default()),
-        Box::new(NodesAreAvailable::default()),
-        Box::new(EqualDigests::default()),
-        Box::new(Monotonic::default()),
-        Box::new(DrainedIsEmpty::default()),
-        Box::new(OneLeader::default()),
-        Box::new(Durable::new(plan)),
-        Box::new(VersionSupported),
-        Box::new(takeovers::TrueHistory::new(plan, detect)),
-        Box::new(LiveFirst::default()),
-        Box::new(EmergencyCallsPass::new(plan.variety)),
-        Box::new(TopologyHidden::new(effects.clone())),
-    ]);
-    if let Some(prepaid) = plan.prepaid() {
-        all.push(Box::new(WithinCredit::new(prepaid, plan.variety)));
-    }
-    if let Some(check) = election::LeaderIsElected::new(plan) {
-        all.push(Box::new(check));
-    }
-    if plan.witness {
-        all.push(Box::new(witnesses::OnlyVotes::new(plan)));
-    }
-    all.extend(open_dialogs::check(plan, world));
-    all.extend(keep_floating::checks(plan, world));
-    if let Some(check) = dead_links::LeavesDeadLink::new(plan, world.wire.clone()) {
-        all.push(Box::new(check));
-    }
-    match failing_hooks::LeavesFailingHook::new(plan, world.guards.clone()) {
-        Some(check) => all.push(Box::new(check)),
-        // With hooks the cloud decides where packets go, and a former holder keeps the address while it relays.
-        None => all.push(Box::new(OneInterface::new(world.guards.clone()))),
-    }
-    if let Some(check) = outages::OutageCounts::new(plan) {
-        all.push(Box::new(check));
-    }
-    all.extend(limit_invariants(plan, world));
-    if plan.variety.decks {
-        all.push(Box::new(decks::DeckIsWhole));
-    }
-    if !plan.old
-        && plan
-            .faults
-            .iter()
-            .any(|fault| fault.kind == Kind::NatRebinding)
-    {
-        all.push(Box::new(nat_rebinding::FollowsRebinding::default()));
-    }
-    if plan.shard_size > 0 {
-        all.push(Box::new(WithinGrant::default()));
-        all.push(Box::new(EqualShards::new(plan)));
-        all.push(Box::new(NoShardStall::new(plan)));
-        all.push(Box::new(NoProposalWithoutLease::default()));
-        all.push(Box::new(CallsAwaited::default()));
-    }
-    // Peers without manners receive at their source address, so next hops need no check.
-    if !plan.variety.manners.is_empty() {
-        all.push(Box::new(RightNextHop::new(effects.clone())));
-    }
-    all.push(Box::new(Redirected::new(plan, effects.clone())));
-    all
-}
-
-/// The invariants about the channels that calls hold and wait for.
-fn channel_invariants() -> Vec<Box<dyn Invariant>> {
-    vec![
-        Box::new(Limits::default()),
-        Box::new(Slots::default()),
-        Box::new(queues::InOrder::default()),
-    ]
-}
-
-/// The invariants about the limits that only some plans have.
-fn limit_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
-    let effects = &world.effects;
-    let mut all: Vec<Box<dyn Invariant>> = Vec::new();
-    if plan.limits != crate::world::plan::limits::Limits::default() {
-        all.push(Box::new(rates::Rates::new(plan, effects.clone())));
-    }
-    if plan.limits.tenant_channels.is_some() {
-        all.push(Box::new(tenant_limit::TenantLimit));
-        all.push(Box::new(NoFalseRefusal::for_tenant(effects.clone())));
-    }
-    if plan.limits.paid_legs.is_some()
-        || plan.tenants.iter().any(|tenant| tenant.paid_legs.is_some())
-    {
-        all.push(Box::new(paid_legs::PaidLegs));
-    }
-    all
-}
-
-/// The observer of lost messages, and I-9 for the legs of calls with parties of their own.
-fn attempt_invariants(plan: &Plan, world: &World) -> Vec<Box<dyn Invariant>> {
-    let legs = commit_before_leg::CommitBeforeLeg::new(world.effects.clone());
-    vec![
-        Box::new(lost_messages::LostMessages::new(
-            plan,
-            world.effects.clone(),
-        )),
-        Box::new(ExceptKept::new(
-            plan,
-            world,
-            keep_floating::is_ok_to_bye,
-            legs,
-        )),
-    ]
-}
-
-/// The additional invariants of a world with accounts.
-pub fn of_accounts(
-    plan: &Plan,
-    settled: &AccountParties,
-    world: &World,
-) -> Vec<Box<dyn Invariant>> {
-    let AccountParties {
-        accounts,
-        registrar,
-        desk,
-    } = settled;
-    let effects = world.effects.clone();
-    let corruption_check = CorruptionCheck(Box::new(move || {
-        effects.counts().contains_key(&Kind::Corruption)
-    }));
-    let from = accounts::settled(plan, accounts);
-    let mut all: Vec<Box<dyn Invariant>> = vec![
-        Box::new(OneRegistrant::default()),
-        Box::new(Registered::new(
-            registrar.clone(),
-            *accounts,
-            from,
-            corruption_check,
-        )),
-        Box::new(NoLeak::new(plan, accounts)),
-        Box::new(UnknownSourcesIgnored),
-    ];
-    all.extend(
-        desk.iter()
-            .map(|desk| Box::new(BindingReplicated::new(desk.clone())) as Box<dyn Invariant>),
-    );
-    all
 }

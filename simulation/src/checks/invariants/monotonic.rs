@@ -120,10 +120,6 @@ impl Monotonic {
 }
 
 impl Invariant for Monotonic {
-    fn clause(&self) -> &'static str {
-        "I-31 what is recorded never goes back"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;

@@ -11,10 +11,6 @@ use crate::world::sip_text::Start;
 pub struct FollowsRebinding(BTreeMap<String, u16>);
 
 impl Invariant for FollowsRebinding {
-    fn clause(&self) -> &'static str {
-        "I-19 requests follow a peer to another port"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         if sent.process.node() == 0 || !is_caller(sent.to.ip()) {
             return None;

@@ -77,10 +77,6 @@ impl OneOffer {
 }
 
 impl Invariant for OneOffer {
-    fn clause(&self) -> &'static str {
-        "I-12 changed SDP has a new version"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let call_id = || message.call_id.to_owned();

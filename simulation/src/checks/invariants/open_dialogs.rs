@@ -11,8 +11,6 @@ use std::sync::Arc;
 use machine::Instant;
 
 use super::{Invariant, Sent, View};
-use crate::checks::known_failures;
-use crate::checks::oracle::Violation;
 use crate::world::World;
 use crate::world::fault::{Effects, storm_start};
 use crate::world::plan::numbers::conversation_of;
@@ -30,7 +28,6 @@ struct NothingLeftOpen {
 struct Leg {
     number: Option<u32>,
     uses_fixed_home: bool,
-    uses_connection: bool,
     /// The node that has sent a portability look-up, and when.
     asked_by: Option<(u64, Instant)>,
     /// The CSeq of the peer's last initial INVITE on a stream.
@@ -56,28 +53,21 @@ enum Item {
 }
 
 /// The check, if it applies to a plan.
-pub(super) fn check(plan: &Plan, world: &World) -> Option<Box<dyn Invariant>> {
+pub(super) fn check(plan: &Plan, world: &World) -> Option<impl Invariant + use<>> {
     let applies = plan
         .faults
         .iter()
         .all(|fault| cuts::FAULTS.contains(&fault.kind))
         && storm_start(&plan.faults).is_none()
         && plan.outages.is_empty();
-    if !applies {
-        return None;
-    }
-    Some(Box::new(NothingLeftOpen {
+    applies.then(|| NothingLeftOpen {
         legs: BTreeMap::new(),
         effects: world.effects.clone(),
         spreads: !plan.spread.is_off(),
-    }))
+    })
 }
 
 impl Invariant for NothingLeftOpen {
-    fn clause(&self) -> &'static str {
-        "I-83 no peer keeps a dialog or a transaction"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message.as_ref()?;
         let is_from_peer = sent.process.node() == 0;
@@ -92,7 +82,6 @@ impl Invariant for NothingLeftOpen {
         let key = (peer.ip(), message.call_id.to_owned());
         let leg = self.legs.entry(key).or_default();
         leg.number = leg.number.or(message.number);
-        leg.uses_connection |= sent.connection.is_some();
         leg.uses_fixed_home |= node_at(home.ip()).is_some();
         if sent.connection.is_none() {
             leg.note_reinvite(message, is_from_peer);
@@ -135,20 +124,15 @@ impl Invariant for NothingLeftOpen {
         None
     }
 
-    fn end(&mut self, view: &View<'_>) -> Option<String> {
-        let legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
-        let violations = legs
-            .flat_map(|((peer, _), leg)| leg.describe(*peer))
-            .map(|found| Violation {
-                at: view.at,
-                step: 0,
-                clause: self.clause(),
-                found,
-            });
-        // Only one is reported, so a known failure must not hide another.
-        violations
-            .min_by_key(|violation| known_failures::described_by(violation).is_some())
-            .map(|violation| violation.found)
+    fn end(&mut self, _: &View<'_>) -> Option<String> {
+        let mut legs = self.legs.iter().filter(|(_, leg)| !leg.uses_fixed_home);
+        legs.find_map(|((peer, _), leg)| {
+            Some(format!(
+                "call #{}: {peer} {}",
+                leg.number?,
+                leg.left().next()?
+            ))
+        })
     }
 }
 
@@ -274,21 +258,6 @@ impl Leg {
 
     fn close(&mut self, item: Item) {
         self.items.insert(item, false);
-    }
-
-    /// The violations of this leg.
-    fn describe(&self, peer: IpAddr) -> Vec<String> {
-        let Some(number) = self.number else {
-            return Vec::new();
-        };
-        let transport = if self.uses_connection {
-            "tcp-or-tls"
-        } else {
-            "udp"
-        };
-        self.left()
-            .map(|left| format!("call #{number}: {peer} {left} [{transport}]"))
-            .collect()
     }
 
     /// Describes the items that are still open.

@@ -47,10 +47,6 @@ fn window_time(node: &NodeHandle) -> Option<ClusterTime> {
 }
 
 impl Invariant for OutageCounts {
-    fn clause(&self) -> &'static str {
-        "I-78 the windows of limits count an outage"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         if view.at < self.begins
             && let Some(time) = view.changed.iter().find_map(window_time)

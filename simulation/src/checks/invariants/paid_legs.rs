@@ -50,10 +50,6 @@ fn excess(state: &State) -> Option<String> {
 }
 
 impl Invariant for PaidLegs {
-    fn clause(&self) -> &'static str {
-        "I-1 paid legs never exceed their limit"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed
             .iter()

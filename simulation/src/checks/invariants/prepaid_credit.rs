@@ -111,10 +111,6 @@ impl WithinCredit {
 }
 
 impl Invariant for WithinCredit {
-    fn clause(&self) -> &'static str {
-        "I-50 no tenant spends more than it has, and each call what it costs"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed
             .iter()

@@ -79,10 +79,6 @@ fn free_channels(state: &State, scope: &Scope) -> usize {
 }
 
 impl Invariant for InOrder {
-    fn clause(&self) -> &'static str {
-        "I-65 a queue serves its callers in order"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let cluster = node.cluster();

@@ -55,10 +55,6 @@ fn excess(mut times: Vec<u64>, window_ms: u64, limit: u32) -> Option<u64> {
 }
 
 impl Invariant for Rates {
-    fn clause(&self) -> &'static str {
-        "I-1 calls never exceed their rate"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let is_refusal =

@@ -19,7 +19,7 @@ use crate::world::fault::Effects;
 use crate::world::plan::accounts::is_for_desk;
 use crate::world::plan::redirects::{self, ContactClass, classify};
 use crate::world::plan::{self, Plan, is_callee, is_caller};
-use crate::world::sip_text::{SipText, Start, head, header, headers, number_in};
+use crate::world::sip_text::{SipText, Start, head, header, headers, number_in, uri_in};
 
 /// I-25 on the wire, and in the records.
 #[derive(Debug)]
@@ -83,10 +83,6 @@ struct Invite<'a> {
     at: SocketAddr,
     /// Whether the caller got a ringing response and the sending node must know it.
     sender_knows_ringing: bool,
-}
-
-fn uri_in(value: &str) -> Option<&str> {
-    value.split_once('<')?.1.split('>').next()
 }
 
 /// The URI in To, and that of the request: where both differ, a redirect led there.
@@ -572,10 +568,6 @@ fn check_record(record: &CallRecord) -> Option<String> {
 }
 
 impl Invariant for Redirected {
-    fn clause(&self) -> &'static str {
-        "I-25 a redirect is followed once, to trusted targets only"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let node = sent.process.node();
         if node != 0 && plan::is_stranger(sent.to.ip()) {

@@ -131,10 +131,6 @@ impl NoFalseRefusal {
 }
 
 impl Invariant for NoFalseRefusal {
-    fn clause(&self) -> &'static str {
-        "I-2 no refusal while a slot is free"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         if sent.process.node() == 0 {

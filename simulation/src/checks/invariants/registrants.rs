@@ -1,4 +1,4 @@
-//! I-22 every account is registered, two of them from two nodes; I-23 one node at a time registers an account, and never
+//! I-22 every account is registered, without a former Contact, and two of them from two nodes; I-23 one node at a time registers an account, and never
 //! in a storm.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +12,10 @@ use node::NodeHandle;
 use trunk::Name;
 
 use super::{Invariant, Sent, View};
-use crate::parties::accounts::Registrar;
+use crate::parties::accounts::{AccountParties, Registrar};
+use crate::world::fault::{Effects, Kind};
 use crate::world::plan::accounts::{self, Accounts, GATEWAY};
-use crate::world::sip_text::{SipText, Start, header};
+use crate::world::sip_text::{SipText, Start, header, headers, uri_in};
 
 /// I-23 on the wire. A series of REGISTERs (one Call-ID) is what one node makes for as long as a registration is its own.
 #[derive(Debug, Default)]
@@ -172,10 +173,6 @@ fn retry_interval_min(failed_attempts: u32) -> Duration {
 }
 
 impl Invariant for OneRegistrant {
-    fn clause(&self) -> &'static str {
-        "I-23 one node registers an account, and not in a storm"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent
             .message
@@ -216,35 +213,31 @@ pub struct Registered {
     accounts: Accounts,
     /// The time at which checking starts.
     settled: Instant,
-    /// Whether the network has changed bytes: a registrar that misread us is not asked again for long.
-    is_corrupted: CorruptionCheck,
+    effects: Arc<Effects>,
     missing_since: Option<Instant>,
-}
-
-/// Whether any message was corrupted.
-pub struct CorruptionCheck(pub Box<dyn Fn() -> bool + Send>);
-
-impl std::fmt::Debug for CorruptionCheck {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("CorruptionCheck")
-    }
+    /// When each series of REGISTERs began, by its Call-ID.
+    began: BTreeMap<String, Instant>,
+    /// When each series was last granted, by account and Call-ID.
+    granted: BTreeMap<String, BTreeMap<String, Instant>>,
 }
 
 impl Registered {
-    /// Checks this registrar, from the time when all must have settled.
-    pub const fn new(
-        registrar: Arc<Registrar>,
-        accounts: Accounts,
-        settled: Instant,
-        is_corrupted: CorruptionCheck,
-    ) -> Registered {
+    /// Checks the registrar of a world, from the time when all must have settled.
+    pub fn new(parties: &AccountParties, settled: Instant, effects: Arc<Effects>) -> Registered {
         Registered {
-            registrar,
-            accounts,
+            registrar: parties.registrar.clone(),
+            accounts: parties.accounts,
             settled,
-            is_corrupted,
+            effects,
             missing_since: None,
+            began: BTreeMap::new(),
+            granted: BTreeMap::new(),
         }
+    }
+
+    /// A registrar that has misread us is not asked again for long.
+    fn is_corrupted(&self) -> bool {
+        self.effects.counts().contains_key(&Kind::Corruption)
     }
 
     /// Checks the registrations in a replica, and describes any that is missing.
@@ -324,12 +317,32 @@ fn eligible_nodes(state: &State) -> usize {
 }
 
 impl Invariant for Registered {
-    fn clause(&self) -> &'static str {
-        "I-22 every account is registered, two from two nodes"
+    /// The registrar would call a former Contact until it expires, so the REGISTER of a successor must remove it.
+    fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
+        let message = sent
+            .message
+            .filter(|message| message.cseq.1 == "REGISTER")?;
+        let began = *self
+            .began
+            .entry(message.call_id.to_owned())
+            .or_insert(sent.at);
+        if sent.from != accounts::at() || message.start != Start::Response(200) {
+            return None;
+        }
+        let account = uri_in(header(sent.bytes, "To")?)?;
+        let granted = self.granted.entry(account.to_owned()).or_default();
+        granted.insert(message.call_id.to_owned(), sent.at);
+        // A late copy of a former owner's REGISTER binds its Contact again.
+        let has_overlap = granted
+            .iter()
+            .any(|(series, at)| series != message.call_id && *at >= began);
+        let contacts: Vec<&str> = headers(sent.bytes, "Contact").collect();
+        (contacts.len() > 1 && !has_overlap && !self.is_corrupted())
+            .then(|| format!("a former Contact of {account} stays: {contacts:?}"))
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        if view.at < self.settled || (self.is_corrupted.0)() {
+        if view.at < self.settled || self.is_corrupted() {
             return None;
         }
         let ready: Vec<&NodeHandle> = view.nodes.iter().filter(|node| node.is_ready()).collect();

@@ -59,10 +59,6 @@ impl OneSender {
 }
 
 impl Invariant for OneSender {
-    fn clause(&self) -> &'static str {
-        "I-7 one sender per home and epoch"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let node = sent.process.node();
         let home = sent.from.ip();

@@ -139,10 +139,6 @@ impl Sequence {
 }
 
 impl Invariant for Sequence {
-    fn clause(&self) -> &'static str {
-        "I-12 CSeq rises and tags stay"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         if sent.process.node() == 0 {

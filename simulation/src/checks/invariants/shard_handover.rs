@@ -32,10 +32,6 @@ impl Default for CallsAwaited {
 }
 
 impl Invariant for CallsAwaited {
-    fn clause(&self) -> &'static str {
-        "I-57 a home waits for the calls that a shard has"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let mut early = Vec::new();
         for handle in view

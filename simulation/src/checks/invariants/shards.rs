@@ -64,10 +64,6 @@ fn exceeds_limit(state: &State, scope: &Scope) -> bool {
 }
 
 impl Invariant for WithinGrant {
-    fn clause(&self) -> &'static str {
-        "I-52 a shard admits calls only within its quota"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let scope = Scope::Trunk(trunk_name());
         let mut found = None;
@@ -134,10 +130,6 @@ fn disks_without(view: &View<'_>, shard: ShardId, index: u64) -> usize {
 }
 
 impl Invariant for EqualShards {
-    fn clause(&self) -> &'static str {
-        "I-53 the nodes of a shard agree, on their disks"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let mut found = None;
         let mut fresh = Vec::new();

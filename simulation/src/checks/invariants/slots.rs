@@ -59,10 +59,6 @@ fn check_each_slot(state: &State) -> Option<String> {
 }
 
 impl Invariant for Slots {
-    fn clause(&self) -> &'static str {
-        "I-3 I-4 I-5 slots are those of live calls"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed.iter().find_map(|node| {
             let id = node.cluster().node().0;

@@ -32,10 +32,6 @@ impl OneSipAddress {
 }
 
 impl Invariant for OneSipAddress {
-    fn clause(&self) -> &'static str {
-        "I-96 a spread call keeps its SIP address"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let number = sent.message?.number?;
         let called = *self.called.get(&number)?;

@@ -40,10 +40,6 @@ impl NoShardStall {
 }
 
 impl Invariant for NoShardStall {
-    fn clause(&self) -> &'static str {
-        "I-55 a shard that does not answer holds nothing up"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let mut seen = Vec::new();
         for node in view

@@ -152,10 +152,6 @@ impl TrueHistory {
 }
 
 impl Invariant for TrueHistory {
-    fn clause(&self) -> &'static str {
-        "I-85 the history of takeovers is true"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.nodes {
             self.processes

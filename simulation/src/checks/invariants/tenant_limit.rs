@@ -12,10 +12,6 @@ use crate::world::plan::{prepaid, redirects, trunk_name};
 pub(super) struct TenantLimit;
 
 impl Invariant for TenantLimit {
-    fn clause(&self) -> &'static str {
-        "I-1 a tenant's channels never exceed its limit"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed
             .iter()

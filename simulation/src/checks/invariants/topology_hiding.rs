@@ -47,10 +47,6 @@ fn find_leak(bytes: &[u8], far: &str) -> Option<String> {
 }
 
 impl Invariant for TopologyHidden {
-    fn clause(&self) -> &'static str {
-        "I-20 I-38 neither side sees the other's topology"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let message = sent.message?;
         let number = message

@@ -6,14 +6,12 @@ use std::net::SocketAddr;
 
 use machine::Instant;
 
-use super::media::{circumstances, is_skipped, is_too_long};
+use super::media::{gap_violation, is_skipped, is_too_long};
+use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
 use crate::parties::rtp::{RtpNetwork, RtpReception};
 use crate::world::fault::Effects;
 use crate::world::plan::Plan;
-
-const PASSES: &str = "I-42 audio flows both ways unless a call is on hold";
-const HELD: &str = "I-42 a held party is notified";
 
 type Span = (Instant, Instant);
 
@@ -45,14 +43,14 @@ pub fn judge(
                     is_too_long(number, reception, gap, effects, plan)
                 })
             });
-            if let Some((from, until)) = silent {
-                let tags = circumstances((from, until), plan);
-                let ms = until.since(from).as_millis();
-                let from = from.as_nanos() / 1_000_000;
-                let found = format!(
-                    "call #{number}: {end} hears nothing for {ms} ms from {from} ms on{tags}"
-                );
-                oracle.found(at, PASSES, found);
+            if let Some(gap) = silent {
+                oracle.report(gap_violation(
+                    at,
+                    Clause::TwoWayAudio,
+                    (number, end),
+                    gap,
+                    plan,
+                ));
             }
         }
         for (end, reception, far) in [(one, ours, theirs), (other, theirs, ours)] {
@@ -64,7 +62,7 @@ pub fn judge(
                 let found = format!(
                     "call #{number}: {end} is held, and talks on for {ms} ms from {from} ms on"
                 );
-                oracle.found(at, HELD, found);
+                oracle.found(at, Clause::HoldNotified, found);
             }
         }
     }

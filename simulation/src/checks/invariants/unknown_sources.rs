@@ -9,10 +9,6 @@ use crate::world::plan::accounts;
 pub struct UnknownSourcesIgnored;
 
 impl Invariant for UnknownSourcesIgnored {
-    fn clause(&self) -> &'static str {
-        "I-36 a stranger hears nothing and leaves nothing"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         let is_answer = sent.to.ip() == accounts::stranger().ip();
         is_answer.then(|| format!("node {} answers the stranger", sent.process.node()))

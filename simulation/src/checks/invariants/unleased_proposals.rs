@@ -50,10 +50,6 @@ impl NoProposalWithoutLease {
 }
 
 impl Invariant for NoProposalWithoutLease {
-    fn clause(&self) -> &'static str {
-        "I-56 a node without a lease proposes nothing to a shard"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         let nodes = view.nodes.iter().map(NodeHandle::cluster);
         let unleased = nodes

@@ -27,10 +27,6 @@ fn check_state(state: &State) -> Option<String> {
 }
 
 impl Invariant for VersionSupported {
-    fn clause(&self) -> &'static str {
-        "I-34 every member supports the version of the commands"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         view.changed
             .iter()

@@ -128,10 +128,6 @@ fn is_forwarded(record: &CallRecord) -> bool {
 }
 
 impl Invariant for CountedOnce {
-    fn clause(&self) -> &'static str {
-        "I-1 each call counts once in its trunk's windows"
-    }
-
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.changed {
             node.cluster().read(|state| self.observe(state));

@@ -37,10 +37,6 @@ impl OnlyVotes {
 }
 
 impl Invariant for OnlyVotes {
-    fn clause(&self) -> &'static str {
-        "I-86 a witness only votes"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         (sent.process.node() == self.witness.0).then(|| format!("the witness sends to {}", sent.to))
     }

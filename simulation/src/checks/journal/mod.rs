@@ -62,8 +62,8 @@ struct Commit {
 
 impl Journal {
     /// The observer that writes this journal. It finds no violations.
-    pub(crate) fn observer(&self, world: &World) -> Box<dyn Invariant> {
-        Box::new(Observer {
+    pub(crate) fn observer(&self, world: &World) -> impl Invariant + use<> {
+        Observer {
             journal: self.clone(),
             trace: world.trace.clone(),
             effects: world.effects.clone(),
@@ -71,7 +71,7 @@ impl Journal {
             groups: BTreeMap::new(),
             facts: BTreeMap::new(),
             term: 0,
-        })
+        }
     }
 
     pub(crate) fn entries(&self) -> MutexGuard<'_, Entries> {
@@ -206,10 +206,6 @@ impl Observer {
 }
 
 impl Invariant for Observer {
-    fn clause(&self) -> &'static str {
-        "the journal"
-    }
-
     fn sent(&mut self, sent: &Sent<'_>) -> Option<String> {
         sent.message?;
         // The trace already has this message, and what is seen now has happened before it.

@@ -2,7 +2,6 @@
 
 mod pbx;
 mod registrar;
-mod text;
 mod unknown_source;
 
 use std::net::{IpAddr, SocketAddr};

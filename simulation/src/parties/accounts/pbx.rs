@@ -9,12 +9,12 @@ use bytes::Bytes;
 use env::Clock as _;
 use machine::{Instant, Rng};
 
-use super::text::response;
+use crate::parties::agent;
 use crate::world::World;
 use crate::world::network::{Wire, lock};
 use crate::world::plan::accounts::{DESK, password};
 use crate::world::process::Process;
-use crate::world::sip_text::{field, header};
+use crate::world::sip_text::header;
 use crate::world::time::VirtualClock;
 
 /// The PBX's registration.
@@ -142,19 +142,9 @@ impl Pbx {
 
 /// The line that answers a challenge.
 fn credentials(challenge: &str) -> String {
-    let get = |name| field(challenge, name).unwrap_or_default();
-    let realm = get("realm");
-    let nonce = get("nonce");
-    let uri = "sip:sim.example";
-    let digest = response(
-        (DESK, realm, &password(DESK)),
-        ("REGISTER", uri),
-        (nonce, "00000001", "desk"),
-    );
-    format!(
-        "Authorization: Digest username=\"{DESK}\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"{uri}\", algorithm=MD5, \
-         response=\"{digest}\", qop=auth, nc=00000001, cnonce=\"desk\"\r\n"
-    )
+    let request = ("REGISTER", "sip:sim.example");
+    let value = agent::credentials(challenge, (DESK, &password(DESK)), request, 1);
+    format!("Authorization: {value}\r\n")
 }
 
 impl std::fmt::Debug for Pbx {

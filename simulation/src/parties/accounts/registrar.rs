@@ -2,6 +2,7 @@
 //! faults. It keeps no transactions, so it processes a retransmission again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use env::Clock as _;
 use machine::{Instant, Rng};
 
-use super::text::{answer, response};
+use crate::parties::agent::is_right;
 use crate::world::World;
 use crate::world::network::{Wire, lock};
 use crate::world::plan::accounts::{self, Accounts, ELSEWHERE, REALM, Trouble, password};
@@ -183,16 +184,10 @@ impl Database {
     fn verify(&self, request: &RegisterRequest<'_>, credentials: &str) -> bool {
         let get = |name| field(credentials, name).unwrap_or_default();
         let username = get("username");
-        let nonce = get("nonce");
-        let who = (username, REALM, &*password(username));
-        let expected = response(
-            who,
-            ("REGISTER", get("uri")),
-            (nonce, get("nc"), get("cnonce")),
-        );
-        let is_ours =
-            username == request.username && get("realm") == REALM && self.nonces.contains(nonce);
-        is_ours && get("response") == expected
+        username == request.username
+            && get("realm") == REALM
+            && self.nonces.contains(get("nonce"))
+            && is_right(credentials, "REGISTER", &password(username))
     }
 
     fn challenge(
@@ -264,6 +259,21 @@ impl Database {
     }
 }
 
+/// A response to a request: its Via, From, To with a tag, Call-ID and CSeq (RFC 3261 §8.2.6.2), and further lines.
+fn answer(request: &[u8], status: &str, lines: &str) -> Option<String> {
+    let mut out = format!("SIP/2.0 {status}\r\n");
+    for via in headers(request, "Via") {
+        // Writing into a String can't fail.
+        let _ = write!(out, "Via: {via}\r\n");
+    }
+    for name in ["From", "To", "Call-ID", "CSeq"] {
+        let tag = if name == "To" { ";tag=registrar" } else { "" };
+        let _ = write!(out, "{name}: {}{tag}\r\n", header(request, name)?);
+    }
+    let _ = write!(out, "{lines}Content-Length: 0\r\n\r\n");
+    Some(out)
+}
+
 impl std::fmt::Debug for Registrar {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Registrar")
@@ -325,15 +335,9 @@ mod tests {
         let nonce =
             field(challenge.split_once(": ").expect("a line").1, "nonce").expect("it has one");
         let credentials = |realm: &str, password: &str| {
-            let reply = response(
-                ("acct-1", realm, password),
-                ("REGISTER", "sip:10.0.6.1"),
-                (nonce, "00000001", "c"),
-            );
-            format!(
-                "Digest username=\"acct-1\", realm=\"{realm}\", nonce=\"{nonce}\", uri=\"sip:10.0.6.1\", \
-                 response=\"{reply}\", qop=auth, nc=00000001, cnonce=\"c\""
-            )
+            let challenge = format!("Digest realm=\"{realm}\", nonce=\"{nonce}\"");
+            let request = ("REGISTER", "sip:10.0.6.1");
+            crate::parties::agent::credentials(&challenge, ("acct-1", password), request, 1)
         };
         assert!(database.verify(&register, &credentials(REALM, &password("acct-1"))));
         assert!(!database.verify(&register, &credentials(REALM, "another")));

@@ -29,6 +29,8 @@ pub struct Audio {
     agreed: Vec<(u8, Format)>,
     remote: Option<RemoteStream>,
     sequence: u16,
+    /// Added to each sequence number that it sends.
+    pub first_sequence: u16,
     sender: Option<Sender>,
     /// With the `inline` value that it was made of.
     receiver: Option<(String, Receiver)>,
@@ -89,6 +91,7 @@ impl Audio {
             agreed: Vec::new(),
             remote: None,
             sequence: 0,
+            first_sequence: 0,
             sender: None,
             receiver: None,
         }
@@ -263,7 +266,11 @@ impl Audio {
         self.sequence = self.sequence.wrapping_add(1);
         let mut packet = Vec::with_capacity(12 + payload.len() + GROWTH_MAX);
         packet.extend([0x80, payload_type]);
-        packet.extend(self.sequence.to_be_bytes());
+        packet.extend(
+            self.sequence
+                .wrapping_add(self.first_sequence)
+                .to_be_bytes(),
+        );
         packet.extend(timestamp.to_be_bytes());
         packet.extend(u32::from(self.local().port()).to_be_bytes());
         packet.extend(payload);
@@ -277,6 +284,10 @@ impl Audio {
                 .seal_rtp(&mut packet, length, &header)
                 .expect("it can be protected");
             packet.truncate(length);
+            // A telephone has no successor, for which it would record its rollovers.
+            if let Some(mark) = sender.poll_wanted() {
+                sender.recorded(mark);
+            }
         }
         self.socket().send(&[Outgoing {
             to,

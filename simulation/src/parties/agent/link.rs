@@ -8,8 +8,9 @@ use std::task::{Context, Poll, Waker};
 use env::{Batch, BoxFuture, Datagrams, Listener, Network, Outgoing, Stream};
 use trunk::Transport;
 
-use super::message::{Message, framed};
+use super::message::Message;
 use super::nat::Nat;
+use crate::world::sip_text::message_length;
 
 /// The source or destination of a message.
 #[derive(Clone, Copy, Debug)]
@@ -183,10 +184,13 @@ impl Link {
         }
         for (at, connection) in self.connections.iter_mut().enumerate() {
             connection.poll(&mut cx);
-            while let Some(length) = framed(&connection.input) {
+            while let Some(length) = message_length(&connection.input) {
                 let bytes: Vec<u8> = connection.input.drain(..length).collect();
+                if bytes.trim_ascii().is_empty() {
+                    continue;
+                }
                 messages.push(message(
-                    bytes.trim_ascii_start(),
+                    &bytes,
                     Remote {
                         address: connection.remote,
                         connection: Some(at),

@@ -1,9 +1,10 @@
-//! A SIP message as text. It is read without the product's parser.
+//! A SIP message as text. `sip_text` reads it, and not the product's parser.
 
 use std::fmt;
 use std::net::SocketAddr;
 
 use super::link::Remote;
+use crate::world::sip_text::{header, headers, parameter, uri_in};
 
 /// A message that a peer sent or received.
 #[derive(Clone)]
@@ -15,10 +16,7 @@ pub struct Message {
 impl Message {
     /// The branch parameter of its first Via.
     pub(super) fn branch(&self) -> &str {
-        let mut parameters = self.header("Via").split(';');
-        parameters
-            .find(|parameter| parameter.starts_with("branch="))
-            .unwrap_or_default()
+        parameter(self.header("Via"), ";branch=")
     }
 
     /// Its method or its status code.
@@ -76,29 +74,17 @@ impl Message {
 
     /// The URI between the angle brackets of a header field.
     pub fn uri_in(&self, name: &str) -> &str {
-        self.header(name)
-            .split(['<', '>'])
-            .nth(1)
-            .unwrap_or_default()
+        uri_in(self.header(name)).unwrap_or_default()
     }
 
     /// The values of a header field, in order.
     pub fn headers(&self, name: &str) -> Vec<&str> {
-        let fields = self
-            .text
-            .lines()
-            .skip(1)
-            .take_while(|line| !line.is_empty())
-            .filter_map(|line| line.split_once(':'));
-        fields
-            .filter(|(key, _)| key.eq_ignore_ascii_case(name))
-            .map(|(_, value)| value.trim())
-            .collect()
+        headers(self.text.as_bytes(), name).collect()
     }
 
     /// The first value of a header field; empty if there is none.
     pub fn header(&self, name: &str) -> &str {
-        self.headers(name).first().copied().unwrap_or_default()
+        header(self.text.as_bytes(), name).unwrap_or_default()
     }
 
     /// The number and the method of its CSeq.
@@ -185,14 +171,4 @@ impl fmt::Debug for Message {
 fn user(uri: &str) -> &str {
     let rest = uri.split_once(':').unwrap_or_default().1;
     rest.split_once('@').unwrap_or_default().0
-}
-
-/// The length of the first message on a stream, once all of it is there (RFC 3261 §18.3).
-pub(super) fn framed(bytes: &[u8]) -> Option<usize> {
-    let head = bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
-    let text = String::from_utf8_lossy(&bytes[..head]);
-    let body = text
-        .lines()
-        .find_map(|line| line.strip_prefix("Content-Length: ")?.parse::<usize>().ok());
-    Some(head + body.unwrap_or(0)).filter(|length| *length <= bytes.len())
 }

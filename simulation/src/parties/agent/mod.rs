@@ -24,7 +24,7 @@ use trunk::{Transport, Word as _};
 
 pub use audio::{Audio, Packet, Profile};
 pub use dialog::Dialog;
-pub use digest::{credentials, is_authorized};
+pub use digest::{credentials, is_authorized, is_right};
 pub use formats::Format;
 use link::{Link, Remote};
 pub use message::Message;

@@ -6,6 +6,7 @@ use node::{MemberError, NodeHandle};
 
 use super::operator::{OperatorTask, RETRY_DELAY, Step, is_gone};
 use super::{Done, Injector};
+use crate::checks::Clause;
 use crate::world::disk::MemDisk;
 use crate::world::fault::{Fault, Kind};
 
@@ -169,7 +170,8 @@ impl Injector<'_> {
     /// Reports that the cluster mistook one disk for another.
     pub(super) fn report_disk_mismatch(&self, node: u64) {
         let found = format!("node {node} was admitted with a different disk");
-        self.oracle.found(self.world.clock.now(), ONE_DISK, found);
+        self.oracle
+            .found(self.world.clock.now(), Clause::OneDisk, found);
     }
 
     /// Requests the removal of a live node, once the others have detected the dead one.
@@ -272,7 +274,6 @@ impl Injector<'_> {
     }
 }
 
-const ONE_DISK: &str = "I-48 a node id belongs to one disk forever";
 const HOUR_MS: i64 = 3_600_000;
 /// The entries that a healthy follower may not have applied yet.
 const IN_TRANSIT: u64 = 4;

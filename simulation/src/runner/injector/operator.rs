@@ -11,6 +11,7 @@ use env::{Clock as _, Disk as _};
 use node::{MemberError, NodeHandle, StartError};
 
 use super::{Done, Injector};
+use crate::checks::Clause;
 use crate::world::fault::{Fault, Kind};
 use crate::world::plan::{self, config};
 
@@ -316,7 +317,8 @@ impl Injector<'_> {
         };
         if self.operator_task.as_ref().is_some_and(flipped) {
             let found = format!("node {node} starts although a bit of its log is flipped");
-            self.oracle.found(self.world.clock.now(), DAMAGED, found);
+            self.oracle
+                .found(self.world.clock.now(), Clause::DamageRefused, found);
             self.operator_task = None;
         }
         self.handle_restart(node);
@@ -334,7 +336,8 @@ impl Injector<'_> {
         if self.operator_task.as_ref().is_some_and(flipped) && error_text.contains("damaged") {
             if !error_text.contains("banyan node join") {
                 let found = format!("node {node} names no remedy: {error_text}");
-                self.oracle.found(self.world.clock.now(), DAMAGED, found);
+                self.oracle
+                    .found(self.world.clock.now(), Clause::DamageRefused, found);
             }
             self.world.effects.count(Kind::BitFlip);
             self.members.kill(self.world, node);
@@ -447,7 +450,6 @@ fn links(node: u64) -> SocketAddr {
     SocketAddr::new(plan::node(node), 7000)
 }
 
-const DAMAGED: &str = "I-31 a damaged log is refused, with its reason";
 /// The maximum number of nodes beyond those that found the cluster.
 const ADDED_NODES_MAX: u64 = 2;
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(300);

@@ -3,6 +3,7 @@
 
 mod phases;
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
@@ -12,28 +13,32 @@ use env::Clock as _;
 use machine::Instant;
 use peer::Manner;
 
+use crate::checks::Clause;
 use crate::checks::branches::Branches;
 use crate::checks::conversations::{CentreFigures, Played};
-use crate::checks::eavesdropper::{self, Eavesdropper};
+use crate::checks::eavesdropper::Eavesdropper;
+use crate::checks::invariants::deadlines;
+use crate::checks::invariants::legs::Legs;
+use crate::checks::invariants::restored_calls::RestoredCalls;
 use crate::checks::invariants::{
-    JudgedCalls, View, all, durations, judge, media, of_accounts, one_sided_calls, two_way_audio,
+    Checks, JudgedCalls, View, durations, judge, media, one_sided_calls, two_way_audio,
 };
 use crate::checks::journal::Journal;
 use crate::checks::known_failures::{self, KnownFailure};
 use crate::checks::logged_errors;
 use crate::checks::oracle::{Oracle, Violation};
 use crate::checks::peer_behaviour::PeerBehaviour;
-use crate::parties::accounts::AccountParties;
 use crate::parties::peers::{self, Peer, PeerState};
 use crate::parties::rtp::RtpNetwork;
 use crate::runner::injector::Injector;
+use crate::world::World;
 use crate::world::fault::Kind;
 use crate::world::members::Members;
 use crate::world::moments::Passed;
+use crate::world::network::lock;
 use crate::world::plan::{self, Plan, accounts, config};
 use crate::world::sip_text::SipText;
 use crate::world::time::VirtualClock;
-use crate::world::{DETECT, World};
 use phases::run_phases;
 
 /// The result of running a plan.
@@ -67,7 +72,7 @@ pub struct Figures {
     /// The number of effects of each kind of fault.
     pub effects: Vec<(Kind, u64)>,
     /// The count of each branch of the state machine.
-    pub branches: Vec<(String, u64)>,
+    pub branches: BTreeMap<String, u64>,
     /// The conversations, which count as placed calls too.
     pub conversations: Vec<Played>,
     /// The conversations that never began, because an older program stayed in the cluster.
@@ -124,10 +129,8 @@ impl Run {
         if let Some(found) = first {
             let at = Instant::ZERO + Duration::from_millis(run.figures.lasted_ms);
             run.violations.push(Violation {
-                at,
                 step: run.figures.steps,
-                clause: "nothing panics",
-                found,
+                ..Violation::new(at, Clause::NoPanic, found)
             });
         }
         for violation in std::mem::take(&mut run.violations) {
@@ -163,18 +166,12 @@ fn collect_panics() -> Arc<Mutex<Vec<String>>> {
     collected
 }
 
-fn oracle(
-    plan: &Plan,
-    world: &World,
-    account_parties: Option<&AccountParties>,
-    journal: Option<&Journal>,
-) -> Arc<Oracle> {
-    let mut invariants = all(plan, DETECT, world);
-    if let Some(parties) = account_parties {
-        invariants.extend(of_accounts(plan, parties, world));
+fn oracle(plan: &Plan, world: &mut World, checks: Checks) -> Arc<Oracle> {
+    let oracle = Arc::new(Oracle::new(checks, world.trace.clone()));
+    // The records of older format versions lack some of a call's state.
+    if !plan.old {
+        world.call_observer = Some(Arc::new(RestoredCalls::new(plan, world, oracle.clone())));
     }
-    invariants.extend(journal.map(|journal| journal.observer(world)));
-    let oracle = Arc::new(Oracle::new(invariants, world.trace.clone()));
     let watch = oracle.clone();
     let behaviour = Mutex::new(PeerBehaviour::new(world.effects.clone()));
     let eavesdropper = plan
@@ -190,7 +187,7 @@ fn oracle(
                 .unwrap_or_else(PoisonError::into_inner)
                 .observe(at, process.node(), hop, (message, bytes));
             if let Some(found) = found {
-                watch.found(at, eavesdropper::CLAUSE, found);
+                watch.found(at, Clause::NoReplay, found);
             }
         }
         if Eavesdropper::is_party(hop) {
@@ -323,12 +320,13 @@ async fn found_cluster(plan: &Plan, world: &mut World) -> Members {
 async fn play(plan: &Plan, options: &RunOptions) -> Run {
     let mut world = world(plan, options.lines);
     let account_parties = crate::parties::accounts::start_parties(plan, &world);
-    let oracle = oracle(
-        plan,
-        &world,
-        account_parties.as_ref(),
-        options.journal.as_ref(),
-    );
+    let legs = Arc::new(Mutex::new(Legs::default()));
+    let mut checks = Checks::of(plan, &world, account_parties.as_ref());
+    checks.observe(legs.clone());
+    if let Some(journal) = &options.journal {
+        checks.observe(journal.observer(&world));
+    }
+    let oracle = oracle(plan, &mut world, checks);
     let mut members = found_cluster(plan, &mut world).await;
     let rtp_network = RtpNetwork::new(&world, plan);
     let peer_state = PeerState::new(plan.variety.media.then_some(rtp_network));
@@ -358,13 +356,17 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
         two_way_audio::judge(&oracle, clock.now(), rtp_network, &effects, plan);
     }
     figures.branches = replay_log(&members, &oracle, clock.now());
+    for event in lock(&world.snapshots).drain(..) {
+        *figures.branches.entry(event).or_default() += 1;
+    }
     let histories = peer_state.histories.into_inner();
     judge(&oracle, clock.now(), &histories, &effects, plan);
     if let Some(node) = nodes.first() {
-        durations::judge(&oracle, clock.now(), node, &histories, &effects, plan);
+        durations::judge(&oracle, clock.now(), node, &lock(&legs), &effects, plan);
     }
     logged_errors::judge(&oracle, plan);
-    one_sided_calls::judge(&oracle, clock.now(), &histories, &effects, plan);
+    one_sided_calls::judge(&oracle, clock.now(), &lock(&legs), &effects, plan);
+    deadlines::judge(&oracle, clock.now(), &lock(&legs), &effects, plan);
     let at = clock.now();
     let up = members.up();
     let waiting = members.waiting();
@@ -429,42 +431,35 @@ fn conclude(world: &World, violations: Vec<Violation>, mut figures: Figures) -> 
     }
 }
 
-/// Replays the longest log and compares the result with its node's state. Returns the branches that were taken.
-fn replay_log(members: &Members, oracle: &Oracle, at: Instant) -> Vec<(String, u64)> {
-    let alive = members.alive();
+/// Replays the longest whole log and compares the result with its node's state. Returns the branches that were taken.
+fn replay_log(members: &Members, oracle: &Oracle, at: Instant) -> BTreeMap<String, u64> {
+    let mut written = members.alive();
     // A node without a vote applies entries before it writes them.
-    let written = alive
-        .iter()
-        .filter(|node| node.cluster().durable() > node.cluster().applied());
-    let Some(node) = written.max_by_key(|node| node.cluster().applied()) else {
-        return Vec::new();
+    written.retain(|node| node.cluster().durable() > node.cluster().applied());
+    written.sort_by_key(|node| node.cluster().applied());
+    let replayed = written.iter().rev().find_map(|node| {
+        let disk = members.disk(node.cluster().node().0)?;
+        Some((node, Branches::of(disk, node.cluster().applied())?))
+    });
+    let Some((node, branches)) = replayed else {
+        return BTreeMap::new();
     };
     let id = node.cluster().node();
     let applied = node.cluster().applied();
-    let Some(branches) = members
-        .disk(id.0)
-        .and_then(|disk| Branches::of(disk, applied))
-    else {
-        return Vec::new();
-    };
     let made = branches.state.digest();
     let held = node.cluster().read(cluster::State::digest);
     if made != held {
         let found =
             format!("node {id} holds {held:016x} at {applied}, and its log makes {made:016x}");
-        oracle.found(at, "I-31 the log alone makes the state", found);
+        oracle.found(at, Clause::LogMakesState, found);
     }
     if let Some(early) = branches.refused_early {
-        oracle.found(
-            at,
-            "I-2 lent room is recalled before a call is refused",
-            early,
-        );
+        oracle.found(at, Clause::QuotaRecalled, early);
     }
     if let Some(twice) = branches.twice {
-        oracle.found(at, "I-31 a batch is applied once", twice);
+        oracle.found(at, Clause::AppliedOnce, twice);
     }
-    branches.taken.into_iter().collect()
+    branches.taken
 }
 
 const STEP: Duration = Duration::from_millis(100);

@@ -8,11 +8,12 @@ use env::Clock as _;
 use trunk::Scope;
 
 use super::{Figures, STEP};
+use crate::checks::Clause;
 use crate::checks::invariants::{live_number, media};
 use crate::checks::liveness::{
     Progress, closing_call, find_problem, has_call_in_shard, leaked_call,
 };
-use crate::checks::{export, omissions};
+use crate::checks::omissions;
 use crate::parties::peers::{Instruction, PeerState};
 use crate::runner::backup::{self, Backup};
 use crate::runner::injector::{Injector, perform};
@@ -39,7 +40,9 @@ pub(super) async fn run_phases(
         .map(|node| node.cluster().read(|state| state.call_counts().all()));
     figures.survived = live.max().unwrap_or_default();
     if let Err(problem) = healed {
-        injector.oracle.found(clock.now(), LIVENESS, problem);
+        injector
+            .oracle
+            .found(clock.now(), Clause::Recovery, problem);
     }
     if injector.plan.has_calls_at_nodes() {
         injector.run_until(injector.plan.calm + SETTLE).await;
@@ -97,7 +100,7 @@ pub(super) async fn run_phases(
     if let Some(found) =
         omissions::find_omission(injector.plan, &figures.moments, &figures.conversations)
     {
-        injector.oracle.found(clock.now(), omissions::CLAUSE, found);
+        injector.oracle.found(clock.now(), Clause::CallFlow, found);
     }
     finish_export(injector).await;
     backup::judge(injector).await;
@@ -125,16 +128,18 @@ async fn check_for_leaks(
         LINGER_MAX
     };
     if let Err(problem) = await_recovery(injector, wait, false).await {
-        injector
-            .oracle
-            .found(clock.now(), LIVENESS, after_all_calls(injector, &problem));
+        injector.oracle.found(
+            clock.now(),
+            Clause::Recovery,
+            after_all_calls(injector, &problem),
+        );
     }
     if !is_empty(injector) {
         let call = remaining_call(injector)
             .map_or_else(|| "a call".to_owned(), |number| format!("call #{number}"));
         injector.oracle.found(
             clock.now(),
-            LIVENESS,
+            Clause::Recovery,
             format!("{call} is still live although both its ends have left"),
         );
     }
@@ -142,12 +147,14 @@ async fn check_for_leaks(
         recall_quota(injector);
     }
     if let Some(lent) = unreturned_quota(injector).await {
-        injector.oracle.found(clock.now(), LIVENESS, lent);
+        injector.oracle.found(clock.now(), Clause::Recovery, lent);
     }
     if let Some(leak) = find_leftovers(injector, tasks_before, wait).await {
-        injector
-            .oracle
-            .found(clock.now(), LIVENESS, after_all_calls(injector, &leak));
+        injector.oracle.found(
+            clock.now(),
+            Clause::Recovery,
+            after_all_calls(injector, &leak),
+        );
     }
 }
 
@@ -308,7 +315,7 @@ async fn finish_export(injector: &mut Injector<'_>) {
         let unfinished = export.unfinished(node);
         if unfinished.is_none() || now >= deadline {
             if let Some(found) = unfinished.or_else(|| export.difference(node)) {
-                injector.oracle.found(now, export::CLAUSE, found);
+                injector.oracle.found(now, Clause::Exported, found);
             }
             return;
         }
@@ -368,7 +375,6 @@ fn remaining_call(injector: &Injector<'_>) -> Option<u32> {
     injector.members.alive().iter().find_map(first)
 }
 
-const LIVENESS: &str = "liveness: all is well 30 s after faults have stopped";
 const HEAL_MAX: Duration = Duration::from_secs(30);
 /// Replicas that are not level this long before the deadline only need to reach the highest index of that moment.
 const CATCH_UP: Duration = Duration::from_secs(2);

@@ -47,6 +47,8 @@ struct State {
     broken: BTreeSet<u64>,
     /// Peers whose connection a node closed because of the data received on it.
     closed_for_data: BTreeSet<SocketAddr>,
+    /// The time in which a peer of each call admitted only an address or a connection that was lost.
+    stranded: BTreeMap<u32, Range<Instant>>,
     /// Calls that a limit has refused.
     limited: BTreeSet<u32>,
     /// Intervals in which no node could reach a majority: from, until.
@@ -330,11 +332,6 @@ impl Effects {
         self.lock().silently_lost.get(&number).copied()
     }
 
-    /// Whether a node's message for this call was silently lost in such a connection.
-    pub fn was_silently_lost(&self, number: u32) -> bool {
-        self.half_open_until(number).is_some()
-    }
-
     /// Records that a connection has ended, for at least one of its ends.
     pub fn record_disconnect(&self, connection: u64) {
         self.lock().broken.insert(connection);
@@ -372,6 +369,16 @@ impl Effects {
     /// Whether the network has changed bytes of a call.
     pub fn is_corrupted(&self, number: u32) -> bool {
         self.lock().corrupted.contains(&number)
+    }
+
+    /// Records that a peer of a call admits only an address or a connection that is lost.
+    pub fn strand(&self, number: u32, now: Instant) {
+        self.lock().stranded.entry(number).or_insert(now..now).end = now;
+    }
+
+    /// The time in which it did.
+    pub fn stranded(&self, number: u32) -> Option<Range<Instant>> {
+        self.lock().stranded.get(&number).cloned()
     }
 
     /// Records that a limit has refused a call.

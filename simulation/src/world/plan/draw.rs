@@ -8,8 +8,9 @@ use peer::Mix;
 
 use super::{CALM, Cut, FIRST, Placed, Plan, SALT, Spread, WorldKind, centre, script};
 use crate::world::deployment::Deployment;
-use crate::world::fault::{self, Kind};
+use crate::world::fault::{self, Fault, Kind, Who};
 use crate::world::plan::manners::Choice;
+use crate::world::plan::script::Feature;
 use crate::world::plan::variety::{Homes, Variety};
 use crate::world::plan::{limits, redirects};
 
@@ -105,18 +106,50 @@ impl Plan {
             plan.crowd_ports(&mut options);
             plan.spread = Spread::of(&plan);
         }
-        plan.end_fault_phase(is_service);
-        // An older program has none of these settings.
-        if cut.only.is_none() && !has_old_program && !plan.old {
-            limits::draw(&mut plan);
-            plan.add_third_hosts();
-            plan.add_witness();
-            script::draw_hand_overs(&mut plan);
-            centre::draw(&mut plan);
-            script::draw_recorders(&mut plan);
-            crate::world::plan::resale::draw(&mut plan);
+        plan.snapshot_kib = [None, None, Some(16), Some(64), Some(128)][options.below(5) as usize];
+        if is_service {
+            plan.add_late_crash(&mut options);
         }
+        plan.end_fault_phase(is_service);
+        if cut.only.is_none() && !has_old_program && !plan.old {
+            plan.add_new_settings(&mut options);
+        }
+        script::avoid_own_channels(&mut plan);
         plan
+    }
+
+    /// Draws what an older program does not have.
+    fn add_new_settings(&mut self, rng: &mut Rng) {
+        limits::draw(self);
+        limits::draw_timers(self, rng);
+        self.add_third_hosts();
+        self.add_witness();
+        script::draw_hand_overs(self);
+        centre::draw(self);
+        script::draw_recorders(self);
+        super::resale::draw(self);
+    }
+
+    /// Kills the node of a long conversation once more, around its first session refresh.
+    fn add_late_crash(&mut self, rng: &mut Rng) {
+        let mut scripts = self.tenants.iter().flat_map(|tenant| &tenant.conversations);
+        let Some(long) = scripts.find(|script| script.features.has(Feature::Long)) else {
+            return;
+        };
+        let from = long.at + Duration::from_millis(30_000 + rng.below(25_000));
+        self.faults.push(Fault {
+            kind: Kind::Crash,
+            from,
+            until: from + Duration::from_secs(3),
+            who: super::node_at(long.servers[0]).map_or(Who::Holder, Who::Node),
+            amount: 0,
+        });
+        // A stopping node may wait for its calls until all faults are over.
+        if fault::storm_start(&self.faults).is_some()
+            || self.faults.iter().any(|fault| fault.kind == Kind::Restart)
+        {
+            self.faults.pop();
+        }
     }
 
     /// Makes the last node a witness in some worlds where no peer calls a node's own address, and shards can do without it.

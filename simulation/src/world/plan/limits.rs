@@ -19,6 +19,10 @@ pub struct Limits {
     pub gateway_per_minute: Option<u32>,
     /// The `concurrent` of a tenant that has the trunk, and the trunk that forwards.
     pub tenant_channels: Option<u32>,
+    /// The trunk's `delivery.max_duration`.
+    pub max_duration_s: Option<u32>,
+    /// The gateways' `timers.ring`.
+    pub ring_s: Option<u32>,
 }
 
 /// Gives two worlds in five limits that their calls reach, and each world with shards.
@@ -38,7 +42,7 @@ pub(crate) fn draw(plan: &mut Plan) {
         per_second: sometimes(per_second * 3 / 4, per_second / 2),
         gateway_per_second: sometimes(per_second / 4, per_second / 2),
         gateway_per_minute: sometimes(calls / 5, calls / 3),
-        tenant_channels: None,
+        ..Limits::default()
     };
     for tenant in &mut plan.tenants {
         tenant.paid_legs = sometimes(1, 2);
@@ -47,6 +51,18 @@ pub(crate) fn draw(plan: &mut Plan) {
         // Also above the trunk's limit, whose faults it would otherwise hide.
         let most = (u64::from(plan.limit) * 3 / 2).min(calls / 3);
         plan.limits.tenant_channels = Some((most - rng.below(most / 2 + 1)).max(1) as u32);
+    }
+}
+
+/// Gives some worlds timers that fire within their calls, so that a successor must continue them.
+pub(crate) fn draw_timers(plan: &mut Plan, rng: &mut Rng) {
+    match rng.below(8) {
+        0 | 1 => plan.limits.max_duration_s = Some(6 + rng.below(6) as u32),
+        2 => {
+            plan.limits.ring_s = Some(8);
+            plan.callees[0].answer = std::time::Duration::from_secs(16);
+        }
+        _ => {}
     }
 }
 

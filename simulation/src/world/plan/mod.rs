@@ -3,6 +3,7 @@
 pub mod accounts;
 mod addresses;
 pub(crate) mod centre;
+pub(crate) mod cut;
 pub mod cuts;
 mod draw;
 pub mod limits;
@@ -19,7 +20,6 @@ pub mod stored;
 pub mod variety;
 mod world_kind;
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -32,7 +32,6 @@ use crate::world::fault::{Fault, Kind};
 use crate::world::names;
 use crate::world::plan::centre::CentreScript;
 use crate::world::plan::limits::Limits;
-use crate::world::plan::manners::Choice;
 use crate::world::plan::prepaid::Prepaid;
 use crate::world::plan::script::{Outage, TenantScript};
 use crate::world::plan::variety::{Homes, Variety};
@@ -43,6 +42,7 @@ pub use addresses::{
     callee, caller, home, is_callee, is_caller, is_peer, is_stranger, nobody, node, node_at,
     other_stranger, sip_of, stranger,
 };
+pub use cut::Cut;
 pub(crate) use node_config::config;
 pub(crate) use resources::sink_name;
 pub use spread::Spread;
@@ -67,6 +67,9 @@ pub struct Plan {
     pub shard_size: u8,
     /// Whether a cluster of up to five nodes has zones and weights. A plan without this key has them if four divides its seed.
     pub zones: Option<bool>,
+    /// The KiB of log between snapshots, behind which few entries are kept. Without it, no run is long enough for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_kib: Option<u64>,
     /// The number of floating homes.
     pub homes: u8,
     /// The nodes that carry the calls which come to them.
@@ -142,35 +145,6 @@ pub struct Placed {
     pub number: u32,
     /// Whether it belongs to an overload fault.
     pub extra: bool,
-}
-
-/// Reductions and overrides of a plan, used to shrink a failure.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Cut {
-    /// The stored plan that takes the place of a drawn one, with its name or path. The seed then varies only its timing.
-    pub stored: Option<(String, Box<Plan>)>,
-    /// The kind of world, overriding the seed.
-    pub kind: Option<WorldKind>,
-    /// Only these faults, by their indexes.
-    pub faults: Option<BTreeSet<usize>>,
-    /// Only these parts of the conversations, by their indexes.
-    pub parts: Option<BTreeSet<usize>>,
-    /// Whether a world with `only` has conversations too.
-    pub conversations: bool,
-    /// At most this many calls.
-    pub calls: Option<usize>,
-    /// Only faults or peer behaviours of this kind.
-    pub only: Option<Kind>,
-    /// The manners of peers, overriding the seed.
-    pub manner: Option<Choice>,
-    /// The number of founding nodes, overriding the seed.
-    pub nodes: Option<u64>,
-    /// The number of nodes that replicate a call, overriding the seed; 0: all.
-    pub shard_size: Option<u8>,
-    /// The nodes that carry the calls, overriding the seed.
-    pub spread: Option<Spread>,
-    /// Whether the seed's call rate is multiplied.
-    pub busy: bool,
 }
 
 /// The `apply_version` of release 0.2, the oldest program of a world. It writes the positional forms.
@@ -329,6 +303,25 @@ impl Plan {
         self.variety.homes != Homes::Floating || self.spread == Spread::Nodes
     }
 
+    /// The address to which the call with this number is placed, if it is an emergency call.
+    pub fn emergency_at(&self, number: u32) -> Option<IpAddr> {
+        let mut scripts = self.tenants.iter().flat_map(|tenant| &tenant.conversations);
+        if let Some(script) = scripts.find(|script| numbers::call_number(script.id) == number) {
+            return script
+                .features
+                .has(script::Feature::Emergency)
+                .then_some(script.servers[0]);
+        }
+        let call = self.calls.iter().find(|call| call.number == number)?;
+        self.variety.is_emergency(number).then_some(call.to)
+    }
+
+    /// Whether a wall clock is set at some time.
+    pub fn has_wrong_clock(&self) -> bool {
+        let mut faults = self.faults.iter();
+        faults.any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
+    }
+
     /// Whether hooks move the floating addresses.
     pub fn has_hooks(&self) -> bool {
         self.faults
@@ -388,6 +381,7 @@ impl Default for Plan {
             threads: 1,
             shard_size: 0,
             zones: None,
+            snapshot_kib: None,
             homes: 3,
             port_calls: 250,
             stray_rtp: false,

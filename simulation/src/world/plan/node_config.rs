@@ -61,6 +61,8 @@ pub(crate) fn config(plan: &Plan, id: u64, at: IpAddr) -> NodeConfig {
         },
         // Making and reading files of the usual length would be a quarter of a world's work.
         segment_len: Some(4 << 20),
+        snapshot_every: plan.snapshot_kib.map(|kib| kib << 10),
+        entries_kept: plan.snapshot_kib.map(|kib| kib / 8),
         trace_bytes: if plan.neighbours.is_some() {
             1 << 20
         } else {

@@ -82,6 +82,9 @@ impl Plan {
         pbx.settings.limits.concurrent = Some(limit);
         pbx.settings.limits.paid_legs = self.limits.paid_legs;
         pbx.settings.limits.per_second = self.limits.per_second;
+        if let Some(seconds) = self.limits.max_duration_s {
+            pbx.settings.delivery.max_duration = Duration::from_secs(seconds.into());
+        }
         pbx.settings.media = self.variety.trunk_media();
         if self
             .faults
@@ -111,6 +114,9 @@ impl Plan {
             ""
         };
         carrier.settings.media = self.variety.gateway_media();
+        if let Some(seconds) = self.limits.ring_s {
+            carrier.settings.timers.ring = Duration::from_secs(seconds.into());
+        }
         if index == 0 {
             carrier.settings.limits.per_second = self.limits.gateway_per_second;
             carrier.settings.limits.per_minute = self.limits.gateway_per_minute;

@@ -115,6 +115,23 @@ fn a_transferor_may_hang_up_at_once() {
     assert_charged(&ladder, &[(OWN, "0.01"), (TARGET, "0.6")], "-0.61");
 }
 
+/// After a 481 the customer would end its own dialog (RFC 3261 §12.2.1.2).
+#[test]
+fn a_reinvite_that_crosses_the_transferors_bye_is_to_be_tried_again() {
+    let ladder = Ladder::new(5, RESOURCES);
+    let peers = Peers::of(&ladder);
+    let (customer, agent) = peers.incoming();
+    customer.sends("INVITE");
+    agent.receives("INVITE");
+    refer(agent, TARGET).with("Refer-Sub: false").send();
+    let target = peers.carrier.is_called().responds(180);
+    agent.responds(481);
+    customer.receives(491);
+    target.responds(200).receives("ACK");
+    settle(&ladder, [customer, agent], 2);
+    customer.talks_with(target).hangs_up_on(target);
+}
+
 #[test]
 fn the_call_ends_if_the_transferor_has_left_and_the_target_fails() {
     let ladder = Ladder::new(6, RESOURCES);

@@ -40,13 +40,15 @@ impl Dialogs {
         self.exchanges.receive_response(cx, of)
     }
 
-    /// Handles a new response to the request of an exchange. `account` is as in `authenticate`.
+    /// Handles a new response to the request of an exchange. The call would go on without `transferor`. `account` is as
+    /// in `authenticate`.
     pub fn answered(
         &mut self,
         cx: &mut CallContext,
         media: &mut Media,
         index: usize,
         message: &OwnedMessage,
+        transferor: Option<Side>,
         account: impl FnOnce(&CallProfile, Side, bool, &[u8]) -> Option<AccountAt>,
     ) -> Option<Hangup> {
         let is_challenge = matches!(message.view().status(), Some(401 | 407));
@@ -122,7 +124,12 @@ impl Dialogs {
             Some(Answered::Gone) if self.dialog_check_failed(cx, media, side, number, status) => {}
             // A 481 to our PRACK only means that no 18x awaits one (RFC 3262 §3).
             Some(Answered::Gone) if kind != Kind::Bye && (is_session || kind != Kind::Prack) => {
-                self.relay_response(cx, index, &view);
+                // A 481 would tell the other party that its own dialog is gone (RFC 3261 §12.2.1.2).
+                if transferor == Some(side) {
+                    self.respond_with(cx, index, 491);
+                } else {
+                    self.relay_response(cx, index, &view);
+                }
                 return Some(self.backdated(Hangup::of(side, DIALOG_GONE), side));
             }
             Some(Answered::Refused)

@@ -46,6 +46,9 @@ pub(in crate::dialogs) fn propose(dialogs: &mut Dialogs, cx: &mut CallContext, i
         Change::Reinvite(Some(Box::new(pending))),
         Waiting::Reinvite(exchange.number),
     );
+    if planted("reinvite-trying-before-commit") {
+        dialogs.exchanges.respond_trying(cx.now(), index);
+    }
 }
 
 /// The re-INVITE of the exchange with this number is committed.

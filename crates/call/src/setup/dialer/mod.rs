@@ -234,6 +234,9 @@ impl Dialer {
         self.hosts = HostFailover::of(record);
         self.first_failure = Failure::before_former_source(record);
         self.has_progressed = record.ringing_at.is_some();
+        if planted("ringing-forgotten") {
+            self.has_progressed = false;
+        }
     }
 
     pub const fn admit(&self) -> &Arc<Admit> {

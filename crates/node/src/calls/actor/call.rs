@@ -23,6 +23,7 @@ use crate::calls::ports::{self, PortsOf, UnadvertisedSides};
 use crate::calls::{Calls, tenant_shares};
 use crate::sip::lookups::number_lookups::Asker;
 use crate::site::Site;
+use crate::site::call_observer::CommittedCall;
 use crate::site::home::{Home, OpenEnd};
 use crate::site::home_ports::WaitingCaller;
 use crate::site::place::Place;
@@ -639,7 +640,26 @@ impl CallActor {
             let retry_at = self.calls.site.now() + LEASE_RETRY;
             next = Some(next.map_or(retry_at, |next| next.min(retry_at)));
         }
+        self.show_to_observer(state);
         self.arm(me, state, next, ended);
+    }
+
+    fn show_to_observer(&self, state: &State) {
+        let site = &self.calls.site;
+        if let Some(observer) = &site.config.call_observer
+            && let Some(call) = state.call.as_deref().filter(|call| call.is_committed())
+            && !state.committer.is_node()
+            && let Some(record) = site.cluster.record(state.id)
+        {
+            let (now, wall) = self.time(state.since);
+            observer.committed(&CommittedCall {
+                call,
+                record: &record,
+                now,
+                wall,
+                time: site.cluster.time(),
+            });
+        }
     }
 
     fn report_last_packet(&self, id: CallId, call: &mut Call, (now, wall): (Instant, WallTime)) {

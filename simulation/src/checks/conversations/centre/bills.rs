@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::resources::{NAME, PRICE, member_name, trunk_of};
+use crate::checks::Clause;
 use crate::checks::conversations::oracle::Verdict;
 use crate::world::plan::centre::CentreScript;
 
@@ -22,7 +23,7 @@ pub(super) fn judge(script: &CentreScript, records: &[Value], verdict: &mut Verd
                     "the call to {} has the {field} {}, not {value:?}",
                     record["to"], record[field]
                 );
-                verdict.fail(BILLED, found);
+                verdict.fail(Clause::MemberBilled, found);
             }
         }
     }
@@ -38,5 +39,3 @@ fn member_trunk(script: &CentreScript, record: &Value) -> Option<&'static str> {
     let (_, member) = members.find(|(index, _)| last["member"] == member_name(*index))?;
     Some(trunk_of(member))
 }
-
-const BILLED: &str = "I-94 the trunk of the called number pays";

@@ -10,10 +10,11 @@ mod supervisor;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::checks::Clause;
 use crate::world::plan::centre::CentreScript;
 
 use super::Tick;
-use super::oracle::{REQUESTS, Verdict};
+use super::oracle::Verdict;
 use crate::checks::invariants::live_number;
 use calls::Calls;
 use oracle::CentreOracle;
@@ -55,7 +56,7 @@ impl Centre {
         let refusal = self.supervisor.poll(tick);
         self.oracle.observe(tick.now, &self.supervisor.presence);
         if let Some(refusal) = refusal {
-            self.oracle.verdict.fail(REQUESTS, refusal);
+            self.oracle.verdict.fail(Clause::Requests, refusal);
         }
         self.calls.poll(tick.now, &self.script);
         if self.supervisor.has_created_centre() {
@@ -71,9 +72,10 @@ impl Centre {
     /// Its time is up.
     pub fn close(&mut self) {
         if !self.is_over() {
-            self.oracle
-                .verdict
-                .fail(REQUESTS, "the centre does not come to an end".to_owned());
+            self.oracle.verdict.fail(
+                Clause::Requests,
+                "the centre does not come to an end".to_owned(),
+            );
         }
     }
 

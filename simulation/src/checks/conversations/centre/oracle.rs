@@ -14,10 +14,9 @@ use machine::Instant;
 use super::calls::{Call, Calls, Leg};
 use super::choice::{self, Rival};
 use super::resources::{RETRY, carrier_address, member_address, member_name};
+use crate::checks::Clause;
 use crate::checks::conversations::Tick;
-use crate::checks::conversations::oracle::{
-    BUSY, Deadlines, ENDS, Expectation, RETRANSMISSION, SURVIVES, Verdict,
-};
+use crate::checks::conversations::oracle::{Deadlines, Expectation, RETRANSMISSION, Verdict};
 use crate::checks::invariants::live_number;
 use crate::parties::{Ending, Phone};
 use crate::world::fault::Exception;
@@ -208,7 +207,7 @@ impl CentreOracle {
             .collect();
         if let Some(number) = numbers.get(member.limit()) {
             self.verdict.fail(
-                LIMIT,
+                Clause::MemberLimit,
                 format!("call #{number}: member {index} talks in {numbers:?}"),
             );
         }
@@ -250,7 +249,7 @@ impl CentreOracle {
                     "call #{}: member {index} is called during its own call",
                     call.number
                 );
-                self.verdict.fail(LIMIT, text);
+                self.verdict.fail(Clause::MemberLimit, text);
             }
             let misses = misses_in_a_row(
                 calls,
@@ -269,7 +268,7 @@ impl CentreOracle {
                 continue;
             };
             self.verdict.fail(
-                ELIGIBLE,
+                Clause::MemberReady,
                 format!(
                     "call #{}: member {index} is called, and {state}",
                     call.number
@@ -297,7 +296,7 @@ impl CentreOracle {
             })
             .collect();
         if let Some(text) = choice::judge(script, calls, call, &rivals) {
-            self.verdict.fail(CHOSEN, text);
+            self.verdict.fail(Clause::MemberChosen, text);
         }
     }
 
@@ -312,7 +311,7 @@ impl CentreOracle {
         let count = calls.count_at(index);
         if count > member.limit() {
             return Some(Expectation {
-                clause: LIMIT,
+                clause: Clause::MemberLimit,
                 text: format!("member {index} has more calls than {}", member.limit()),
                 within: CROSSING,
             });
@@ -332,7 +331,7 @@ impl CentreOracle {
             _ => count == 0,
         };
         (status.calls as usize != count || !is_activity_true).then(|| Expectation {
-            clause: BUSY,
+            clause: Clause::MemberBusy,
             text: format!(
                 "member {index} has {count} calls, and is {:?} with {}",
                 status.activity, status.calls
@@ -380,7 +379,7 @@ impl CentreOracle {
             claims(call, calls, *member..*member + 1, since) < script.members[*member].limit()
         })?;
         Some(Expectation {
-            clause: SERVED,
+            clause: Clause::MemberServes,
             text: format!("call #{} waits while member {member} is free", call.number),
             within: Duration::ZERO,
         })
@@ -413,7 +412,7 @@ impl CentreOracle {
             other.caller.began > joined && other.legs.iter().take(attempts).any(is_wanted)
         })?;
         Some(Expectation {
-            clause: ORDER,
+            clause: Clause::LongestWait,
             text: format!("call #{} is passed by #{}", call.number, later.number),
             within: IN_TRANSIT,
         })
@@ -448,13 +447,13 @@ impl CentreOracle {
                     && let Some(member) = free
                 {
                     self.verdict.fail(
-                        SERVED,
+                        Clause::MemberServes,
                         format!("call #{number} gets {status} while member {member} is free"),
                     );
                 }
             }
             _ => self.verdict.fail(
-                SURVIVES,
+                Clause::ConversationSurvives,
                 format!("call #{number}: the caller ends with {ending:?}"),
             ),
         }
@@ -484,7 +483,7 @@ fn expected_release(call: &Call) -> Option<Expectation> {
         _ => return None,
     };
     Some(Expectation {
-        clause: ENDS,
+        clause: Clause::Released,
         text: format!("call #{}: the {party} is not released", call.number),
         within: RELEASED_WITHIN,
     })
@@ -574,12 +573,6 @@ fn excuse(tick: &Tick<'_>, call: &Call) -> Option<Exception> {
 pub(super) fn ended_at(phone: &Phone) -> Option<Instant> {
     phone.ended.as_ref().map(|(at, _)| *at)
 }
-
-const ORDER: &str = "I-65 a member goes to the caller that has waited longest";
-const LIMIT: &str = "I-90 no member has more calls than its limit";
-const SERVED: &str = "I-92 no caller waits or is refused while a member is free";
-const ELIGIBLE: &str = "I-93 only a ready member of the group is called";
-const CHOSEN: &str = "I-97 a group chooses by health, priority and strategy";
 
 /// For so long a silent PBX goes last.
 const SILENT_FOR: Duration = Duration::from_secs(30);

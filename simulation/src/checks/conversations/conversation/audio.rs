@@ -6,7 +6,8 @@ use super::hold::Hold;
 use super::legs::Role;
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, route, transfer};
-use crate::checks::conversations::oracle::{AUDIO, Endpoint, Expectation, FOREIGN};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::{Endpoint, Expectation};
 use crate::parties::tone::{Speaker, Tone};
 use crate::parties::{DigitMode, Stream};
 use crate::world::fault::Exception;
@@ -172,7 +173,7 @@ pub(super) fn expected_audio(conversation: &Conversation, cx: &Context<'_>) -> V
     unmet
         .into_iter()
         .map(|text| Expectation {
-            clause: AUDIO,
+            clause: Clause::PartnersAudio,
             text,
             within: AUDIO_WITHIN,
         })
@@ -230,7 +231,7 @@ pub(super) fn expected_silence(conversation: &Conversation, cx: &Context<'_>) ->
         {
             let text = format!("{name} receives {tone} without being connected");
             unmet.push(Expectation {
-                clause: AUDIO,
+                clause: Clause::PartnersAudio,
                 text,
                 within: SILENCE_WITHIN,
             });
@@ -261,10 +262,7 @@ pub(super) fn expect_digit(
     conversation.digits.press(
         cx.now,
         receiver.zip(mode),
-        format!(
-            "a digit by {source} to {name}{}",
-            conversation.circumstances(cx)
-        ),
+        format!("a digit by {source} to {name}"),
     )
 }
 
@@ -354,20 +352,19 @@ fn check_sources(conversation: &mut Conversation, cx: &Context<'_>) {
         .collect();
     for listener in listeners {
         let (clause, found) = match tone_at(conversation, cx, listener) {
-            Some(Tone::Voice(other, _)) if other != conversation.script.id => {
-                (FOREIGN, format!("call #{}", super::call_number(other)))
-            }
+            Some(Tone::Voice(other, _)) if other != conversation.script.id => (
+                Clause::NoForeignAudio,
+                format!("call #{}", super::call_number(other)),
+            ),
             Some(Tone::Voice(_, Speaker::Secret)) => continue,
-            Some(tone) if tone == tone_of(conversation, listener) => (AUDIO, "itself".to_owned()),
+            Some(tone) if tone == tone_of(conversation, listener) => {
+                (Clause::PartnersAudio, "itself".to_owned())
+            }
             _ => continue,
         };
         conversation.verdict.fail(
             clause,
-            format!(
-                "{} hears {found}{}",
-                tone_of(conversation, listener),
-                conversation.circumstances(cx)
-            ),
+            format!("{} hears {found}", tone_of(conversation, listener)),
         );
     }
 }

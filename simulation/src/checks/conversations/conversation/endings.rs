@@ -1,4 +1,4 @@
-//! The ends of legs. I-8: each needs a reason. I-44: no leg outlasts its part in the conversation.
+//! The ends of legs. I-8: each needs a reason.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use super::legs::Role;
 use super::restrictions::{Failure, Restriction, add_earlier_failures, judge_failure};
 use super::route::Stage;
 use super::{BANS, Context, Conversation, Phase, flows, transfer};
-use crate::checks::conversations::oracle::{ENDS, Expectation, SURVIVES};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::Expectation;
 use crate::parties::Ending;
 use crate::world::fault::Exception;
 use crate::world::plan::Device;
@@ -37,7 +38,6 @@ impl Conversation {
             return;
         }
         self.phase = Phase::Ending(cx.now);
-        self.ending_at.get_or_insert(cx.now);
         if let Some(consultation) = self
             .transfer
             .take()
@@ -133,11 +133,8 @@ impl Conversation {
             } else {
                 self.exception(cx, sent)
             };
-            self.verdict.fail_unless(
-                exception,
-                SURVIVES,
-                format!("{failure}{}", self.circumstances(cx)),
-            );
+            self.verdict
+                .fail_unless(exception, Clause::ConversationSurvives, failure.to_string());
         }
         match ending {
             _ if self.phase != Phase::Running => {}
@@ -185,23 +182,17 @@ impl Conversation {
         if self.is_unknown_source(cx) {
             restrictions.insert(Restriction::UnknownSource);
         }
-        if self.waits_for_own_channel(cx) {
-            restrictions.insert(Restriction::OwnChannel);
-        }
         if is_emergency {
             restrictions.clear();
         }
-        let found = format!(
-            "the route ({features}) fails: {failure}{}",
-            self.circumstances(cx)
-        );
+        let found = format!("the route ({features}) fails: {failure}");
         let index = self.route.as_ref().map_or(0, |route| route.index);
         judge_failure(
             self,
             (index, failure),
             restrictions,
             self.exception(cx, since),
-            (SURVIVES, found),
+            (Clause::ConversationSurvives, found),
         );
         self.end(cx);
     }
@@ -244,7 +235,6 @@ impl Conversation {
                 .as_ref()
                 .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward));
         let is_silent = waits_for_cap
-            || self.waits_for_own_channel(cx)
             || self.may_be_back_in_flow(cx)
             || self.customer().is_none()
                 && (self.has(Feature::Placed)
@@ -279,26 +269,6 @@ impl Conversation {
         })
     }
 
-    /// Whether it is a placed or outgoing call that has the trunk's only paid leg, and the agent of its queue needs another.
-    pub(super) fn needs_own_paid_leg(&self, cx: &Context<'_>) -> bool {
-        (self.has(Feature::Placed) || self.has(Feature::Outgoing))
-            && cx.hosts.script.paid_legs == Some(1)
-            && self
-                .route
-                .as_ref()
-                .is_some_and(|route| route.has_queue() && route.features.has(Feature::Forward))
-    }
-
-    /// The call has the trunk's only channel or paid leg itself, so no target of its queue is ever free.
-    fn waits_for_own_channel(&self, cx: &Context<'_>) -> bool {
-        let needs_own_channel = self.has(Feature::Placed) && cx.hosts.has(Feature::OneChannel);
-        (needs_own_channel || self.needs_own_paid_leg(cx))
-            && self
-                .route
-                .as_ref()
-                .is_some_and(|route| route.stage().0 == Stage::Hunt)
-    }
-
     /// The legs that have no part in the conversation any more.
     pub(super) fn expected_ends(&self, cx: &Context<'_>) -> Vec<Expectation> {
         // The INVITE of a deleted trunk gets no response (I-36), so the cluster has no leg to release.
@@ -317,10 +287,10 @@ impl Conversation {
         {
             if !self.has_part(index) || self.phase != Phase::Running {
                 unmet.push(Expectation {
-                    clause: ENDS,
+                    clause: Clause::Released,
                     // Each leg has a deadline of its own.
                     text: format!("{} is not released from leg {index}", leg.role),
-                    within: RELEASED_WITHIN,
+                    within: PATIENCE,
                 });
             }
         }
@@ -391,8 +361,6 @@ impl Conversation {
         } else if self.route.is_some() {
             self.fail_route(cx, failure);
         } else {
-            // The cluster gives up on a peer that it can't reach, and bills only until the last sign of it.
-            self.ending_at = self.ending_at.or(self.stranded_at);
             let stranded = self.stranded_at.and(Some(Exception::FlowLost));
             // Even in a storm, the cluster does not hang up on parties that have lost no message.
             let lost = cx.effects.lost_message(self.call_number(), cx.now, cx.now);
@@ -400,11 +368,8 @@ impl Conversation {
                 .filter(|cause| *cause != Exception::FixedHomeLost)
                 .or(stranded)
                 .or(self.outage_end.and(Some(Exception::Storm)));
-            self.verdict.fail_unless(
-                exception,
-                SURVIVES,
-                format!("{failure}{}", self.circumstances(cx)),
-            );
+            self.verdict
+                .fail_unless(exception, Clause::ConversationSurvives, failure.to_string());
         }
         self.end(cx);
     }
@@ -412,5 +377,7 @@ impl Conversation {
 
 /// A transferor that stays gets its BYE after 2 s.
 const RELEASED_WITHIN: Duration = Duration::from_secs(4);
+/// A party that is left alone hangs up by itself, but only after I-44 has failed.
+const PATIENCE: Duration = Duration::from_secs(8);
 /// The default of `timers.ring`.
 const RING: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use machine::Instant;
 use node::NodeHandle;
 
 use super::{Context, Conversation, Leg};
-use crate::checks::conversations::oracle::FLOW;
+use crate::checks::Clause;
 use crate::parties::Ending;
 use crate::parties::agent::Message;
 use crate::world::fault::Exception;
@@ -37,12 +37,13 @@ pub(in crate::checks::conversations) fn judge_source(
         None
     };
     let found = format!(
-        "{} from {} is not admitted{}",
+        "{} from {} is not admitted",
         message.name(),
-        message.source(),
-        conversation.circumstances(cx)
+        message.source()
     );
-    conversation.verdict.fail_unless(exception, FLOW, found);
+    conversation
+        .verdict
+        .fail_unless(exception, Clause::RegisteredFlow, found);
 }
 
 /// Whether a BYE is for a leg that a BYE has released just as a node was lost. A successor can't know of that one.

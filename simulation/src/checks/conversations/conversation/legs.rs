@@ -7,7 +7,8 @@ use machine::Instant;
 
 use super::route::Route;
 use super::{Context, Conversation, Phase, transfer};
-use crate::checks::conversations::oracle::{CopyKind, REQUESTS, RULES, Rate, TRANSFER};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::{CopyKind, Rate};
 use crate::checks::conversations::resources::Delivery;
 use crate::parties::agent::Message;
 use crate::parties::tone::{Speaker, Tone};
@@ -84,11 +85,8 @@ impl Conversation {
             && self.reached.contains(&index)
         {
             let lost = cx.effects.lost_message(self.call_number(), now, now);
-            let found = format!(
-                "route {index} is called again after its person was reached{}",
-                self.circumstances(cx)
-            );
-            self.verdict.fail_unless(lost, TRANSFER, found);
+            let found = format!("route {index} is called again after its person was reached");
+            self.verdict.fail_unless(lost, Clause::Transfer, found);
         }
         let route = self.routes_mut().find(|route| Some(route.index) == index);
         let index = index.unwrap_or_default();
@@ -342,7 +340,7 @@ impl Conversation {
     fn check_rules(&mut self, cx: &Context<'_>, device: Device, invite: &Message, party: Party) {
         if party == Party::Forbidden {
             self.verdict.fail(
-                RULES,
+                Clause::PayersRules,
                 format!("the forbidden target {} is called", invite.uri()),
             );
         }
@@ -356,23 +354,16 @@ impl Conversation {
                 .as_ref()
                 .is_some_and(|transfer| transfer.transferor.is_none())
                 || self.route.as_ref().is_some_and(|route| route.follows_flow);
-            let call = match (began <= since, is_ordered_in_flow && self.began <= since) {
-                (true, _) => "an earlier call",
-                (false, true) => "the API's transfer out of an earlier call's flow",
-                (false, false) => "a new call",
-            };
-            let found = format!(
-                "{call} reaches a carrier after `{}`{}",
-                action.name(),
-                self.circumstances(cx)
-            );
+            let is_earlier = began <= since || is_ordered_in_flow && self.began <= since;
+            let call = if is_earlier { "an earlier" } else { "a new" };
+            let found = format!("{call} call reaches a carrier after `{}`", action.name());
             // An attempt that was admitted before the change is sent only when a fault lets it. Over TCP it then waits
             // for the next SYN, which follows the first after 1 s (RFC 6298 §2).
             let is_udp = invite.header("Via").starts_with("SIP/2.0/UDP");
             let delay = Duration::from_millis(if is_udp { 100 } else { 1_100 });
-            let was_held_back = began <= since && self.verdict.disturbed_at >= Some(cx.now - delay);
+            let was_held_back = is_earlier && self.verdict.disturbed_at >= Some(cx.now - delay);
             if !was_held_back {
-                self.verdict.fail(RULES, found);
+                self.verdict.fail(Clause::PayersRules, found);
             }
         }
         if cx.has_stir
@@ -380,8 +371,10 @@ impl Conversation {
             && device == Device::Carrier
             && invite.header("Identity").is_empty()
         {
-            self.verdict
-                .fail(REQUESTS, "a call to a carrier is not signed".to_owned());
+            self.verdict.fail(
+                Clause::Requests,
+                "a call to a carrier is not signed".to_owned(),
+            );
         }
     }
 
@@ -399,9 +392,12 @@ impl Conversation {
             let exception = self.exception(cx, earlier.phone.began);
             let has_talked =
                 !earlier.phone.receiver.detector.frames.is_empty() && earlier.phone.is_confirmed;
-            let found = format!("{role} is called twice{}", self.circumstances(cx));
-            self.verdict
-                .fail_unless(if has_talked { None } else { exception }, TRANSFER, found);
+            let found = format!("{role} is called twice");
+            self.verdict.fail_unless(
+                if has_talked { None } else { exception },
+                Clause::Transfer,
+                found,
+            );
         }
     }
 
@@ -426,12 +422,8 @@ impl Conversation {
                 500.. => self.exception(cx, cx.now),
                 _ => None,
             };
-            let found = format!(
-                "{change:?} of {} gets {status}{}",
-                self.legs[index].role,
-                self.circumstances(cx)
-            );
-            self.verdict.fail_unless(exception, REQUESTS, found);
+            let found = format!("{change:?} of {} gets {status}", self.legs[index].role);
+            self.verdict.fail_unless(exception, Clause::Requests, found);
         }
     }
 }

@@ -26,9 +26,8 @@ use machine::{Instant, WallTime};
 
 use super::conditions::Conditions;
 use super::operator::Operator;
-use super::oracle::{
-    AUDIO, Copies, Deadlines, Digits, ENDS, Endpoint, Expectation, REQUESTS, SERVED, Verdict,
-};
+use super::oracle::{Copies, Deadlines, Digits, Endpoint, Expectation, Verdict};
+use crate::checks::Clause;
 use crate::checks::invariants::note_shed_transfer;
 use crate::parties::{Devices, Hosts, Stream};
 use crate::world::fault::{Effects, Exception};
@@ -92,12 +91,8 @@ pub(super) struct Conversation {
     reached: Vec<usize>,
     /// When a transfer last took effect.
     transferred_at: Option<Instant>,
-    /// When a party left or the API ended it.
-    ending_at: Option<Instant>,
     /// The end of a long outage in which a party has given up. Only then can the cluster learn of that.
     outage_end: Option<Instant>,
-    /// Whether a transfer took effect while the recordings were paused.
-    was_transferred_in_pause: bool,
     /// Whether the API has taken the caller from a flow.
     is_redirected_by_order: bool,
     /// When a node first stopped serving whose own address is the only one that a leg's peer admits.
@@ -147,9 +142,7 @@ impl Conversation {
             transfer: None,
             reached: Vec::new(),
             transferred_at: None,
-            ending_at: None,
             outage_end: None,
-            was_transferred_in_pause: false,
             is_redirected_by_order: false,
             stranded_at: None,
             missed_move_at: None,
@@ -232,11 +225,19 @@ impl Conversation {
         {
             self.note(Feature::Outage);
         }
+        let since = self.deadlines.unmet_since();
+        if flows::awaits_registration(self, cx)
+            || flows::has_lost_flow(self, cx, since) && !flows::bye_can_follow(self, cx, since)
+        {
+            cx.effects.strand(self.call_number(), cx.now);
+        }
         let is_calm = self.is_calm(cx);
         // At a floating home, the audio of an established call returns without any SIP message.
         if !is_calm
             && (self.uses_fixed_home(cx)
-                || unmet.iter().any(|expectation| expectation.clause != AUDIO))
+                || unmet
+                    .iter()
+                    .any(|expectation| expectation.clause != Clause::PartnersAudio))
         {
             self.deadlines.extend();
         }
@@ -335,8 +336,12 @@ impl Conversation {
     /// Reports an overdue expectation, and ends the conversation, since nothing after it could be judged.
     fn report_overdue(&mut self, cx: &mut Context<'_>, overdue: Expectation) {
         let may_ring = self.may_ring_after_outage(cx.now);
-        if overdue.clause == SERVED && !may_ring && self.fail_silently(cx) {
+        if overdue.clause == Clause::Served && !may_ring && self.fail_silently(cx) {
             return;
+        }
+        // The party has waited long enough. I-44 judges that by the messages.
+        if overdue.clause == Clause::Released {
+            return self.abandon(cx);
         }
         let since = self.deadlines.unmet_since();
         let exception = match overdue.clause {
@@ -347,17 +352,9 @@ impl Conversation {
             {
                 Some(Exception::Storm)
             }
-            ENDS if cx.effects.must_find_hang_up(self.call_number())
-                && !self.uses_fixed_home(cx) =>
-            {
-                None
-            }
-            ENDS | SERVED if may_ring => Some(Exception::Storm),
-            ENDS => self.lost_message(cx, since).filter(|cause| {
-                *cause != Exception::FlowLost || !flows::bye_can_follow(self, cx, since)
-            }),
+            Clause::Served if may_ring => Some(Exception::Storm),
             // The cluster ends the call when that re-INVITE times out. Until then, a hold or its end restarts the deadline.
-            AUDIO
+            Clause::PartnersAudio
                 if self
                     .missed_move_at
                     .is_some_and(|at| cx.now < at + TRANSACTION_TIMEOUT) =>
@@ -365,20 +362,18 @@ impl Conversation {
                 Some(Exception::FlowLost)
             }
             // Until that request times out, its party refuses the re-INVITE that would restore the audio.
-            AUDIO if self.has_interrupted_request() => cx
+            Clause::PartnersAudio if self.has_interrupted_request() => cx
                 .effects
                 .lost_transaction(self.call_number(), "INVITE", cx.now)
                 .filter(|cause| match cause {
                     Exception::ConnectionLost => self.is_blocked_by_glare(),
                     cause => *cause == Exception::FixedHomeLost,
                 }),
-            REQUESTS if self.has_interrupted_request() => self.lost_message(cx, since),
+            Clause::Requests if self.has_interrupted_request() => self.lost_message(cx, since),
             _ => None,
         };
-        let found = format!("{}{}", overdue.text, self.circumstances(cx));
-        self.verdict.fail_unless(exception, overdue.clause, found);
-        // The cluster may have ended the call back then, and its bill would only report the same failure again.
-        self.ending_at.get_or_insert(since);
+        self.verdict
+            .fail_unless(exception, overdue.clause, overdue.text);
         self.abandon(cx);
     }
 
@@ -409,7 +404,7 @@ impl Conversation {
             10
         };
         waiting.map(move |leg| Expectation {
-            clause: REQUESTS,
+            clause: Clause::Requests,
             text: format!(
                 "{} can't complete its change {:?}",
                 leg.role,
@@ -417,133 +412,6 @@ impl Conversation {
             ),
             within: Duration::from_secs(within),
         })
-    }
-
-    /// The tags by which the signatures of known failures distinguish conversations.
-    fn circumstances(&self, cx: &Context<'_>) -> String {
-        let tags = [
-            (self.verdict.features.has(Feature::Play), "played"),
-            (self.is_joined(), "joined"),
-            (
-                cx.effects.has_unnoticed_bye(self.call_number()),
-                "unrecorded-connection",
-            ),
-            (self.hold != Hold::Off, "api-hold"),
-            (
-                self.transferred_at
-                    .is_some_and(|at| cx.now.since(at) < REPLICATION),
-                "just-transferred",
-            ),
-            (
-                self.legs
-                    .iter()
-                    .any(|leg| leg.phone.is_up() && !leg.phone.is_stable()),
-                "renegotiating",
-            ),
-            (self.orders.is_sending_digit(), "beside-api-digit"),
-            (self.orders.has_lost_call(cx), "ended-in-cluster"),
-            (self.has_ended_in_takeover(cx), "ended-in-takeover"),
-            (self.was_transferred_in_pause, "transferred-in-pause"),
-            (self.route.as_ref().is_some_and(Route::has_flow), "in-flow"),
-            (self.is_redirected_by_order, "redirected-by-order"),
-            (
-                self.legs
-                    .iter()
-                    .any(|leg| leg.phone.device == Device::SecondCarrier),
-                "second-carrier",
-            ),
-            (
-                cx.operator
-                    .may_have_applied(&[Feature::Reprice], self.began),
-                "repriced",
-            ),
-            (self.verdict.features.has(Feature::Hold), "held"),
-            (cx.hosts.has(Feature::OneChannel), "one-channel"),
-            (
-                cx.operator.may_have_applied(&[Feature::Delete], self.began),
-                "trunk-deleted",
-            ),
-            (self.was_deleted_while_ringing(cx), "deleted-while-ringing"),
-            (self.verdict.disturbed_at.is_some(), "disturbed"),
-            (self.uses_fixed_home(cx), "fixed-home"),
-        ];
-        let tags: Vec<&str> = self
-            .surroundings(cx)
-            .into_iter()
-            .chain(tags)
-            .filter(|(applies, _)| *applies)
-            .map(|(_, word)| word)
-            .collect();
-        format!(" [{}]", tags.join(" "))
-    }
-
-    /// The tags for its peers, routes and world, each with whether it applies.
-    fn surroundings(&self, cx: &Context<'_>) -> [(bool, &'static str); 5] {
-        [
-            (
-                self.legs
-                    .iter()
-                    .any(|leg| cx.hosts.transport(leg.phone.device) != trunk::Transport::Udp),
-                "tcp-or-tls",
-            ),
-            (
-                self.script
-                    .routes()
-                    .any(|route| route.has_any(&Feature::OF_FLOWS)),
-                "has-flow",
-            ),
-            (
-                cx.operator.may_have_applied(&BANS, self.began),
-                "restricted",
-            ),
-            (
-                cx.conditions
-                    .has_cluster_changed(self.began, self.ended(cx)),
-                "cluster-changed",
-            ),
-            (
-                cx.conditions.had_fault(
-                    &[
-                        crate::world::fault::Kind::ClockWrong,
-                        crate::world::fault::Kind::ClockJump,
-                    ],
-                    Instant::ZERO,
-                    self.ended(cx),
-                ),
-                "wrong-clock",
-            ),
-        ]
-    }
-
-    /// Whether it, or one of its legs, began to end just as a node was lost.
-    fn has_ended_in_takeover(&self, cx: &Context<'_>) -> bool {
-        let ends = self
-            .legs
-            .iter()
-            .filter_map(|leg| Some(leg.phone.ended.as_ref()?.0));
-        ends.chain(self.ending_at)
-            .any(|at| cx.effects.was_node_lost_near(at))
-    }
-
-    /// Whether the trunk may have been deleted between the INVITE of a carrier's leg and its ACK.
-    fn was_deleted_while_ringing(&self, cx: &Context<'_>) -> bool {
-        let deletions = || {
-            cx.operator
-                .changes
-                .iter()
-                .filter(|change| change.action == Feature::Delete)
-        };
-        self.legs
-            .iter()
-            .filter(|leg| leg.rate.is_some())
-            .any(|leg| {
-                deletions().any(|deletion| {
-                    leg.confirmed_at > Some(deletion.requested)
-                        && deletion
-                            .finished
-                            .is_none_or(|finished| leg.phone.began < finished)
-                })
-            })
     }
 
     /// Whether the cluster carries it as several calls.
@@ -621,8 +489,6 @@ const BANS: [Feature; 4] = [
     Feature::Block,
     Feature::Delete,
 ];
-/// The time by which a node's replica may lag behind a call's own node.
-const REPLICATION: Duration = Duration::from_millis(200);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// The time for a new connection, after a half-open one has timed out.
 const RECONNECTION: Duration = Duration::from_secs(2);

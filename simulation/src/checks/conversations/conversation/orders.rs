@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::hold::{self, Hold};
 use super::restrictions::Failure;
 use super::{Context, Conversation, Phase, audio, transfer};
-use crate::checks::conversations::oracle::{CopyKind, Endpoint, REQUESTS, SECRET_KEY};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::{CopyKind, Endpoint, SECRET_KEY};
 use crate::checks::conversations::resources::Delivery;
 use crate::parties::tone::{Speaker, Tone};
 use crate::parties::{ApiCall, request};
@@ -78,26 +79,6 @@ impl Orders {
 
     pub fn may_be_paused(&self) -> bool {
         self.pause != Pause::Off
-    }
-
-    /// Whether a digit of the API may be in transit.
-    pub const fn is_sending_digit(&self) -> bool {
-        matches!(self.pending, Some((Order::Digit(_), ..)))
-    }
-
-    /// Whether the call was found, and has ended on every node since.
-    pub fn has_lost_call(&self, cx: &Context<'_>) -> bool {
-        let Some(id) = self
-            .id
-            .as_ref()
-            .and_then(|id| call::CallId::from_hex(id.as_bytes()))
-        else {
-            return false;
-        };
-        cx.members
-            .alive()
-            .iter()
-            .all(|node| node.cluster().read(cluster::State::live).get(id).is_none())
     }
 
     /// Whether a prompt may replace a party's audio.
@@ -312,14 +293,15 @@ pub(super) fn poll_orders(conversation: &mut Conversation, cx: &mut Context<'_>)
             && conversation.partner.is_some();
         if is_owed && !phone.receiver.detector.frames.contains_key(&Tone::Prompt) {
             let found = format!(
-                "{} does not hear the prompt{}",
-                conversation.legs[listener].role,
-                conversation.circumstances(cx)
+                "{} does not hear the prompt",
+                conversation.legs[listener].role
             );
             let exception = conversation
                 .verdict
                 .if_disturbed(since, Exception::AudioGap);
-            conversation.verdict.fail_unless(exception, REQUESTS, found);
+            conversation
+                .verdict
+                .fail_unless(exception, Clause::Requests, found);
         }
     }
 }
@@ -432,10 +414,7 @@ fn handle_refusal(
     let detail = problem["detail"].to_string();
     let found = format!("{order:?} gets {} {detail}", response.status);
     if matches!(response.status, 400 | 500) {
-        conversation.verdict.fail(
-            REQUESTS,
-            format!("{found}{}", conversation.circumstances(cx)),
-        );
+        conversation.verdict.fail(Clause::Requests, found.clone());
     }
     // A placed call that a rule refuses has the status of its record.
     let sip_status = problem["sip_status"]
@@ -449,6 +428,12 @@ fn handle_refusal(
     let is_connected = match order {
         Order::Search => return,
         Order::Place => return conversation.fail_route(cx, &failure),
+        // The response to its first try was lost with a node.
+        Order::HangUp
+            if response.status == 404 && conversation.verdict.disturbed_at >= Some(since) =>
+        {
+            return conversation.end(cx);
+        }
         Order::Transfer | Order::Brief => {
             return transfer::fail_transfer(conversation, cx, &failure);
         }
@@ -474,11 +459,12 @@ fn handle_refusal(
     let is_allowed = response.status == 409
         && (cx.hosts.has(Feature::Direct) || may_have_ended && detail.contains("has ended"));
     if is_connected && !is_allowed && conversation.phase == Phase::Running {
-        let found = format!("{found}{}", conversation.circumstances(cx));
         let exception = conversation
             .verdict
             .if_disturbed(since, Exception::Unavailable);
-        conversation.verdict.fail_unless(exception, REQUESTS, found);
+        conversation
+            .verdict
+            .fail_unless(exception, Clause::Requests, found);
     }
 }
 

@@ -8,16 +8,15 @@ use serde_json::Value;
 
 use super::legs::Leg;
 use super::{Context, Conversation, restrictions, steps};
+use crate::checks::Clause;
 use crate::checks::conversations::oracle::{
-    CHANNELS, CarrierLeg, CopyKind, ENDS, EVENTS, PRICED, RECORDER, Recording, UNCONDITIONAL,
-    judge_prices, millionths,
+    CarrierLeg, CopyKind, Recording, judge_prices, millionths,
 };
 use crate::parties::tone::Detector;
-use crate::parties::{Ending, Receiver, Recorder};
+use crate::parties::{Receiver, Recorder};
 use crate::world::fault::{Exception, Kind};
 use crate::world::plan::numbers::Number;
 use crate::world::plan::script::Feature;
-use crate::world::time::TRANSACTION_TIMEOUT;
 
 /// `records` and `files` are those of the whole world.
 pub(in crate::checks::conversations) fn judge_records(
@@ -52,28 +51,20 @@ pub(in crate::checks::conversations) fn judge_records(
         conversation
             .verdict
             .violations
-            .retain(|(_, clause, _)| UNCONDITIONAL.contains(clause));
+            .retain(|(_, clause, _)| clause.is_unconditional());
         conversation
             .verdict
             .exceptions
             .insert(Exception::EmergencyWithoutMajority);
         return;
     }
-    let context = conversation.circumstances(cx);
     let legs: Vec<CarrierLeg> = conversation
         .legs
         .iter()
         .filter_map(|leg| carrier_leg(conversation, cx, leg))
         .collect();
-    let is_mistimed = cx.conditions.is_timed_by_wrong_clock(conversation.began);
-    judge_prices(
-        &legs,
-        &records,
-        is_mistimed,
-        &context,
-        &mut conversation.verdict,
-    );
-    judge_links(conversation, &records, &context);
+    judge_prices(&legs, &records, &mut conversation.verdict);
+    judge_links(conversation, &records);
     steps::judge_steps(conversation, cx, &records);
     restrictions::judge_silent_failures(conversation, &records);
     for record in records
@@ -82,13 +73,13 @@ pub(in crate::checks::conversations) fn judge_records(
     {
         if record["tenant"] != cx.hosts.name().as_str() {
             conversation.verdict.fail(
-                PRICED,
-                format!("the tenant {} is charged{context}", record["tenant"]),
+                Clause::Priced,
+                format!("the tenant {} is charged", record["tenant"]),
             );
         }
     }
 
-    judge_events_and_copies(conversation, cx, &records, files, recorder, &context);
+    judge_events_and_copies(conversation, cx, &records, files, recorder);
 }
 
 /// Checks the events in the conversation's own `records`, and the copies of its audio, whose loss an event may excuse.
@@ -98,7 +89,6 @@ fn judge_events_and_copies(
     records: &[&Value],
     files: &BTreeMap<String, Vec<[i16; 2]>>,
     recorder: &Recorder,
-    context: &str,
 ) {
     let events: Vec<&str> = records
         .iter()
@@ -109,8 +99,8 @@ fn judge_events_and_copies(
     let has_event = |name: &&str| events.iter().any(|event| event.starts_with(*name));
     for missing in conversation.events.iter().filter(|name| !has_event(name)) {
         conversation.verdict.fail(
-            EVENTS,
-            format!("`{missing}` is missing{context}: {events:?}"),
+            Clause::Events,
+            format!("`{missing}` is missing: {events:?}"),
         );
     }
 
@@ -161,7 +151,6 @@ fn judge_events_and_copies(
     conversation.copies.judge(
         conversation.script.id,
         &copies,
-        context,
         explain,
         &mut conversation.verdict,
     );
@@ -185,14 +174,6 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
         return None;
     }
     let answered = phone.answered.unwrap_or(phone.began);
-    let ended = phone.ended.as_ref().map_or(cx.now, |(at, _)| *at);
-    // The record of a leg that has left by a transfer lasts until the joined call ends.
-    let last = if conversation.transferred_at.is_some() {
-        conversation.ended(cx)
-    } else {
-        ended
-    };
-    let (short_by, long_by) = time_without_service(conversation, cx, leg, ended, last);
     let change = cx
         .operator
         .changes
@@ -202,10 +183,6 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
         rate: leg.rate?,
         is_resold: cx.hosts.has(Feature::Resold),
         is_certain: phone.is_confirmed && (phone.is_caller || leg.was_connected),
-        duration: (
-            ended.since(answered).saturating_sub(short_by),
-            last.since(answered) + long_by,
-        ),
         is_repriced: match change {
             _ if leg.is_timing_disturbed && change.is_some() => None,
             Some(change)
@@ -221,75 +198,8 @@ fn carrier_leg(conversation: &Conversation, cx: &Context<'_>, leg: &Leg) -> Opti
     })
 }
 
-/// By how much the cluster may see a leg as shorter, and as longer, than its carrier: the time for which its answer and its
-/// end could not pass between them. The record ends between `ended` and `last`.
-fn time_without_service(
-    conversation: &Conversation,
-    cx: &Context<'_>,
-    leg: &Leg,
-    ended: Instant,
-    last: Instant,
-) -> (Duration, Duration) {
-    let phone = &leg.phone;
-    let mut short_by = cx
-        .effects
-        .unmeasured_outage(phone.began..last, cx.conditions.has_wrong_clock());
-    let mut long_by = Duration::ZERO;
-    match phone.answered {
-        // The commit precedes the 200 to a caller, and lies between a callee's 200 and its ACK (I-9).
-        Some(at) if phone.is_caller => {
-            // A half-open connection swallows each copy of the 200, also after its fault has ended.
-            let number = conversation.call_number();
-            let was_swallowed = cx.effects.was_silently_lost(number)
-                && cx.effects.lost_transaction(number, "INVITE", at).is_some();
-            let sent = if was_swallowed {
-                at - TRANSACTION_TIMEOUT.min(at.since(phone.began))
-            } else {
-                cx.conditions.disturbance_at(at).start.max(phone.began)
-            };
-            long_by += at.since(sent);
-        }
-        Some(at) => short_by += leg.confirmed_at.unwrap_or(ended).since(at),
-        None => short_by += ended.since(phone.began),
-    }
-    let left = conversation.ending_at.map_or(ended, |at| at.min(ended));
-    if is_hang_up_passed_on(conversation, left) && last.since(left) < PASSED_ON_WITHIN {
-        // A BYE is passed on before the end is committed. If its node is lost then, a successor ends the call.
-        if cx.effects.was_node_lost_near(left) {
-            long_by += cx.conditions.disturbance_at(last).end.since(last);
-        }
-        return (short_by, long_by);
-    }
-    // The cluster may have hung up before, by a BYE that never arrived.
-    let lost_bye = cx.effects.first_lost_bye(conversation.call_number());
-    let left = lost_bye.map_or(left, |at| at.min(left));
-    // It may have given up on a peer that it can't reach, also in a consultation that the conversation outlasts.
-    let left = match (&phone.ended, conversation.stranded_at) {
-        (Some((_, Ending::Released)), Some(at)) => at.min(left),
-        _ => left,
-    };
-    // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
-    short_by += ended.since(cx.conditions.disturbance_at(left).start);
-    let mut known = cx.conditions.disturbance_at(last).end;
-    if conversation.lost_message(cx, left).is_some() || conversation.outage_end.is_some() {
-        known = known.max(conversation.ended(cx)) + TRANSACTION_TIMEOUT;
-    }
-    (short_by, long_by + known.since(last))
-}
-
-/// Whether one party hung up at this time and another was released at once, so that the cluster was serving.
-fn is_hang_up_passed_on(conversation: &Conversation, left: Instant) -> bool {
-    [Ending::Left, Ending::Released].iter().all(|wanted| {
-        let mut endings = conversation
-            .legs
-            .iter()
-            .filter_map(|leg| leg.phone.ended.as_ref());
-        endings.any(|(at, ending)| ending == wanted && (left..left + PASSED_ON_WITHIN).contains(at))
-    })
-}
-
 /// I-62: the answered records of a conversation are linked to its first, unless a consultation was not joined.
-fn judge_links(conversation: &mut Conversation, records: &[&Value], context: &str) {
+fn judge_links(conversation: &mut Conversation, records: &[&Value]) {
     let is_root =
         |record: &&&Value| !record["answered_at"].is_null() && record["linked_id"].is_null();
     let steps = conversation
@@ -308,16 +218,16 @@ fn judge_links(conversation: &mut Conversation, records: &[&Value], context: &st
     {
         if records.iter().all(|record| record["id"] != *link) {
             conversation.verdict.fail(
-                CHANNELS,
-                format!("a record is linked to {link}, which is not of this call{context}"),
+                Clause::TransferChannels,
+                format!("a record is linked to {link}, which is not of this call"),
             );
         }
     }
     let roots = records.iter().filter(is_root).count();
     if roots > 1 + consultations.count() {
         conversation.verdict.fail(
-            CHANNELS,
-            format!("{roots} answered records have no link{context}"),
+            Clause::TransferChannels,
+            format!("{roots} answered records have no link"),
         );
     }
 }
@@ -330,7 +240,6 @@ fn live_copies(
 ) -> Vec<Recording> {
     let mut copies = Vec::new();
     let mut calls = BTreeSet::new();
-    let context = conversation.circumstances(cx);
     let closed = conversation.ended(cx) + Duration::from_secs(4);
     let outage = |kind: CopyKind| {
         cx.conditions
@@ -349,8 +258,8 @@ fn live_copies(
         if session.is_acknowledged && !calls.insert(&session.call) {
             conversation.verdict.fail_unless(
                 outage(CopyKind::Siprec).or(corruption),
-                RECORDER,
-                format!("call {} has two dialogs{context}", session.call),
+                Clause::OneRecorder,
+                format!("call {} has two dialogs", session.call),
             );
         }
         if session.is_acknowledged && !session.is_ended {
@@ -358,8 +267,8 @@ fn live_copies(
                 outage(CopyKind::Siprec).or(conversation.exception(cx, conversation.began));
             conversation.verdict.fail_unless(
                 exception,
-                ENDS,
-                format!("the recorder is not released{context}"),
+                Clause::Released,
+                "the recorder is not released".to_owned(),
             );
         }
         copies.push(copy_of(CopyKind::Siprec, &session.tracks));
@@ -368,8 +277,8 @@ fn live_copies(
         if stream.peer.is_open() {
             conversation.verdict.fail_unless(
                 outage(CopyKind::Listener),
-                ENDS,
-                format!("a stream is not closed{context}"),
+                Clause::Released,
+                "a stream is not closed".to_owned(),
             );
         }
         if !stream.is_bot() {
@@ -409,4 +318,3 @@ fn read_file(frames: &[[i16; 2]]) -> Recording {
 
 /// A listener is pinged every 200 ms, and has 1 s to respond.
 const STALL_FOUND_WITHIN: Duration = Duration::from_millis(1_200);
-const PASSED_ON_WITHIN: Duration = Duration::from_secs(1);

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::route::Route;
 use super::{Context, Conversation};
+use crate::checks::Clause;
 use crate::world::fault::Exception;
 use crate::world::plan::numbers::Number;
 use crate::world::plan::script::Feature;
@@ -46,8 +47,6 @@ pub(super) enum Restriction {
     HangUp,
     /// The PBX of a deleted trunk sends an INVITE, which gets no response (I-36).
     UnknownSource,
-    /// A call waits in a queue for the channel or paid leg that it has itself.
-    OwnChannel,
 }
 
 /// The failure of a route or a transfer, as its parties observe it.
@@ -62,7 +61,7 @@ pub(super) struct SilentFailure {
     /// The index of the route that has failed.
     route: usize,
     restrictions: BTreeSet<Restriction>,
-    clause: &'static str,
+    clause: Clause,
     found: String,
     /// The exception that applies if no record does.
     fault: Option<Exception>,
@@ -111,7 +110,7 @@ impl Restriction {
             Restriction::PaidLegs => &[(&[503], "limits.paid_legs:")],
             Restriction::Pause => &[(&[403, 409], "pause or resume")],
             Restriction::HangUp => &[(&[404, 409, 481, 487], "")],
-            Restriction::UnknownSource | Restriction::OwnChannel => &[],
+            Restriction::UnknownSource => &[],
         };
         refusals.iter().any(|(statuses, rule)| {
             statuses.contains(&status) && reason.is_none_or(|reason| reason.contains(rule))
@@ -220,7 +219,7 @@ pub(super) fn judge_failure(
     (route, failure): (usize, &Failure),
     restrictions: BTreeSet<Restriction>,
     fault: Option<Exception>,
-    (clause, found): (&'static str, String),
+    (clause, found): (Clause, String),
 ) {
     let is_explained = match &failure.report {
         Some((status, reason)) => restrictions
@@ -228,7 +227,6 @@ pub(super) fn judge_failure(
             .any(|rule| rule.explains(*status, reason.as_deref())),
         None if restrictions.is_empty() => false,
         None if restrictions.contains(&Restriction::UnknownSource) => true,
-        None if restrictions.contains(&Restriction::OwnChannel) => true,
         None => {
             return conversation.silent_failures.push(SilentFailure {
                 route,

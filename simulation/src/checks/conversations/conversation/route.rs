@@ -6,7 +6,8 @@ use machine::Instant;
 
 use super::legs::Role;
 use super::{Context, Conversation, Phase};
-use crate::checks::conversations::oracle::{Expectation, MENU, MENU_KEY, SERVED};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::{Expectation, MENU_KEY};
 use crate::checks::conversations::resources::{MENU_PART, WAIT_MAX};
 use crate::parties::tone::Tone;
 use crate::world::fault::{Exception, Kind};
@@ -306,7 +307,7 @@ pub(super) fn follow_route(
                 let is_delayed = cx.conditions.had_fault(&[Kind::Delay], route.began, now);
                 conversation.verdict.fail_unless(
                     is_delayed.then_some(Exception::Storm),
-                    MENU,
+                    Clause::MenuKept,
                     format!("the menu goes back to its part {part}"),
                 );
             }
@@ -380,7 +381,6 @@ pub(super) fn expected_progress(
         .is_some_and(|customer| conversation.legs[customer].phone.is_holding)
         || route.features.has(Feature::Queue)
             && conversation.route.is_some()
-            && !conversation.needs_own_paid_leg(cx)
             && (is_channel_taken || cx.is_restricted(since))
         || stage == Stage::Bot
             && cx
@@ -409,7 +409,7 @@ pub(super) fn expected_progress(
         text += " after its 100";
     }
     Some(Expectation {
-        clause: SERVED,
+        clause: Clause::Served,
         text,
         within,
     })
@@ -460,11 +460,8 @@ fn reach(conversation: &mut Conversation, cx: &Context<'_>, person: usize) {
     };
     conversation.verdict.fail_unless(
         exception,
-        SERVED,
-        format!(
-            "the caller has not heard the {skipped}{}",
-            conversation.circumstances(cx)
-        ),
+        Clause::Served,
+        format!("the caller has not heard the {skipped}"),
     );
 }
 

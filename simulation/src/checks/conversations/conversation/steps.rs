@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::legs::Role;
 use super::route::Stage;
 use super::{Context, Conversation};
-use crate::checks::conversations::oracle::{MENU_KEY, STEPS};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::MENU_KEY;
 use crate::parties::Ending;
 use crate::world::plan::numbers::{Number, Party};
 use crate::world::plan::script::Feature;
@@ -32,12 +33,11 @@ pub(super) fn judge_steps(conversation: &mut Conversation, cx: &Context<'_>, rec
     }
     let record = api::with_steps(Value::clone(first));
     for fact in contradicted(conversation, cx, &record) {
-        let context = conversation.circumstances(cx);
         let found = format!(
-            "{fact}{context}, but it is {} with {}",
+            "{fact}, but it is {} with {}",
             record["outcome"], record["steps"]
         );
-        conversation.verdict.fail(STEPS, found);
+        conversation.verdict.fail(Clause::Steps, found);
     }
 }
 

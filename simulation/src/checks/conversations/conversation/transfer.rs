@@ -12,7 +12,8 @@ use super::orders::Order;
 use super::restrictions::{Failure, Restriction, add_earlier_failures, judge_failure};
 use super::route::{Route, Stage};
 use super::{Context, Conversation, Phase, audio, hand_over, orders, route};
-use crate::checks::conversations::oracle::{Endpoint, TRANSFER};
+use crate::checks::Clause;
+use crate::checks::conversations::oracle::Endpoint;
 use crate::checks::conversations::resources::Delivery;
 use crate::parties::tone::Tone;
 use crate::parties::{Change, Ending, Event};
@@ -299,11 +300,8 @@ pub(super) fn handle_transfer_event(
         if matches!(event, Event::Notified { status: 200, .. }) && conversation.partner == Some(leg)
         {
             conversation.verdict.fail(
-                TRANSFER,
-                format!(
-                    "success is reported after a failure{}",
-                    conversation.circumstances(cx)
-                ),
+                Clause::Transfer,
+                "success is reported after a failure".to_owned(),
             );
         }
         return;
@@ -324,7 +322,7 @@ pub(super) fn handle_transfer_event(
             {
                 conversation
                     .verdict
-                    .fail(TRANSFER, "a NOTIFY names another REFER".to_owned());
+                    .fail(Clause::Transfer, "a NOTIFY names another REFER".to_owned());
             }
         }
         Event::Notified { status: 200, .. } if transfer.is_passed_on => {
@@ -353,12 +351,11 @@ pub(super) fn fail_transfer(
     cx: &mut Context<'_>,
     failure: &Failure,
 ) {
-    let circumstances = conversation.circumstances(cx);
     let Some(transfer) = conversation.transfer.take() else {
         return;
     };
     let found = format!(
-        "`{}` ({}) fails: {failure}{circumstances}",
+        "`{}` ({}) fails: {failure}",
         transfer.step.action.name(),
         transfer.step.route
     );
@@ -373,7 +370,7 @@ pub(super) fn fail_transfer(
         };
         return conversation.verdict.fail_unless(
             exception,
-            TRANSFER,
+            Clause::Transfer,
             format!("{found}, although it is done"),
         );
     };
@@ -391,7 +388,7 @@ pub(super) fn fail_transfer(
         };
         conversation.verdict.fail_unless(
             exception,
-            TRANSFER,
+            Clause::Transfer,
             format!("{found}, although its target is called"),
         );
         return conversation.abandon(cx);
@@ -440,7 +437,7 @@ pub(super) fn fail_transfer(
             (route.index, failure),
             restrictions,
             exception,
-            (TRANSFER, found),
+            (Clause::Transfer, found),
         );
     }
     if let Some(leg) = transfer.consultation {
@@ -479,7 +476,9 @@ fn fail_hand_over(
             .if_disturbed(transfer.began, Exception::Unavailable);
     }
     if !conversation.orders.has_ended_call {
-        conversation.verdict.fail_unless(exception, TRANSFER, found);
+        conversation
+            .verdict
+            .fail_unless(exception, Clause::Transfer, found);
     }
     conversation.abandon(cx);
 }
@@ -600,7 +599,7 @@ fn perform_passed_refer(
     if std::mem::replace(&mut transfer.is_passed_on, true) {
         conversation
             .verdict
-            .fail(TRANSFER, "the customer gets two REFERs".to_owned());
+            .fail(Clause::Transfer, "the customer gets two REFERs".to_owned());
     }
     let result = if transfer.step.route.has(Feature::Busy) {
         "SIP/2.0 486 Busy Here\r\n"
@@ -635,7 +634,6 @@ fn switch_route(conversation: &mut Conversation, cx: &Context<'_>) {
     }
     if transfer.transferor.is_some() || transfer.is_hand_over() {
         conversation.transferred_at = Some(cx.now);
-        conversation.was_transferred_in_pause |= conversation.orders.may_be_paused();
     } else {
         route.follows_flow = true;
         conversation.is_redirected_by_order = true;
@@ -663,13 +661,10 @@ fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
         )
     });
     if transfer.refer.is_some() && has_waited && !transfer.is_success_reported {
-        let found = format!(
-            "it is done, and no result was reported{}",
-            conversation.circumstances(cx)
-        );
+        let found = "it is done, and no result was reported".to_owned();
         conversation.verdict.fail_unless(
             conversation.exception(cx, transfer.began),
-            TRANSFER,
+            Clause::Transfer,
             found,
         );
     }

@@ -124,6 +124,4 @@ impl Closing {
     }
 }
 
-pub(in crate::checks::conversations) const NUMBERED: &str =
-    "I-81 statements are numbered without a gap, and never change";
-const INTERVAL: Duration = Duration::from_millis(2_500);
+pub(in crate::checks::conversations) const INTERVAL: Duration = Duration::from_millis(2_500);

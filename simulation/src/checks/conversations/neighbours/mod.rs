@@ -207,6 +207,5 @@ const fn number(route: usize) -> Number {
     Number::new(NEIGHBOURS, Party::Staff, route)
 }
 
-pub(super) const APART: &str = "I-80 a tenant receives no private value of another";
 const LONGEST_CALL: Duration = Duration::from_secs(4);
 const SALT: u64 = 0x4E16_4B02_0000_0081;

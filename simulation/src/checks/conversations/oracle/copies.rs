@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{FOREIGN, PAUSED, RECORDED, SECRET_KEY, Verdict};
+use super::{SECRET_KEY, Verdict};
+use crate::checks::Clause;
 use crate::parties::tone::{Speaker, Tone};
 use crate::world::fault::Exception;
 use crate::world::services::Service;
@@ -87,30 +88,26 @@ impl Copies {
         }
     }
 
-    /// `explain` gives the exception for a kind that lacks a number of frames, or else the circumstances.
+    /// `explain` gives the exception for a kind that lacks a number of frames, or else why there is none.
     pub fn judge(
         &self,
         conversation: u8,
         copies: &[Recording],
-        context: &str,
         explain: impl Fn(CopyKind, u32) -> Result<Exception, String>,
         verdict: &mut Verdict,
     ) {
         for Recording { kind, tracks, keys } in copies {
             if keys.contains(&SECRET_KEY) {
-                verdict.fail(
-                    PAUSED,
-                    format!("{kind:?} has the digit of a pause{context}"),
-                );
+                verdict.fail(Clause::Paused, format!("{kind:?} has the digit of a pause"));
             }
             for tone in tracks.iter().flat_map(BTreeMap::keys) {
                 match *tone {
                     Tone::Voice(other, _) if other != conversation => verdict.fail(
-                        FOREIGN,
-                        format!("{kind:?} has {tone} of another call{context}"),
+                        Clause::NoForeignAudio,
+                        format!("{kind:?} has {tone} of another call"),
                     ),
                     Tone::Voice(_, Speaker::Secret) => {
-                        verdict.fail(PAUSED, format!("{kind:?} has {tone}{context}"))
+                        verdict.fail(Clause::Paused, format!("{kind:?} has {tone}"))
                     }
                     _ => {}
                 }
@@ -120,8 +117,8 @@ impl Copies {
                 .all(|track| track.contains_key(&Tone::Voice(conversation, Speaker::Customer)))
             {
                 verdict.fail(
-                    RECORDED,
-                    format!("{kind:?} has the customer on both tracks{context}"),
+                    Clause::Recorded,
+                    format!("{kind:?} has the customer on both tracks"),
                 );
             }
         }
@@ -141,8 +138,8 @@ impl Copies {
                 Err(detail) => {
                     let count = format!("{frames} of {due} frames of {tone}");
                     verdict.fail(
-                        RECORDED,
-                        format!("{kind:?} is incomplete {detail}{context}: {count}"),
+                        Clause::Recorded,
+                        format!("{kind:?} is incomplete {detail}: {count}"),
                     );
                 }
             }

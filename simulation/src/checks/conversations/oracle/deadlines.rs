@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use machine::Instant;
 
+use crate::checks::Clause;
 use crate::world::time::TRANSACTION;
 
 /// Something that does not hold now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expectation {
-    pub clause: &'static str,
+    pub clause: Clause,
     /// The violation to report if it persists. Another text restarts the deadline.
     pub text: String,
     pub within: Duration,
@@ -98,7 +99,7 @@ mod tests {
     /// The second at which an expectation of 2 s is overdue.
     fn overdue_at(deadlines: &mut Deadlines, calm_from: u64) -> Option<u64> {
         let unmet = vec![Expectation {
-            clause: "",
+            clause: Clause::Served,
             text: String::new(),
             within: Duration::from_secs(2),
         }];

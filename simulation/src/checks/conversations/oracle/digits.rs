@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use machine::Instant;
 
-use super::{DIGITS, Verdict};
+use super::Verdict;
+use crate::checks::Clause;
 use crate::parties::DigitMode;
 use crate::world::fault::Exception;
 
@@ -88,7 +89,7 @@ impl Digits {
         };
         verdict.fail_unless(
             verdict.if_disturbed(since, Exception::AudioGap),
-            DIGITS,
+            Clause::OneDigit,
             found,
         );
     }
@@ -137,7 +138,7 @@ impl Digits {
                 verdict
                     .if_disturbed(press.at, Exception::AudioGap)
                     .or(blocked),
-                DIGITS,
+                Clause::OneDigit,
                 found,
             );
         }

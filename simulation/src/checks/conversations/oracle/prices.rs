@@ -1,10 +1,12 @@
-//! I-71: each answered leg of a carrier has one price, and nothing else has any. Amounts are in millionths.
+//! I-71: each answered leg of a carrier has one price, and nothing else has any. Amounts are in millionths, and
+//! follow from the durations, which `invariants::durations` checks.
 
 use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{PRICED, Verdict};
+use super::Verdict;
+use crate::checks::Clause;
 use crate::world::fault::Exception;
 use crate::world::plan::resale;
 
@@ -22,8 +24,6 @@ pub(crate) struct CarrierLeg {
     pub rate: Rate,
     /// Whether it has carried audio. Otherwise its answer may have crossed the end of the call.
     pub is_certain: bool,
-    /// The bounds of its duration.
-    pub duration: (Duration, Duration),
     /// Whether the changed tariff applies; `None` if it changed while the leg was set up.
     pub is_repriced: Option<bool>,
     /// Whether its tariff has a time band and minimum charges.
@@ -37,13 +37,6 @@ struct Charge {
     duration: Duration,
     /// The [factor](resale::peak_factor) at the time of its answer.
     peak_factor: u64,
-}
-
-/// The legs whose duration is checked.
-#[derive(Clone, Copy)]
-enum Durations {
-    All,
-    None,
 }
 
 impl Rate {
@@ -67,7 +60,6 @@ impl Rate {
 
 impl CarrierLeg {
     fn describe(&self) -> String {
-        let (min, max) = self.duration;
         let per_second = Rate::per_second(self.is_repriced == Some(true));
         let terms = if self.is_resold {
             format!(
@@ -77,14 +69,11 @@ impl CarrierLeg {
         } else {
             String::new()
         };
-        format!(
-            "{} + {per_second} a second for {min:?} to {max:?}{terms}",
-            self.rate.setup()
-        )
+        format!("{} + {per_second} a second{terms}", self.rate.setup())
     }
 
     /// Whether a record with this amount and duration can be for this leg.
-    fn explains(&self, charge: Charge, durations: Durations) -> bool {
+    fn explains(&self, charge: Charge) -> bool {
         let duration = charge.duration;
         let (factor, minimum) = if self.is_resold {
             (charge.peak_factor, self.rate.minimum())
@@ -95,27 +84,15 @@ impl CarrierLeg {
         let tariffs = self
             .is_repriced
             .map_or([false, true], |is_repriced| [is_repriced; 2]);
-        let (min, max) = self.duration;
-        let is_in_bounds = min <= duration + TOLERANCE && duration <= max + TOLERANCE;
-        let is_checked = match durations {
-            Durations::All => true,
-            Durations::None => false,
-        };
         tariffs.iter().any(|is_repriced| {
             let for_time = seconds * factor * Rate::per_second(*is_repriced);
             charge.amount == minimum.max(self.rate.setup() + for_time)
-        }) && (is_in_bounds || !is_checked)
+        })
     }
 }
 
-/// Compares the records of a conversation with its carriers' legs. `is_mistimed`: an older release timed it by wrong clocks.
-pub(crate) fn judge_prices(
-    legs: &[CarrierLeg],
-    records: &[&Value],
-    is_mistimed: bool,
-    context: &str,
-    verdict: &mut Verdict,
-) {
+/// Compares the records of a conversation with its carriers' legs.
+pub(crate) fn judge_prices(legs: &[CarrierLeg], records: &[&Value], verdict: &mut Verdict) {
     let read = |record: &&Value| Charge {
         amount: millionths(&record["amount"]).unsigned_abs(),
         duration: Duration::from_millis(record["duration_ms"].as_u64().unwrap_or(0)),
@@ -129,20 +106,13 @@ pub(crate) fn judge_prices(
         .map(read)
         .filter(|charge| charge.amount > 0)
         .collect();
-    if pair_up(legs, &charges, Durations::All) {
+    if pair_up(legs, &charges) {
         return;
     }
-    if is_mistimed && pair_up(legs, &charges, Durations::None) {
-        return;
-    }
-    let problem = if pair_up(legs, &charges, Durations::None) {
-        "a wrong duration is billed".to_owned()
-    } else {
-        [Rate::Incoming, Rate::Outgoing, Rate::Ported]
-            .into_iter()
-            .find_map(|rate| wrong_count(legs, &charges, rate))
-            .unwrap_or_else(|| "an amount is wrong".to_owned())
-    };
+    let problem = [Rate::Incoming, Rate::Outgoing, Rate::Ported]
+        .into_iter()
+        .find_map(|rate| wrong_count(legs, &charges, rate))
+        .unwrap_or_else(|| "an amount is wrong".to_owned());
     let is_lost = records.iter().any(|record| {
         record["reason"]
             .to_string()
@@ -155,9 +125,9 @@ pub(crate) fn judge_prices(
     let expected: Vec<String> = legs.iter().map(CarrierLeg::describe).collect();
     verdict.fail_unless(
         is_lost.then_some(Exception::Storm),
-        PRICED,
+        Clause::Priced,
         format!(
-            "{problem}{context}: charged {charges:?}, expected {}",
+            "{problem}: charged {charges:?}, expected {}",
             expected.join(" and ")
         ),
     );
@@ -177,19 +147,15 @@ fn wrong_count(legs: &[CarrierLeg], charges: &[Charge], rate: Rate) -> Option<St
 }
 
 /// Whether each charge has a leg of its own, and each certain leg a charge.
-fn pair_up(legs: &[CarrierLeg], charges: &[Charge], durations: Durations) -> bool {
+fn pair_up(legs: &[CarrierLeg], charges: &[Charge]) -> bool {
     let Some((leg, others)) = legs.split_first() else {
         return charges.is_empty();
     };
     let takes = |index: usize| {
-        leg.explains(charges[index], durations)
-            && pair_up(
-                others,
-                &[&charges[..index], &charges[index + 1..]].concat(),
-                durations,
-            )
+        leg.explains(charges[index])
+            && pair_up(others, &[&charges[..index], &charges[index + 1..]].concat())
     };
-    (0..charges.len()).any(takes) || !leg.is_certain && pair_up(others, charges, durations)
+    (0..charges.len()).any(takes) || !leg.is_certain && pair_up(others, charges)
 }
 
 /// A decimal amount of the API; 0 for null.
@@ -200,9 +166,6 @@ pub(crate) fn millionths(amount: &Value) -> i64 {
         .parse()
         .expect("amounts are decimal numbers")
 }
-
-/// Transit times and commits, and a clock that runs 1 % wrong for a long call.
-const TOLERANCE: Duration = Duration::from_millis(1_500);
 
 #[cfg(test)]
 mod tests {
@@ -216,7 +179,6 @@ mod tests {
         let leg = CarrierLeg {
             rate: Rate::Outgoing,
             is_certain: true,
-            duration: (time, time),
             is_repriced: Some(false),
             is_resold: false,
         };
@@ -228,13 +190,7 @@ mod tests {
             now: machine::Instant::ZERO + time * 10,
             ..Verdict::default()
         };
-        judge_prices(
-            &[leg],
-            &records.iter().collect::<Vec<_>>(),
-            false,
-            "",
-            &mut verdict,
-        );
+        judge_prices(&[leg], &records.iter().collect::<Vec<_>>(), &mut verdict);
         verdict
             .violations
             .iter()
@@ -251,6 +207,5 @@ mod tests {
             "the rate Outgoing is charged too often"
         );
         assert_eq!(problem(&[("1.00018", 9_500)]), "an amount is wrong");
-        assert_eq!(problem(&[("1.0004", 20_000)]), "a wrong duration is billed");
     }
 }

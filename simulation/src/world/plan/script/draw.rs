@@ -144,7 +144,8 @@ impl Generator<'_> {
                 .any(|fault| fault.kind == Kind::OldProgram)
     }
 
-    /// Draws `timers.dialog_check` for the parties of calls that last long enough. An older program lacks the setting.
+    /// Draws `timers.dialog_check` and further session timers for the parties of calls that last long enough. An older
+    /// program lacks the first setting.
     fn check_dialogs(&mut self, tenant: &mut TenantScript) {
         let has_long_call = tenant
             .conversations
@@ -153,7 +154,7 @@ impl Generator<'_> {
         if self.has_old_program() || !has_long_call {
             return;
         }
-        let check = Features([Feature::DialogCheck].into());
+        let check = Features([Feature::DialogCheck, Feature::SessionTimer].into());
         for party in [
             &mut tenant.trunk,
             &mut tenant.carrier,
@@ -390,6 +391,26 @@ impl Generator<'_> {
 
     fn millis(&mut self, below: u64) -> Duration {
         Duration::from_millis(self.rng.below(below))
+    }
+}
+
+/// Takes the queues from the routes of calls that would wait there for a channel or a paid leg that they have themselves.
+pub(crate) fn avoid_own_channels(plan: &mut Plan) {
+    for tenant in &mut plan.tenants {
+        for script in &mut tenant.conversations {
+            let is_placed = script.features.has(Feature::Placed);
+            let has_channel = is_placed && tenant.trunk.has(Feature::OneChannel);
+            let has_paid_leg = tenant.paid_legs == Some(1)
+                && (is_placed || script.features.has(Feature::Outgoing));
+            let steps = script.steps.iter_mut().map(|step| &mut step.route);
+            for route in steps.chain([&mut script.features]) {
+                if has_channel || has_paid_leg && route.has(Feature::Forward) {
+                    route
+                        .0
+                        .retain(|feature| !matches!(feature, Feature::Queue | Feature::Overflow));
+                }
+            }
+        }
     }
 }
 

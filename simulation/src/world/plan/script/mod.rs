@@ -14,7 +14,7 @@ use std::time::Duration;
 use machine::Instant;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use draw::draw;
+pub(crate) use draw::{avoid_own_channels, draw};
 pub use feature::{Feature, Features};
 pub(crate) use hand_overs::draw_hand_overs;
 pub(crate) use recorders::draw_recorders;

@@ -94,7 +94,8 @@ impl Stored {
     }
 
     fn read(path: &Path) -> Result<Stored, StoredError> {
-        let stored = legacy::read(&fs::read_to_string(path)?)?;
+        let mut stored = legacy::read(&fs::read_to_string(path)?)?;
+        script::avoid_own_channels(&mut stored.plan);
         check_nodes(&stored.plan)?;
         script::validate(&stored.plan)?;
         Ok(stored)

@@ -1,0 +1,256 @@
+//! I-98: whenever a call is settled, the call that its record restores equals it.
+//!
+//! The two are compared by their `Debug` texts, so a new field is compared until [`ALLOWED`] says why it need not be.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use call::{Call, Ports, Ranges, TakePorts};
+use env::Clock as _;
+use machine::Instant;
+use node::{CallObserver, CommittedCall};
+
+use super::call_number;
+use crate::checks::Clause;
+use crate::checks::debug_text::{compare, shortened, split};
+use crate::checks::oracle::Oracle;
+use crate::world::World;
+use crate::world::fault::Fault;
+use crate::world::plan::Plan;
+use crate::world::time::VirtualClock;
+
+/// How a field of a restored call may differ.
+#[derive(Clone, Copy)]
+enum Rule {
+    Any,
+    /// A counter may be higher.
+    Higher,
+    /// Any difference, while one of the two calls contains one of these texts.
+    While(&'static str),
+    /// The elements of a list, and the lines of a message, that contain one of these texts are left out.
+    Without(&'static str),
+}
+
+/// The fields that may differ, by the ends of their paths.
+#[rustfmt::skip]
+const ALLOWED: &[(Rule, &str)] = &[
+    // An open transaction is not committed. Its peer retransmits, or the successor begins it anew, as the cuts check.
+    (Rule::Any, ".cx.outputs .cx.waiting .cached_responses .exchanges .queued .deferred .abandoned.invites .acceptance"),
+    (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .cancel .poll .withheld .has_response"),
+    (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .notifiers .rehoming .fallback .is_offer_owed .former"),
+    (Rule::Any, ".acknowledged .has_refused_offer .query .first_failure.response"),
+    (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),
+    (Rule::While("acknowledged: true"), ".early"),
+    (Rule::While("invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
+    // A successor finds its own way to each peer, checks that the peer is there, and repeats what may have been lost.
+    (Rule::Any, ".connection .flow.local .flow.remote .caller.local .ingress.local .carried_in .binding .located .hops"),
+    (Rule::Any, ".tcp_for_size .next_hop_name .liveness .check .connection_checks .lost_acks .lingers_until .expires_at"),
+    (Rule::Any, ".ack_wanted_until .resumed .is_inherited .stale.first .digests .services.recorders .told"),
+    (Rule::Any, ".recalled .hosts.passed .redial .relayed .bot.attached"),
+    (Rule::While("lost_attempt: Some"), "call"),
+    (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Expiry|Provisional|Glare"), ".timers.set"),
+    // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
+    (Rule::Higher, ".cseq.next .reserved_to .version .cseq .transfers_before .attempts"),
+    (Rule::Without("o=- |Date: |Identity: |Via: |Contact: "), ".bytes .ours .sent .to_caller .to_callee"),
+    (Rule::While("state: Trying"), ".version .cseq.next .latches"),
+    // It does not wait for a queue, a look-up or a cancelled callee. It obeys the flows and suspensions that the resources have now.
+    (Rule::Any, ".playback .played .round .review_at .retry_at .wait.queue .was_limited .is_silent .ivr.answered"),
+    (Rule::While(r#"steps: []|queue-overflow|reason: "suspended"|reason: "cancelled"|Some(Lookup"#), "call"),
+    // The cluster fills these in when it applies a change. It pauses a recording before the call hears of that.
+    (Rule::Any, ".began .since .note .slots .scopes .admit.ports .admit.invite .admit.key .application.admit .application.answered .application.ended"),
+    (Rule::While("is_paused: true"), ".services"),
+    // Caches, and the numbers by which one owner finds its legs and its open requests.
+    (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay .id .added .bridge"),
+    (Rule::Any, ".last_cseq .last_caller_cseq .last_early_cseq .remote_cseq .session_offered .session_requested"),
+    // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
+    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own"),
+    (Rule::While("is_finished: true"), ".dialer .offers"),
+    (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer"),
+    (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
+    (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
+    (Rule::While("legs_added: 0, last_refer: None"), ".transfers"),
+    (Rule::Without("Replaced("), ".legs.list"),
+    (Rule::Without(r#"callee: b"", to_caller: b"", caller: b"""#), ".offers.early"),
+];
+
+/// Restores each call that a node shows it.
+pub(crate) struct RestoredCalls {
+    clock: Arc<VirtualClock>,
+    oracle: Arc<Oracle>,
+    faults: Vec<Fault>,
+    allowed: Vec<(Rule, &'static str)>,
+}
+
+/// The comparison of one call.
+struct Comparison<'a> {
+    allowed: &'a [(Rule, &'static str)],
+    now_ns: u64,
+    /// By how much a deadline may differ.
+    tolerance: Duration,
+    calls: [&'a str; 2],
+    differences: Vec<String>,
+}
+
+impl RestoredCalls {
+    pub(crate) fn new(plan: &Plan, world: &World, oracle: Arc<Oracle>) -> RestoredCalls {
+        let mut allowed = Vec::new();
+        for (rule, fields) in ALLOWED {
+            allowed.extend(fields.split_whitespace().map(|field| (*rule, field)));
+        }
+        RestoredCalls {
+            clock: world.clock.clone(),
+            oracle,
+            faults: plan.faults.clone(),
+            allowed,
+        }
+    }
+
+    /// A running call counts from an event, and a restored one from its commit, which a fault may have delayed.
+    fn tolerance(&self, now: Instant) -> Duration {
+        let begun = self.faults.iter().filter(|fault| fault.from <= now);
+        let delays = begun.map(|fault| fault.until.min(now).since(fault.from) + RECOVERY);
+        COMMIT + delays.sum::<Duration>()
+    }
+}
+
+impl CallObserver for RestoredCalls {
+    fn committed(&self, committed: &CommittedCall<'_>) {
+        let CommittedCall {
+            call,
+            record,
+            now,
+            wall,
+            time,
+        } = *committed;
+        let context = call.context().clone();
+        let is_transferring = record
+            .transfers
+            .as_ref()
+            .is_some_and(|all| all.is_dialling());
+        if record.home != context.home || record.reinvite.is_some() || is_transferring {
+            return;
+        }
+        let running = format!("{call:?}");
+        let restored = Call::restore(now, wall, time, context, record, &mut KeptPorts);
+        let restored = format!("{restored:?}");
+        let at = self.clock.now();
+        let mut comparison = Comparison {
+            allowed: &self.allowed,
+            now_ns: now.as_nanos(),
+            tolerance: self.tolerance(at),
+            calls: [&running, &restored],
+            differences: Vec::new(),
+        };
+        comparison.compare("call".to_owned(), [&running, &restored]);
+        if !comparison.differences.is_empty() {
+            let number = call_number(record).unwrap_or_default();
+            let found = format!("call #{number}: {}", comparison.differences.join("; "));
+            tracing::debug!("{found}\nruns as {running}\nis restored as {restored}");
+            self.oracle.found(at, Clause::RestoredEqual, found);
+        }
+    }
+}
+
+impl Comparison<'_> {
+    fn compare(&mut self, mut path: String, values: [&str; 2]) {
+        compare(&mut path, values, &mut |path, values, is_leaf| {
+            if self.is_allowed(path, values) {
+                return false;
+            }
+            if is_leaf {
+                let [running, restored] = values.map(shortened);
+                self.differences
+                    .push(format!("{path} is {running}, but restored {restored}"));
+            }
+            true
+        });
+    }
+
+    fn is_allowed(&mut self, path: &str, values: [&str; 2]) -> bool {
+        if let [Some(running), Some(restored)] = values.map(instant) {
+            // A successor leaves time for an answer that its predecessor has lost.
+            let is_near = running.max(restored) <= i128::from(self.now_ns) + ANSWER_REPEATED_NS;
+            if running.abs_diff(restored) <= self.tolerance.as_nanos()
+                || is_near && (path.ends_with("_at") || path.ends_with("_until"))
+            {
+                return true;
+            }
+        }
+        let allowed = self.allowed;
+        let mut rules = allowed.iter().filter(|(_, field)| path.ends_with(field));
+        rules.any(|(rule, _)| match *rule {
+            Rule::Any => true,
+            Rule::Higher => {
+                matches!(values.map(str::parse::<u64>), [Ok(running), Ok(restored)] if running < restored)
+            }
+            Rule::While(texts) => self.calls.iter().any(|call| contains(call, texts)),
+            Rule::Without(texts) => {
+                let [running, restored] = values.map(|value| without(value, texts));
+                self.compare(format!("{path}*"), [&running, &restored]);
+                true
+            }
+        })
+    }
+}
+
+fn contains(value: &str, texts: &str) -> bool {
+    texts.split('|').any(|text| value.contains(text))
+}
+
+/// A list or a message without the elements or lines that contain one of the texts.
+fn without(value: &str, texts: &str) -> String {
+    if value.contains("b\"") && !value.starts_with('[') {
+        let lines = value.split("\\r\\n");
+        return Vec::from_iter(lines.filter(|line| !contains(line, texts))).join(" ");
+    }
+    let mut elements = split(value).1;
+    elements.retain(|element| !contains(element, texts));
+    // Legs and timers are in the order in which they were added.
+    elements.sort_by_key(|element| element.split("role: ").nth(1).unwrap_or(element));
+    format!("[{}]", elements.join(", "))
+}
+
+/// The nanoseconds of an `Instant`, or of the start of a duration that had elapsed at one.
+fn instant(value: &str) -> Option<i128> {
+    let (at, rest) = value
+        .trim_start_matches('(')
+        .strip_prefix("Instant(")?
+        .split_once(')')?;
+    let elapsed = rest.trim_matches([',', ' ', ')']);
+    let (number, unit) = elapsed.split_at(elapsed.find(char::is_alphabetic).unwrap_or(0));
+    let elapsed_ns = match unit {
+        "" => 0.0,
+        "s" => number.parse::<f64>().ok()? * 1e9,
+        "ms" => number.parse::<f64>().ok()? * 1e6,
+        "µs" | "ns" => 0.0,
+        _ => return None,
+    };
+    Some(at.parse::<i128>().ok()? - elapsed_ns as i128)
+}
+
+impl fmt::Debug for RestoredCalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RestoredCalls")
+    }
+}
+
+/// A successor at the same address gets the call's own ports.
+struct KeptPorts;
+
+impl TakePorts for KeptPorts {
+    fn take(&mut self, _: usize, _: Ranges) -> Option<Ports> {
+        None
+    }
+
+    fn keep(&mut self, _: &Ports) -> bool {
+        true
+    }
+}
+
+/// A commit, and the time until the next batch tells the cluster's time.
+const COMMIT: Duration = Duration::from_millis(400);
+/// An election after a fault.
+const RECOVERY: Duration = Duration::from_secs(1);
+/// T2 and T1.
+const ANSWER_REPEATED_NS: i128 = 4_500_000_000;
