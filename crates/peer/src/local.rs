@@ -129,8 +129,6 @@ pub enum Event {
     Refused,
     /// A message was sent again.
     Retransmitted,
-    /// We have begun to send a BYE. Over TCP it may still wait for a connection.
-    HangingUp,
     /// The call is over. Exactly once per call.
     Ended(Outcome),
 }

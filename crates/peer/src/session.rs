@@ -197,9 +197,6 @@ impl Session {
         let pending = Pending::request(now, &self.local, method, cseq, branch, bytes, flow);
         self.outputs.push_back(pending.send());
         self.request = Some(pending);
-        if method == Method::Bye {
-            self.emit(Event::HangingUp);
-        }
     }
 
     /// Establishes or confirms the dialog from a response to our INVITE (§12.1.2).

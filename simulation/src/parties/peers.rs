@@ -27,8 +27,6 @@ pub struct End {
     pub answered: Option<Instant>,
     /// When it refused.
     pub refused: Option<Instant>,
-    /// When it began to send its BYE.
-    pub hung_up: Option<Instant>,
     /// When and how it ended.
     pub ended: Option<(Instant, Outcome)>,
 }
@@ -94,7 +92,6 @@ impl CallHistories {
                 began: at,
                 answered: None,
                 refused: None,
-                hung_up: None,
                 ended: None,
             });
         }
@@ -108,7 +105,6 @@ impl CallHistories {
         match (end, event) {
             (Some(end), Event::Answered) => end.answered = Some(at),
             (Some(end), Event::Refused) => end.refused = Some(at),
-            (Some(end), Event::HangingUp) => end.hung_up = end.hung_up.or(Some(at)),
             (Some(end), Event::Ended(outcome)) => end.ended = Some((at, outcome)),
             _ => {}
         }
@@ -309,7 +305,6 @@ pub async fn run(world: &peer::World, mut peer: Peer, peer_state: &PeerState) {
                 began: now,
                 answered: None,
                 refused: None,
-                hung_up: None,
                 ended: None,
             };
             let history = CallHistory {

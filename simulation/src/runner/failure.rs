@@ -95,13 +95,7 @@ mod tests {
     #[test]
     fn a_failed_conversation_points_to_the_log() {
         let found = "call #9990002: it rings".to_owned();
-        let violations = vec![Violation {
-            at: Instant::ZERO,
-            step: 1,
-            clause: Clause::CommitBeforeSend,
-            circumstance: None,
-            found,
-        }];
+        let violations = vec![Violation::new(Instant::ZERO, Clause::OneRing, found)];
         let run = Run {
             known: Vec::new(),
             trace: String::new(),

@@ -203,6 +203,7 @@ mod tests {
     use super::*;
     use crate::checks::Clause;
     use crate::checks::invariants::JudgedCalls;
+    use crate::checks::oracle::Violation;
     use crate::world::fault::Exception;
 
     #[test]
@@ -218,13 +219,7 @@ mod tests {
             ..Default::default()
         };
         let found = "call #3: it rings".to_owned();
-        let violation = crate::checks::oracle::Violation {
-            at: machine::Instant::ZERO,
-            step: 9,
-            clause: Clause::CommitBeforeSend,
-            circumstance: None,
-            found,
-        };
+        let violation = Violation::new(machine::Instant::ZERO, Clause::CommitBeforeSend, found);
         let stdout = of_run(
             5,
             &Run {

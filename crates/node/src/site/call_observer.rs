@@ -22,6 +22,8 @@ pub struct CommittedCall<'a> {
     pub now: Instant,
     /// The call's own time.
     pub wall: WallTime,
+    /// The time with which a successor would continue it.
+    pub continued: WallTime,
     /// The cluster's time.
     pub time: ClusterTime,
 }

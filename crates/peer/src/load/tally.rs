@@ -125,7 +125,7 @@ impl Tally {
                 }
             }
             (_, Event::Offered) => self.report.received += 1,
-            (Side::Callee, Event::Progress(_)) | (_, Event::Refused | Event::HangingUp) => {}
+            (Side::Callee, Event::Progress(_)) | (_, Event::Refused) => {}
         }
     }
 

@@ -11,10 +11,10 @@ use cluster::{HomeKind, State};
 use machine::Instant;
 use node::NodeHandle;
 
-use super::{Invariant, Sent, View, number_of};
+use super::{Invariant, Sent, View, call_number, number_of};
 use crate::world::fault::{Adoption, Effects, Exception};
 use crate::world::plan::{Plan, Spread, is_callee, is_caller, node_at};
-use crate::world::sip_text::{SipText, Start, number_in};
+use crate::world::sip_text::{SipText, Start, header};
 use crate::world::time::TRANSACTION_TIMEOUT;
 
 /// Checks the use of a node's own address, and the adoption of its calls when it is lost.
@@ -232,12 +232,10 @@ impl Rehomed {
 fn note_lost_attempt(effects: &Effects, at: Instant, record: &CallRecord) {
     let is_ringing = matches!(record.phase, Phase::Ringing { .. });
     let is_dialling = record.ivr.as_ref().is_some_and(|ivr| ivr.connecting);
-    let facts = &record.admit.facts;
-    let mut parties = [&facts.to, &facts.from].into_iter();
     // With direct media the callee rings on.
     if (is_ringing || is_dialling)
         && record.admit.ports.is_some()
-        && let Some(number) = parties.find_map(|party| number_in(party.as_bytes()))
+        && let Some(number) = call_number(record)
     {
         effects.allow_redial(number);
         for method in ["INVITE", "UPDATE", "PRACK"] {
@@ -248,11 +246,7 @@ fn note_lost_attempt(effects: &Effects, at: Instant, record: &CallRecord) {
 
 /// The host in the Contact of a message.
 fn contact(bytes: &[u8]) -> Option<IpAddr> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    let line = text
-        .split("\r\n")
-        .find_map(|line| line.strip_prefix("Contact:"))?;
-    let host = line.split("sip:").nth(1)?;
+    let host = header(bytes, "Contact")?.split("sip:").nth(1)?;
     let host = host.split_once('@').map_or(host, |(_, host)| host);
     host.split([':', ';', '>']).next()?.parse().ok()
 }

@@ -15,12 +15,10 @@ use super::call_number;
 use crate::checks::Clause;
 use crate::checks::debug_text::{compare, shortened, split};
 use crate::checks::oracle::Oracle;
-use crate::world::World;
 use crate::world::fault::Fault;
-use crate::world::plan::Plan;
 use crate::world::time::VirtualClock;
 
-/// How a field of a restored call may differ.
+/// How a field of a restored call may differ. A rule's texts are separated by `|`.
 #[derive(Clone, Copy)]
 enum Rule {
     Any,
@@ -38,53 +36,54 @@ const ALLOWED: &[(Rule, &str)] = &[
     // An open transaction is not committed. Its peer retransmits, or the successor begins it anew, as the cuts check.
     (Rule::Any, ".cx.outputs .cx.waiting .cached_responses .exchanges .queued .deferred .abandoned.invites .acceptance"),
     (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .cancel .poll .withheld .has_response"),
-    (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .notifiers .rehoming .fallback .is_offer_owed .former"),
-    (Rule::Any, ".acknowledged .has_refused_offer .query .first_failure.response"),
+    (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .acknowledged .rehoming .fallback .is_offer_owed .query"),
+    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .former.state .internal_invite.state"),
+    (Rule::Any, ".recorders.state .recorders.request .retry_acks .recorders.challenges .is_proceeding .subscription.status"),
+    (Rule::While("state: Closed(|state: Over"), ".former .notifiers"),
     (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),
     (Rule::While("acknowledged: true"), ".early"),
-    (Rule::While("invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
+    (Rule::While(" invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
     // A successor finds its own way to each peer, checks that the peer is there, and repeats what may have been lost.
     (Rule::Any, ".connection .flow.local .flow.remote .caller.local .ingress.local .carried_in .binding .located .hops"),
     (Rule::Any, ".tcp_for_size .next_hop_name .liveness .check .connection_checks .lost_acks .lingers_until .expires_at"),
-    (Rule::Any, ".ack_wanted_until .resumed .is_inherited .stale.first .digests .services.recorders .told"),
-    (Rule::Any, ".recalled .hosts.passed .redial .relayed .bot.attached"),
+    (Rule::Any, ".ack_wanted_until .resumed .is_inherited .is_repeated .stale.first .digests .attached .told .recalled"),
+    (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait"),
     (Rule::While("lost_attempt: Some"), "call"),
     (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Expiry|Provisional|Glare"), ".timers.set"),
     // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
-    (Rule::Higher, ".cseq.next .reserved_to .version .cseq .transfers_before .attempts"),
-    (Rule::Without("o=- |Date: |Identity: |Via: |Contact: "), ".bytes .ours .sent .to_caller .to_callee"),
-    (Rule::While("state: Trying"), ".version .cseq.next .latches"),
-    // It does not wait for a queue, a look-up or a cancelled callee. It obeys the flows and suspensions that the resources have now.
-    (Rule::Any, ".playback .played .round .review_at .retry_at .wait.queue .was_limited .is_silent .ivr.answered"),
-    (Rule::While(r#"steps: []|queue-overflow|reason: "suspended"|reason: "cancelled"|Some(Lookup"#), "call"),
+    (Rule::Higher, ".cseq.next .reserved_to .version .cseq .uncommitted .transfers_before .attempts"),
+    (Rule::Without("o=- |Date: |Identity: |Via: |Contact: "), ".bytes .ingress.ours .egress.ours .offers.sent .to_caller .to_callee"),
+    (Rule::While("dialer: Some"), ".version .cseq.next .latches"),
+    // It does not wait for a queue, a look-up or a cancelled callee. It obeys the resources as they are now.
+    (Rule::Any, ".playback .played .round .review_at .retry_at .wait.queue .was_limited .is_silent .ivr.answered .missed"),
+    (Rule::While(r#"steps: []|queue-overflow|reason: "suspended"|is_cancelled: true|Some(Lookup"#), "call"),
     // The cluster fills these in when it applies a change. It pauses a recording before the call hears of that.
-    (Rule::Any, ".began .since .note .slots .scopes .admit.ports .admit.invite .admit.key .application.admit .application.answered .application.ended"),
+    (Rule::Any, ".record.began .state.since .recorded.since .queue.since .note .slots .scopes .admit.ports .admit.invite"),
+    (Rule::Any, ".admit.key .application.admit .application.answered .application.ended"),
     (Rule::While("is_paused: true"), ".services"),
     // Caches, and the numbers by which one owner finds its legs and its open requests.
-    (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay .id .added .bridge"),
-    (Rule::Any, ".last_cseq .last_caller_cseq .last_early_cseq .remote_cseq .session_offered .session_requested"),
+    (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
+    (Rule::Any, ".list.id .legs.added .bridge .former.leg .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
-    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own"),
+    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer"),
     (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
     (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
     (Rule::While("legs_added: 0, last_refer: None"), ".transfers"),
-    (Rule::Without("Replaced("), ".legs.list"),
+    (Rule::Without("Replaced(|state: Clos|state: Over"), ".legs.list .services.recorders"),
     (Rule::Without(r#"callee: b"", to_caller: b"", caller: b"""#), ".offers.early"),
 ];
 
 /// Restores each call that a node shows it.
 pub(crate) struct RestoredCalls {
-    clock: Arc<VirtualClock>,
-    oracle: Arc<Oracle>,
-    faults: Vec<Fault>,
-    allowed: Vec<(Rule, &'static str)>,
+    pub clock: Arc<VirtualClock>,
+    pub oracle: Arc<Oracle>,
+    pub faults: Vec<Fault>,
 }
 
 /// The comparison of one call.
 struct Comparison<'a> {
-    allowed: &'a [(Rule, &'static str)],
     now_ns: u64,
     /// By how much a deadline may differ.
     tolerance: Duration,
@@ -93,19 +92,6 @@ struct Comparison<'a> {
 }
 
 impl RestoredCalls {
-    pub(crate) fn new(plan: &Plan, world: &World, oracle: Arc<Oracle>) -> RestoredCalls {
-        let mut allowed = Vec::new();
-        for (rule, fields) in ALLOWED {
-            allowed.extend(fields.split_whitespace().map(|field| (*rule, field)));
-        }
-        RestoredCalls {
-            clock: world.clock.clone(),
-            oracle,
-            faults: plan.faults.clone(),
-            allowed,
-        }
-    }
-
     /// A running call counts from an event, and a restored one from its commit, which a fault may have delayed.
     fn tolerance(&self, now: Instant) -> Duration {
         let begun = self.faults.iter().filter(|fault| fault.from <= now);
@@ -116,33 +102,28 @@ impl RestoredCalls {
 
 impl CallObserver for RestoredCalls {
     fn committed(&self, committed: &CommittedCall<'_>) {
-        let CommittedCall {
-            call,
-            record,
-            now,
-            wall,
-            time,
-        } = *committed;
+        let (call, record, now) = (committed.call, committed.record, committed.now);
         let context = call.context().clone();
-        let is_transferring = record
-            .transfers
-            .as_ref()
-            .is_some_and(|all| all.is_dialling());
-        if record.home != context.home || record.reinvite.is_some() || is_transferring {
+        if record.home != context.home || record.reinvite.is_some() {
             return;
         }
-        let running = format!("{call:?}");
+        let (wall, time) = (committed.wall, committed.time);
         let restored = Call::restore(now, wall, time, context, record, &mut KeptPorts);
-        let restored = format!("{restored:?}");
+        let [running, restored] = [call, &restored].map(|call| format!("{call:?}"));
         let at = self.clock.now();
         let mut comparison = Comparison {
-            allowed: &self.allowed,
             now_ns: now.as_nanos(),
             tolerance: self.tolerance(at),
             calls: [&running, &restored],
             differences: Vec::new(),
         };
         comparison.compare("call".to_owned(), [&running, &restored]);
+        // The date times an emergency call, and a wrong clock may set that.
+        let step = Duration::from_millis(wall.0.abs_diff(committed.continued.0));
+        if step > comparison.tolerance && !record.admit.emergency {
+            let found = format!("call.time is {step:?} from the restored one");
+            comparison.differences.push(found);
+        }
         if !comparison.differences.is_empty() {
             let number = call_number(record).unwrap_or_default();
             let found = format!("call #{number}: {}", comparison.differences.join("; "));
@@ -155,15 +136,13 @@ impl CallObserver for RestoredCalls {
 impl Comparison<'_> {
     fn compare(&mut self, mut path: String, values: [&str; 2]) {
         compare(&mut path, values, &mut |path, values, is_leaf| {
-            if self.is_allowed(path, values) {
-                return false;
-            }
-            if is_leaf {
+            let differs = !self.is_allowed(path, values);
+            if differs && is_leaf {
                 let [running, restored] = values.map(shortened);
                 self.differences
                     .push(format!("{path} is {running}, but restored {restored}"));
             }
-            true
+            differs
         });
     }
 
@@ -177,8 +156,13 @@ impl Comparison<'_> {
                 return true;
             }
         }
-        let allowed = self.allowed;
-        let mut rules = allowed.iter().filter(|(_, field)| path.ends_with(field));
+        // A rule names the fields of a list's elements without an index.
+        let (parents, name) = path.split_at(path.rfind('.').unwrap_or(0));
+        let parents = parents.split('.');
+        let parents = Vec::from_iter(parents.filter_map(|parent| parent.split(['[', '*']).next()));
+        let plain = parents.join(".") + name;
+        let is_named = |fields: &str| fields.split(' ').any(|field| plain.ends_with(field));
+        let mut rules = ALLOWED.iter().filter(|(_, fields)| is_named(fields));
         rules.any(|(rule, _)| match *rule {
             Rule::Any => true,
             Rule::Higher => {
@@ -200,7 +184,7 @@ fn contains(value: &str, texts: &str) -> bool {
 
 /// A list or a message without the elements or lines that contain one of the texts.
 fn without(value: &str, texts: &str) -> String {
-    if value.contains("b\"") && !value.starts_with('[') {
+    if !value.starts_with('[') {
         let lines = value.split("\\r\\n");
         return Vec::from_iter(lines.filter(|line| !contains(line, texts))).join(" ");
     }

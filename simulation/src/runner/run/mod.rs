@@ -170,7 +170,11 @@ fn oracle(plan: &Plan, world: &mut World, checks: Checks) -> Arc<Oracle> {
     let oracle = Arc::new(Oracle::new(checks, world.trace.clone()));
     // The records of older format versions lack some of a call's state.
     if !plan.old {
-        world.call_observer = Some(Arc::new(RestoredCalls::new(plan, world, oracle.clone())));
+        world.call_observer = Some(Arc::new(RestoredCalls {
+            clock: world.clock.clone(),
+            oracle: oracle.clone(),
+            faults: plan.faults.clone(),
+        }));
     }
     let watch = oracle.clone();
     let behaviour = Mutex::new(PeerBehaviour::new(world.effects.clone()));

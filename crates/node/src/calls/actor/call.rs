@@ -657,6 +657,7 @@ impl CallActor {
                 record: &record,
                 now,
                 wall,
+                continued: site.time_of_call(&record),
                 time: site.cluster.time(),
             });
         }

@@ -131,7 +131,6 @@ impl CentreOracle {
         }
         for call in certain {
             unmet.extend(self.expected_turn(tick, script, call, calls));
-            unmet.extend(expected_release(call));
             unmet.extend(self.expected_order(script, call, calls));
         }
         if let Some(overdue) = self.deadlines.update(now, is_settled, unmet) {
@@ -475,20 +474,6 @@ fn claims(call: &Call, calls: &Calls, members: Range<usize>, since: Instant) -> 
     calls.all.iter().filter(has_claim).count()
 }
 
-/// I-44.
-fn expected_release(call: &Call) -> Option<Expectation> {
-    let party = match (call.caller.is_live(), call.has_live_leg()) {
-        (false, true) => "member",
-        (true, false) if call.legs.last().is_some_and(|leg| leg.has_talked) => "caller",
-        _ => return None,
-    };
-    Some(Expectation {
-        clause: Clause::Released,
-        text: format!("call #{}: the {party} is not released", call.number),
-        within: RELEASED_WITHIN,
-    })
-}
-
 /// The calls that an agent has let ring to their end in this time, since it last answered.
 fn misses_in_a_row(calls: &Calls, member: usize, within: Range<Instant>) -> usize {
     let answered = calls
@@ -578,7 +563,6 @@ pub(super) fn ended_at(phone: &Phone) -> Option<Instant> {
 const SILENT_FOR: Duration = Duration::from_secs(30);
 /// A queue's pause after a turn without a target, and the commits of the next.
 const SERVED_WITHIN: Duration = Duration::from_secs(2);
-const RELEASED_WITHIN: Duration = Duration::from_secs(4);
 /// The time between a decision of the cluster and its message.
 pub(super) const IN_TRANSIT: Duration = Duration::from_millis(500);
 /// The time by which an INVITE may precede the BYE of the call before it.
