@@ -37,9 +37,9 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".cx.outputs .cx.waiting .cached_responses .exchanges .queued .deferred .abandoned.invites .acceptance"),
     (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .cancel .poll .withheld .has_response"),
     (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .acknowledged .rehoming .fallback .is_offer_owed .query"),
-    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .former.state .internal_invite.state"),
+    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .former .internal_invite.state"),
     (Rule::Any, ".recorders.state .recorders.request .retry_acks .recorders.challenges .is_proceeding .subscription.status"),
-    (Rule::While("state: Closed(|state: Over"), ".former .notifiers"),
+    (Rule::While("state: Over"), ".notifiers"),
     (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),
     (Rule::While("acknowledged: true"), ".early"),
     (Rule::While(" invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
@@ -63,7 +63,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::While("is_paused: true"), ".services"),
     // Caches, and the numbers by which one owner finds its legs and its open requests.
     (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
-    (Rule::Any, ".list.id .legs.added .bridge .former.leg .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
+    (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
     (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
