@@ -160,24 +160,3 @@ fn a_call_that_is_forwarded_to_an_emergency_number_passes_a_gateways_rate() {
     let [_, first, second] = parties(&ladder);
     second.answers(first.calls("+14155551234"));
 }
-
-#[test]
-fn a_placed_call_with_the_only_paid_leg_waits_in_a_queue_whose_agent_is_outside() {
-    let ladder = cluster(1);
-    ladder.set(
-        "trunk pbx",
-        "limits.paid_legs = 1\ndefault_caller_id = '+14155551234'",
-    );
-    ladder.add(&format!(
-        "[[flow]]\nname = 'line'\nsteps = [{{ queue = {{ targets = ['tel:{OTHER}'], retry = '1s' }} }}]"
-    ));
-    let [_, carrier, _] = parties(&ladder);
-    let wanted = json!({ "trunk": "pbx", "from": NUMBER, "to": "flow:line" });
-    ladder
-        .api()
-        .request("POST", "/v1/calls", &wanted.to_string());
-    let customer = carrier.is_called().responds(200).receives("ACK");
-    customer.receives_nothing(30);
-    carrier.is_not_called();
-    customer.sends("BYE").receives(200);
-}

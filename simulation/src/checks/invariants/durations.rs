@@ -78,10 +78,14 @@ fn bounds(
         return None;
     }
     // The answer may have waited for its commit.
-    let picked_up = callee.and_then(|leg| leg.answered).unwrap_or(unanswered);
-    let picked_up = picked_up
-        .min(effects.unavailability_at(unanswered - TOLERANCE).start + TOLERANCE)
-        .max(began.min(unanswered));
+    let by_callee = callee.and_then(|leg| leg.answered.filter(|at| *at <= answered));
+    let by_flow = effects
+        .storm(unanswered, answered)
+        .map_or(unanswered, |_| record.start);
+    let picked_up = by_callee
+        .unwrap_or(by_flow)
+        .min(effects.unavailability_at(unanswered).start)
+        .max(began.min(record.start));
 
     // A party that leaves unheard is billed until the last sign of it, or until its BYE arrives.
     let all = || {
@@ -99,7 +103,8 @@ fn bounds(
         .chain(lost_bye)
         .chain(effects.stranded(number).map(|time| time.start));
     let left = left.fold(last_seen, Instant::min) - effects.delay(number);
-    let mut earliest = effects.unavailability_at(left).start
+    // A hang-up in the last retransmission time after a failure is heard at once.
+    let mut earliest = effects.unavailability_at(left + TOLERANCE).start.min(left)
         - effects.unmeasured_outage(picked_up..left, plan.has_wrong_clock());
     // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection.
     if lost_bye.is_some() && cdr["packets_a"].is_null() && cdr["packets_b"].is_null() {

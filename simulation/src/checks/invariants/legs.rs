@@ -61,6 +61,8 @@ pub(super) struct End {
 
 /// The samples around the changes of a record.
 pub(super) struct Lifetime {
+    /// The last sample without the record.
+    pub start: Instant,
     /// The last sample before the caller was answered, and the first after it.
     pub answer: (Instant, Option<Instant>),
     /// The same for the callee.
@@ -218,6 +220,7 @@ impl Legs {
         }
         for record in live {
             let lifetime = self.records.entry(record.id).or_insert(Lifetime {
+                start: before,
                 answer: (before, None),
                 connection: (before, None),
                 end: (now, None),

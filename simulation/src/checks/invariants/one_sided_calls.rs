@@ -19,7 +19,11 @@ pub fn judge(oracle: &Oracle, now: Instant, legs: &Legs, effects: &Effects, plan
             continue;
         };
         let number = leg.number;
-        let until = leg.end().map_or(now, |end| end.at);
+        let mut until = leg.end().map_or(now, |end| end.at);
+        // A callee gives up an answer that gets no ACK (RFC 3261 §13.3.1.4).
+        if let (false, Some(answered), None) = (leg.is_caller, leg.answered, leg.acked) {
+            until = until.min(answered + TRANSACTION_TIMEOUT);
+        }
         // A BYE waits for a takeover, and then for its next retransmission.
         let is_delayed = effects.was_node_lost_near(from) || effects.must_find_hang_up(number);
         let mut within = if is_delayed { FOUND_WITHIN } else { BYE_WITHIN };

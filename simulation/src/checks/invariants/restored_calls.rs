@@ -48,7 +48,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".tcp_for_size .next_hop_name .liveness .check .connection_checks .lost_acks .lingers_until .expires_at"),
     (Rule::Any, ".ack_wanted_until .resumed .is_inherited .is_repeated .stale.first .digests .attached .told .recalled"),
     (Rule::Any, ".hosts.passed .redial .relayed .recorders.since .attempt.began .dismissals.wait"),
-    (Rule::While("lost_attempt: Some"), "call"),
+    (Rule::While("lost_attempt: Some|state: Held"), "call"),
     (Rule::Without("DialogCheck|MediaTimeout|Digits|InheritedInvite|Rehome|Fallback|Expiry|Provisional|Glare"), ".timers.set"),
     // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
     (Rule::Higher, ".cseq.next .reserved_to .version .cseq .uncommitted .transfers_before .attempts"),
@@ -60,14 +60,14 @@ const ALLOWED: &[(Rule, &str)] = &[
     // The cluster fills these in when it applies a change. It pauses a recording before the call hears of that.
     (Rule::Any, ".record.began .state.since .recorded.since .queue.since .note .slots .scopes .admit.ports .admit.invite"),
     (Rule::Any, ".admit.key .application.admit .application.answered .application.ended"),
-    (Rule::While("is_paused: true"), ".services"),
+    (Rule::While("is_paused: true|numbered: 0, parties: []"), ".services"),
     // Caches, and the numbers by which one owner finds its legs and its open requests.
     (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
     (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
     (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
-    (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer"),
+    (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),
     (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
     (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
     (Rule::While("legs_added: 0, last_refer: None"), ".transfers"),

@@ -121,7 +121,10 @@ fn a_reinvite_that_crosses_the_transferors_bye_is_to_be_tried_again() {
     let ladder = Ladder::new(5, RESOURCES);
     let peers = Peers::of(&ladder);
     let (customer, agent) = peers.incoming();
-    customer.sends("INVITE");
+    customer
+        .request("INVITE")
+        .media("m=audio PORT RTP/AVP 8 101\na=rtpmap:101 telephone-event/8000\na=sendonly")
+        .send();
     agent.receives("INVITE");
     refer(agent, TARGET).with("Refer-Sub: false").send();
     let target = peers.carrier.is_called().responds(180);
