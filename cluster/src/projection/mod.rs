@@ -305,7 +305,12 @@ impl Projection {
 
     /// The next request for CDRs that this node never applied: the node to query, and the span.
     pub(crate) fn wants(&self, now: Instant, peers: &[u64]) -> Option<(u64, Span)> {
-        self.lock().gaps.ask(now, peers)
+        let mut inner = self.lock();
+        // Pending lines go to the newest file, and a filled gap would be newer than the lines before it.
+        if inner.breaks.iter().any(|jump| jump.before > inner.durable) {
+            return None;
+        }
+        inner.gaps.ask(now, peers)
     }
 
     /// The lines of a span that are in the files, as many as fit into an answer.

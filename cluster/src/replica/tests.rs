@@ -1,4 +1,4 @@
-//! The time of a replica that applies batches.
+//! The time and the CDR files of a replica that applies batches.
 
 use std::io;
 
@@ -9,6 +9,7 @@ use record::Incarnation;
 
 use super::*;
 use crate::command::Encoding;
+use crate::projection::{Entry, Span};
 use crate::replica::proposer::Pace;
 
 /// A clock that stands still, a disk without files, and a listener that ignores everything.
@@ -35,6 +36,12 @@ impl Disk for Nothing {
 
     fn submit(&self, _: Lane, _: DiskOp, done: DiskDone) {
         done(Ok(()), Vec::new());
+    }
+}
+
+impl Entry for Nothing {
+    fn push_line(&self, number: u64, out: &mut Vec<u8>) {
+        out.extend(format!("{{\"seq\":{number}}}").bytes());
     }
 }
 
@@ -70,4 +77,16 @@ fn a_new_leaders_old_stamp_does_not_set_the_time_before_that_of_the_state() {
         replica.apply(term, term, &Stamped { time, batch });
         assert_eq!(replica.time(), ClusterTime(10_000));
     }
+}
+
+#[test]
+fn the_cdrs_that_a_snapshot_skips_are_requested_once_the_earlier_ones_are_written() {
+    let files = Projection::open(Arc::new(Nothing), 1 << 20);
+    let files = files.now_or_never().unwrap().unwrap();
+    files.add_entry(1, &Nothing);
+    files.add_entry(5, &Nothing);
+    assert_eq!(files.wants(Instant::ZERO, &[2]), None);
+    files.flush();
+    let gap = Span { from: 2, to: 4 };
+    assert_eq!(files.wants(Instant::ZERO, &[2]), Some((2, gap)));
 }

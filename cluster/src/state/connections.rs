@@ -53,6 +53,9 @@ impl Connections {
         if connections.remove(&connection).is_some() {
             self.digest = self.digest.wrapping_sub(digest(home, connection));
         }
+        if connections.is_empty() {
+            self.by_home.remove(&home);
+        }
     }
 
     pub(super) fn remove_home(&mut self, home: HomeId) {
