@@ -43,8 +43,8 @@ pub(super) fn differences(values: [&str; 2]) -> Vec<String> {
 
 /// What precedes the fields of a value, such as `Some(`, and those fields.
 pub(super) fn split(value: &str) -> (&str, Vec<&str>) {
-    let open = value.find(['(', '[', '{', '"']);
-    let Some(open) = open.filter(|_| value.ends_with([')', ']', '}'])) else {
+    let is_closed = value.ends_with([')', ']', '}']);
+    let (Some(open), true) = (value.find(['(', '[', '{', '"']), is_closed) else {
         return (value, Vec::new());
     };
     let inner = &value[open + 1..value.len() - 1];

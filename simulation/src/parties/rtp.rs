@@ -40,7 +40,7 @@ pub struct ReceivedRtp {
 }
 
 /// The RTP received by one end of a call.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RtpReception {
     /// The other end's packet interval.
     pub every: Duration,
@@ -61,11 +61,7 @@ impl RtpReception {
     pub(crate) fn every(every: Duration) -> RtpReception {
         RtpReception {
             every,
-            since: None,
-            last: None,
-            gaps: Vec::new(),
-            spans: Vec::new(),
-            times: Vec::new(),
+            ..RtpReception::default()
         }
     }
 

@@ -21,7 +21,8 @@ pub static PLANTS: &[Plant] = &[
     plant("ringing-forgotten", "a successor forgets that its caller has had an 18x", "I-26, I-98"),
     plant("old-remote-target-kept", "the record keeps a leg's former Contact", "I-43, I-98"),
     plant("former-contact-stays", "a successor does not unregister the former Contact", "I-22"),
-    plant("orphan-not-announced", "a call that leaves a lost holder's shard is not restored", "I-8"),
+    plant("orphan-not-announced", "a call that leaves a lost holder's shard is not restored", "I-8")
+        .within("--only shard-crash --busy"),
     plant("epoch-unchecked", "what a former holder proposes is applied", "I-7"),
     plant("epoch-unchanged", "a home changes hands without a new epoch", "I-7"),
     plant("lost-home-kept", "a node does not leave a home that another holds", "I-7, sipwise/rtpengine#522"),

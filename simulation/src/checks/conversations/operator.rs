@@ -14,6 +14,7 @@ use crate::world::members::Members;
 use crate::world::plan::script::Feature;
 
 /// Makes one change of a tenant at a time.
+#[derive(Default)]
 pub(super) struct Operator {
     /// The secret of the tenant's token.
     pub token: Option<String>,
@@ -64,14 +65,9 @@ impl Operator {
         }
         requests.extend(log_ins(hosts));
         Operator {
-            token: None,
-            changes: Vec::new(),
             requests,
-            call: None,
             sent: hosts.index,
-            retry_at: Instant::ZERO,
-            applied_at: Instant::ZERO,
-            undo: Vec::new(),
+            ..Operator::default()
         }
     }
 

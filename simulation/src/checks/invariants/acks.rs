@@ -254,21 +254,14 @@ mod tests {
         };
         let mut acknowledged = Acknowledged::new(&[], Arc::default());
         let after = |ms| CALM + RECOVERY + Duration::from_millis(ms);
-        assert_eq!(acknowledged.record_retransmission(CALM, &answer), None);
-        assert_eq!(acknowledged.record_retransmission(after(0), &answer), None);
-        assert_eq!(
-            acknowledged.record_retransmission(after(500), &answer),
-            None,
-            "its ACK may be on its way"
-        );
-        assert_eq!(
-            acknowledged.record_retransmission(after(4_500), &answer),
-            Some(Duration::from_millis(4_500))
-        );
+        let repeat = |check: &mut Acknowledged, at| check.record_retransmission(at, &answer);
+        assert_eq!(repeat(&mut acknowledged, CALM), None);
+        assert_eq!(repeat(&mut acknowledged, after(0)), None);
+        // Its ACK may be on its way.
+        assert_eq!(repeat(&mut acknowledged, after(500)), None);
+        let waited = repeat(&mut acknowledged, after(4_500));
+        assert_eq!(waited, Some(Duration::from_millis(4_500)));
         acknowledged.record_ack(&answer);
-        assert_eq!(
-            acknowledged.record_retransmission(after(8_500), &answer),
-            None
-        );
+        assert_eq!(repeat(&mut acknowledged, after(8_500)), None);
     }
 }

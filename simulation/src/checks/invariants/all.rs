@@ -6,7 +6,7 @@ use super::keep_floating::{ExceptKept, KeptSafely, is_ok_to_bye};
 use super::*;
 use crate::checks::Clause;
 use crate::parties::accounts::AccountParties;
-use crate::world::fault::Kind;
+use crate::world::fault::{Kind, storm_start};
 use crate::world::plan::{self, Plan, accounts};
 use crate::world::{DETECT, World};
 
@@ -91,6 +91,11 @@ impl Checks {
         self.add_some(Clause::KeptAddress, KeptSafely::new(plan, guards()));
         let drains = drained_nodes::DrainedIsEmpty::default();
         self.add(Clause::DrainedIsEmpty, drains);
+        let owners = owners::Owned {
+            storm_start: storm_start(&plan.faults),
+            ..Default::default()
+        };
+        self.add(Clause::Owned, owners);
         let history = takeovers::TrueHistory::new(plan, DETECT);
         self.add(Clause::TrueHistory, history);
         let links = dead_links::LeavesDeadLink::new(plan, world.wire.clone());
@@ -159,6 +164,10 @@ impl Checks {
             availability::NodesAreAvailable::default(),
         );
         self.add(Clause::EqualDigests, digests::EqualDigests::default());
+        self.add(
+            Clause::SnapshotMakesState,
+            restored_states::RestoredStates::default(),
+        );
         self.add(Clause::Monotonic, monotonic::Monotonic::default());
         self.add(Clause::OneLeader, leaders::OneLeader::default());
         self.add(Clause::Durable, durability::Durable::new(plan));

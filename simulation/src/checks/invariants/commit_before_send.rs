@@ -21,7 +21,7 @@ use crate::world::plan::{Plan, node_at};
 use crate::world::sip_text::{SipText, Start};
 
 /// I-9: compares each message that a node sends with the state applied there.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CommitBeforeSend {
     effects: Arc<Effects>,
     variety: Variety,
@@ -124,9 +124,11 @@ fn record_for(
         .iter()
         .find(|record| leg_of(record, message.call_id).is_some());
     let is_request = matches!(message.start, Start::Request(_));
+    // A transfer of an emergency call has the number of its call in neither of its own.
+    let is_of_call = |number| Some(number) == message.number;
     let of_call = records
         .iter()
-        .filter(|record| is_request && call_number(record) == message.number);
+        .filter(|record| is_request && call_number(record).is_none_or(is_of_call));
     of_leg
         .or_else(|| of_call.min_by_key(|record| !is_dialling(record)))
         .cloned()
@@ -184,17 +186,8 @@ impl CommitBeforeSend {
         CommitBeforeSend {
             effects,
             variety: plan.variety,
-            invites: BTreeMap::new(),
-            attempts: BTreeMap::new(),
-            newest: BTreeMap::new(),
-            misdirected: BTreeSet::new(),
-            admitted: BTreeMap::new(),
-            committed: BTreeMap::new(),
-            decided: BTreeSet::new(),
-            reinvites: BTreeSet::new(),
             keeps_floating: plan.keeps_floating().is_some(),
-            early_acks: BTreeMap::new(),
-            released: BTreeSet::new(),
+            ..CommitBeforeSend::default()
         }
     }
 

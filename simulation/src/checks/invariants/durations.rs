@@ -111,7 +111,7 @@ fn bounds(
         earliest = earliest - PROBED_WITHIN;
     }
     // A caller that has lost its connection, and so its answer, pays for no time.
-    let is_in_time = |at| at < began + TRANSACTION_TIMEOUT;
+    let is_in_time = |at| at < gone.unwrap_or(last_seen).min(began + TRANSACTION_TIMEOUT);
     if caller.is_some_and(|leg| !leg.answered.is_some_and(is_in_time))
         && effects.lost_message(number, began, last_seen).is_some()
     {

@@ -17,7 +17,7 @@ use crate::world::plan::{is_callee, is_caller, node_at};
 use crate::world::sip_text::{SipText, Start};
 
 /// I-13 on the wire, for callers' INVITEs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct OneFinal {
     effects: Arc<Effects>,
     variety: Variety,
@@ -49,16 +49,7 @@ impl OneFinal {
         OneFinal {
             effects,
             variety,
-            finals: BTreeMap::new(),
-            ended: BTreeSet::new(),
-            invited_as: BTreeMap::new(),
-            first_calls: BTreeMap::new(),
-            challenged: BTreeMap::new(),
-            first_sources: BTreeMap::new(),
-            tried_again: BTreeSet::new(),
-            reached: BTreeSet::new(),
-            neighbours_calls: BTreeSet::new(),
-            unrecorded: BTreeMap::new(),
+            ..OneFinal::default()
         }
     }
 
@@ -271,7 +262,7 @@ mod tests {
 
     #[test]
     fn i13_another_answer_and_a_second_call_are_found() {
-        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+        let mut finals = OneFinal::new(Arc::default(), Variety::default());
         assert_eq!(finals.answered(&message("a"), 200, false), None);
         assert_eq!(finals.answered(&message("a"), 200, false), None);
         assert!(
@@ -282,7 +273,7 @@ mod tests {
             finals.answered(&message("a"), 487, true).is_some(),
             "another status"
         );
-        let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+        let mut finals = OneFinal::new(Arc::default(), Variety::default());
         assert_eq!(
             finals.answered(&message("47e828406197047e"), 503, false),
             None
@@ -294,19 +285,9 @@ mod tests {
         let callee = IpAddr::from([10, 0, 2, 1]);
         assert_eq!(finals.invited(1, callee, String::new(), &message("")), None);
         assert_eq!(finals.invited(1, callee, String::new(), &message("")), None);
-        assert!(
-            finals
-                .invited(
-                    1,
-                    callee,
-                    String::new(),
-                    &SipText {
-                        call_id: "d",
-                        ..message("")
-                    }
-                )
-                .is_some()
-        );
+        let mut other = message("");
+        other.call_id = "d";
+        assert!(finals.invited(1, callee, String::new(), &other).is_some());
     }
 
     #[test]
@@ -314,7 +295,7 @@ mod tests {
         let is_allowed = |later: &[(&str, &str)]| {
             let effects = Arc::<Effects>::default();
             effects.allow_redial(1);
-            let mut finals = OneFinal::new(effects, Variety::plain());
+            let mut finals = OneFinal::new(effects, Variety::default());
             let mut all = [("a", "0000000000000001e1")].iter().chain(later);
             all.all(|&(call_id, from_tag)| {
                 let invite = SipText {
@@ -335,7 +316,7 @@ mod tests {
     #[test]
     fn i13_one_second_try_from_another_address_follows_a_first_that_is_given_up() {
         let is_allowed = |sources: &[u8], rings: bool| {
-            let mut finals = OneFinal::new(Arc::default(), Variety::plain());
+            let mut finals = OneFinal::new(Arc::default(), Variety::default());
             finals.reached.extend(rings.then(|| "a".to_owned()));
             sources.iter().zip(["a", "b", "c"]).all(|(node, call_id)| {
                 finals.note_source(1, IpAddr::from([10, 0, 0, *node]), call_id);

@@ -18,7 +18,7 @@ use crate::world::sip_text::{SipText, Start, header};
 use crate::world::time::TRANSACTION_TIMEOUT;
 
 /// Checks the use of a node's own address, and the adoption of its calls when it is lost.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Rehomed {
     effects: Arc<Effects>,
     nodes: u64,
@@ -69,22 +69,15 @@ impl Rehomed {
         let homes = BTreeMap::new();
         let has_fixed_homes = plan.has_calls_at_nodes();
         Rehomed {
-            known: BTreeMap::new(),
-            returned: BTreeSet::new(),
             effects,
             nodes,
             faults_end: plan.calm,
-            newest: 0,
             forbid,
             has_fixed_homes,
             is_spread: plan.spread == Spread::Nodes,
             homes,
             called,
-            answered: BTreeSet::new(),
-            reinvited: BTreeMap::new(),
-            owners: BTreeMap::new(),
-            open_at_loss: BTreeMap::new(),
-            lost_contacts: BTreeMap::new(),
+            ..Rehomed::default()
         }
     }
 

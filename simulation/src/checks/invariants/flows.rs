@@ -178,26 +178,15 @@ mod tests {
         let mut flows = NewFlow::new(Arc::default());
         let home = IpAddr::from([10, 0, 9, 1]);
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        assert_eq!(
-            flows.on_node_request(at(0), (1, home), &bye),
-            None,
-            "the peer has sent no request yet"
-        );
-        flows.on_peer_request(at(0), (2, home), &bye);
-        assert_eq!(
-            flows.on_node_request(at(10), (1, home), &bye),
-            None,
-            "it may not be read yet"
-        );
-        assert_eq!(flows.on_node_request(at(100), (1, home), &bye), Some(2));
-        assert_eq!(flows.on_node_request(at(100), (2, home), &bye), None);
         let other = IpAddr::from([10, 0, 9, 2]);
-        assert_eq!(
-            flows.on_node_request(at(100), (1, other), &bye),
-            None,
-            "from another home"
-        );
+        let newer = |flows: &mut NewFlow, ms, flow| flows.on_node_request(at(ms), flow, &bye);
+        assert_eq!(newer(&mut flows, 0, (1, home)), None, "no request yet");
+        flows.on_peer_request(at(0), (2, home), &bye);
+        assert_eq!(newer(&mut flows, 10, (1, home)), None, "not read yet");
+        assert_eq!(newer(&mut flows, 100, (1, home)), Some(2));
+        assert_eq!(newer(&mut flows, 100, (2, home)), None);
+        assert_eq!(newer(&mut flows, 100, (1, other)), None, "another home");
         flows.effects.record_disconnect(2);
-        assert_eq!(flows.on_node_request(at(100), (1, home), &bye), None);
+        assert_eq!(newer(&mut flows, 100, (1, home)), None);
     }
 }

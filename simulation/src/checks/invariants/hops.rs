@@ -240,38 +240,21 @@ mod tests {
         let mut invariant = RightNextHop::new(Arc::default());
         let now = Instant::ZERO;
         let peer = at("10.0.2.1:5064");
-        let first = message("INVITE sip:b@x SIP/2.0", 9, "CSeq: 1 INVITE\r\n");
-        assert_eq!(
-            invariant.on_node_message(
-                now,
-                peer,
-                &Message {
-                    to_tag: String::new(),
-                    ..first
-                }
-            ),
-            None
-        );
+        let mut first = message("INVITE sip:b@x SIP/2.0", 9, "CSeq: 1 INVITE\r\n");
+        first.to_tag.clear();
+        assert_eq!(invariant.on_node_message(now, peer, &first), None);
         let lines = "CSeq: 1 INVITE\r\nContact: <sip:b@10.0.2.1:5060>\r\nRecord-Route: <sip:10.0.2.1:5062;lr>\r\n";
         invariant.on_peer_message(now, peer, &message("SIP/2.0 200 OK", 1, lines));
         let route = "CSeq: 2 BYE\r\nRoute: <sip:10.0.2.1:5062;lr>\r\n";
         let bye = |branch, lines| message("BYE sip:b@10.0.2.1:5060 SIP/2.0", branch, lines);
-        assert_eq!(
-            invariant.on_node_message(now, at("10.0.2.1:5062"), &bye(2, route)),
-            None
-        );
-        assert!(
-            invariant
-                .on_node_message(now, at("10.0.2.1:5060"), &bye(3, route))
-                .is_some(),
-            "past the proxy"
-        );
-        assert!(
-            invariant
-                .on_node_message(now, at("10.0.2.1:5062"), &bye(4, "CSeq: 2 BYE\r\n"))
-                .is_some(),
-            "without its route"
-        );
+        for (to, request, is_found, why) in [
+            ("10.0.2.1:5062", bye(2, route), false, "by the proxy"),
+            ("10.0.2.1:5060", bye(3, route), true, "past the proxy"),
+            ("10.0.2.1:5062", bye(4, "CSeq: 2 BYE\r\n"), true, "no route"),
+        ] {
+            let found = invariant.on_node_message(now, at(to), &request);
+            assert_eq!(found.is_some(), is_found, "{why}");
+        }
         invariant.on_peer_message(
             now,
             peer,

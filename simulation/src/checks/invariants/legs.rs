@@ -122,7 +122,9 @@ impl Leg {
             (Start::Response(300..), "INVITE") if is_initial && self.is_caller => end("", false),
             (Start::Response(_), "INVITE") if is_initial && self.is_caller => {
                 self.invite.1 = true;
-                self.alone_since = self.alone_since.filter(|_| self.answered.is_some());
+                if self.answered.is_none() {
+                    self.alone_since = None;
+                }
             }
             (Start::Response(..300), "INVITE") if is_initial => {
                 self.tag.get_or_insert_with(|| tag.to_owned());

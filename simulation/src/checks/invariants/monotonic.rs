@@ -149,65 +149,22 @@ mod tests {
             reserved_to: [64, 128],
             ..Progress::default()
         };
+        let with = |mut progress: Progress, change: fn(&mut Progress)| {
+            change(&mut progress);
+            progress
+        };
+        let ringing = Progress::default();
         for (before, after) in [
+            (answered, with(answered, |call| call.answered = false)),
+            (answered, with(answered, |call| call.acked = false)),
+            (answered, with(answered, |call| call.reserved_to[1] = 64)),
+            (with(answered, |call| call.attempt = 2), answered),
+            (with(ringing, |call| call.cancelled = true), ringing),
+            (with(answered, |call| call.added[1] = Some(1)), answered),
+            (answered, with(answered, |call| call.repeats = true)),
             (
-                answered,
-                Progress {
-                    answered: false,
-                    ..answered
-                },
-            ),
-            (
-                answered,
-                Progress {
-                    acked: false,
-                    ..answered
-                },
-            ),
-            (
-                answered,
-                Progress {
-                    reserved_to: [64, 64],
-                    ..answered
-                },
-            ),
-            (
-                Progress {
-                    attempt: 2,
-                    ..answered
-                },
-                answered,
-            ),
-            (
-                Progress {
-                    cancelled: true,
-                    ..Progress::default()
-                },
-                Progress::default(),
-            ),
-            (
-                Progress {
-                    added: [None, Some(1)],
-                    ..answered
-                },
-                answered,
-            ),
-            (
-                answered,
-                Progress {
-                    repeats: true,
-                    ..answered
-                },
-            ),
-            (
-                Progress {
-                    in_menu: true,
-                    ..answered
-                },
-                Progress {
-                    reserved_to: [0, 128],
-                    ..answered
-                },
+                with(answered, |call| call.in_menu = true),
+                with(answered, |call| call.reserved_to[0] = 0),
             ),
         ] {
             let mut invariant = Monotonic::default();
@@ -261,19 +218,12 @@ mod tests {
     #[test]
     fn i31_decreasing_time_is_found_except_after_a_restart() {
         let mut invariant = Monotonic::default();
-        assert_eq!(
-            invariant.compare(1, 5, ClusterTime(9), BTreeMap::new()),
-            None
-        );
-        assert_eq!(
-            invariant.compare(1, 2, ClusterTime(4), BTreeMap::new()),
-            None,
-            "it replays its log"
-        );
-        assert!(
-            invariant
-                .compare(1, 3, ClusterTime(3), BTreeMap::new())
-                .is_some()
-        );
+        let mut is_found = |index, time| {
+            let found = invariant.compare(1, index, ClusterTime(time), BTreeMap::new());
+            found.is_some()
+        };
+        assert!(!is_found(5, 9));
+        assert!(!is_found(2, 4), "it replays its log");
+        assert!(is_found(3, 3));
     }
 }

@@ -127,20 +127,14 @@ mod tests {
     fn i12_a_changed_description_under_an_old_version_is_found() {
         let leg = || ("c".to_owned(), IpAddr::from([10, 0, 2, 1]));
         let mut offers = OneOffer::new(Arc::default());
-        assert_eq!(offers.check_sent(leg(), 1, "a"), None);
-        assert_eq!(offers.check_sent(leg(), 1, "a"), None, "a repetition");
-        assert_eq!(offers.check_sent(leg(), 2, "b"), None);
-        assert_eq!(
-            offers.check_sent(leg(), 1, "a"),
-            None,
-            "an old answer, repeated"
-        );
-        assert!(offers.check_sent(leg(), 2, "c").is_some());
-        assert_eq!(offers.check_sent(leg(), 5, "d"), None);
-        assert!(
-            offers.check_sent(leg(), 3, "e").is_some(),
-            "a new one under an older version"
-        );
+        let mut is_found = |version, sdp| offers.check_sent(leg(), version, sdp).is_some();
+        assert!(!is_found(1, "a"));
+        assert!(!is_found(1, "a"), "a repetition");
+        assert!(!is_found(2, "b"));
+        assert!(!is_found(1, "a"), "an old answer, repeated");
+        assert!(is_found(2, "c"));
+        assert!(!is_found(5, "d"));
+        assert!(is_found(3, "e"), "a new one under an older version");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::world::plan::trunk_name;
 use crate::world::sip_text::Start;
 
 /// I-2: a refusal is compared with what was in use shortly before.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct NoFalseRefusal {
     /// Whether it judges the refusals by the tenant's limit, or the others. Neither kind excuses the other.
     is_for_tenant: bool,
@@ -90,12 +90,8 @@ impl NoFalseRefusal {
     /// Records in `effects` which calls a limit has refused.
     pub fn new(effects: Arc<Effects>) -> NoFalseRefusal {
         NoFalseRefusal {
-            is_for_tenant: false,
             effects,
-            full: None,
-            seen: BTreeMap::new(),
-            invited_at: BTreeMap::new(),
-            refused: BTreeSet::new(),
+            ..NoFalseRefusal::default()
         }
     }
 
@@ -229,35 +225,15 @@ mod tests {
 
     #[test]
     fn i2_only_a_possible_state_between_two_checks_excuses_a_refusal() {
-        let before = Progress {
-            applied: 7,
-            cdrs: 2,
-            resources: 3,
+        let progress = |applied, cdrs, resources| Progress {
+            applied,
+            cdrs,
+            resources,
         };
-        assert!(
-            !Progress {
-                applied: 11,
-                cdrs: 3,
-                resources: 4
-            }
-            .hides(before),
-            "seen step by step"
-        );
-        assert!(
-            Progress {
-                applied: 12,
-                ..before
-            }
-            .hides(before)
-        );
-        assert!(Progress { cdrs: 4, ..before }.hides(before));
-        assert!(
-            Progress {
-                resources: 5,
-                ..before
-            }
-            .hides(before),
-            "lowered and raised"
-        );
+        let before = progress(7, 2, 3);
+        assert!(!progress(11, 3, 4).hides(before), "seen step by step");
+        assert!(progress(12, 2, 3).hides(before));
+        assert!(progress(7, 4, 3).hides(before));
+        assert!(progress(7, 2, 5).hides(before), "lowered and raised");
     }
 }

@@ -417,27 +417,16 @@ mod tests {
     #[test]
     fn i23_a_former_owner_that_keeps_registering_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(
-            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
-            None
-        );
-        assert_eq!(
-            one.check_register(at(5), (1, SOURCE), &message("a", 2), "u", true),
-            None
-        );
-        assert_eq!(
-            one.check_register(at(900), (2, SOURCE), &message("b", 1), "u", false),
-            None
-        );
-        assert_eq!(
-            one.check_register(at(900), (1, SOURCE), &message("c", 1), "another", false),
-            None
-        );
-        assert!(
-            one.check_register(at(950), (1, SOURCE), &message("a", 2), "u", true)
-                .is_some(),
-            "a retransmission counts too"
-        );
+        let mut is_found = |ms, node, request, user, has_credentials| {
+            let found = one.check_register(at(ms), (node, SOURCE), &request, user, has_credentials);
+            found.is_some()
+        };
+        assert!(!is_found(0, 1, message("a", 1), "u", false));
+        assert!(!is_found(5, 1, message("a", 2), "u", true));
+        assert!(!is_found(900, 2, message("b", 1), "u", false));
+        assert!(!is_found(900, 1, message("c", 1), "another", false));
+        // A retransmission counts too.
+        assert!(is_found(950, 1, message("a", 2), "u", true));
     }
 
     #[test]
@@ -462,29 +451,16 @@ mod tests {
     #[test]
     fn i23_a_node_that_retries_too_soon_is_found() {
         let mut one = OneRegistrant::default();
-        assert_eq!(
-            one.check_register(at(0), (1, SOURCE), &message("a", 1), "u", false),
-            None
-        );
-        assert_eq!(
-            one.check_register(at(500), (1, SOURCE), &message("a", 1), "u", false),
-            None,
-            "a retransmission by Timer E is no new attempt"
-        );
-        assert_eq!(
-            one.check_register(at(1_000), (1, SOURCE), &message("a", 2), "u", false),
-            None
-        );
-        assert!(
-            one.check_register(at(2_500), (1, SOURCE), &message("a", 3), "u", false)
-                .is_some(),
-            "2 s are the least"
-        );
+        let is_found = |one: &mut OneRegistrant, ms, cseq| {
+            let found = one.check_register(at(ms), (1, SOURCE), &message("a", cseq), "u", false);
+            found.is_some()
+        };
+        assert!(!is_found(&mut one, 0, 1));
+        assert!(!is_found(&mut one, 500, 1), "Timer E retransmits");
+        assert!(!is_found(&mut one, 1_000, 2));
+        assert!(is_found(&mut one, 2_500, 3), "2 s are the least");
         one.record_grant(&message("a", 3));
-        assert_eq!(
-            one.check_register(at(5_500), (1, SOURCE), &message("a", 4), "u", false),
-            None
-        );
+        assert!(!is_found(&mut one, 5_500, 4));
     }
 
     #[test]

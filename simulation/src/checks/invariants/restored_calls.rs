@@ -61,6 +61,8 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".record.began .state.since .recorded.since .queue.since .note .slots .scopes .admit.ports .admit.invite"),
     (Rule::Any, ".admit.key .application.admit .application.answered .application.ended"),
     (Rule::While("is_paused: true|numbered: 0, parties: []"), ".services"),
+    // It notes that it transcodes when it opens the relay, and the running call with its next change.
+    (Rule::Without("transcoded"), ".cx.events"),
     // Caches, and the numbers by which one owner finds its legs and its open requests.
     (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
     (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
@@ -68,6 +70,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),
+    (Rule::While("state: Answered"), ".provisional.received"),
     (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
     (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
     (Rule::While("legs_added: 0, last_refer: None"), ".transfers"),

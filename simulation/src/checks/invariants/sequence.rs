@@ -252,16 +252,9 @@ mod tests {
     fn i12_no_method_may_come_below_a_sent_number() {
         for method in ["OPTIONS", "REFER", "NOTIFY"] {
             let mut leg = Leg::default();
-            assert_eq!(
-                leg.check_request(
-                    &SipText {
-                        to_tag: "u",
-                        ..message("BYE", 3, "a", "t")
-                    },
-                    "BYE"
-                ),
-                None
-            );
+            let mut bye = message("BYE", 3, "a", "t");
+            bye.to_tag = "u";
+            assert_eq!(leg.check_request(&bye, "BYE"), None);
             assert!(
                 leg.check_request(&message(method, 2, "b", "t"), method)
                     .is_some(),
@@ -273,36 +266,18 @@ mod tests {
     #[test]
     fn i12_a_reused_number_and_a_new_tag_are_found() {
         let mut leg = Leg::default();
-        assert_eq!(
-            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
-            None
-        );
-        assert_eq!(
-            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
-            None,
-            "sent again"
-        );
-        assert_eq!(leg.check_request(&message("ACK", 1, "b", "t"), "ACK"), None);
-        assert!(
-            leg.check_request(&message("BYE", 1, "c", "t"), "BYE")
-                .is_some(),
-            "the number of the INVITE"
-        );
-        assert_eq!(leg.check_request(&message("BYE", 2, "d", "t"), "BYE"), None);
-        assert_eq!(
-            leg.check_request(&message("INVITE", 1, "a", "t"), "INVITE"),
-            None,
-            "sent again after a newer one"
-        );
-        assert!(
-            leg.check_request(&message("INVITE", 2, "a", "t"), "INVITE")
-                .is_some(),
-            "another number, an old branch"
-        );
-        assert!(
-            leg.check_request(&message("BYE", 3, "e", "u"), "BYE")
-                .is_some(),
-            "another tag"
-        );
+        for (method, cseq, branch, tag, is_found, why) in [
+            ("INVITE", 1, "a", "t", false, "the first"),
+            ("INVITE", 1, "a", "t", false, "sent again"),
+            ("ACK", 1, "b", "t", false, "its ACK"),
+            ("BYE", 1, "c", "t", true, "the number of the INVITE"),
+            ("BYE", 2, "d", "t", false, "the next number"),
+            ("INVITE", 1, "a", "t", false, "sent again after a newer one"),
+            ("INVITE", 2, "a", "t", true, "another number, an old branch"),
+            ("BYE", 3, "e", "u", true, "another tag"),
+        ] {
+            let found = leg.check_request(&message(method, cseq, branch, tag), method);
+            assert_eq!(found.is_some(), is_found, "{why}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use call::HomeId;
+use call::{CallId, Cdr, HomeId};
 use cluster::{State, TakeoverCause, TakeoverEntry};
 use machine::Instant;
 
@@ -13,26 +13,30 @@ use crate::world::plan::Plan;
 use crate::world::time::EPOCH;
 
 /// I-85.
+#[derive(Default)]
 pub(super) struct TrueHistory {
     faults: Vec<Fault>,
     detect: Duration,
     has_shards: bool,
-    /// When each process, by its incarnation, was last seen to exist.
-    processes: BTreeMap<u32, Instant>,
+    /// The node of each process, by its incarnation, and when the process was last seen to exist.
+    processes: BTreeMap<u32, (u64, Instant)>,
     /// The newest index that a replica has applied, and the holders there.
     index: u64,
     holdings: BTreeMap<HomeId, Holding>,
     /// When the former holder died, by the number of the entry.
     deaths: BTreeMap<u64, Instant>,
+    /// The entries of the deaths that each call has survived.
+    survived: BTreeMap<CallId, Vec<u64>>,
 }
 
 /// A home with a holder.
-#[derive(Clone, Copy)]
 struct Holding {
     node: u64,
     incarnation: u32,
     epoch: u64,
     calls: usize,
+    /// Those of its calls that are in the main group.
+    records: Vec<CallId>,
 }
 
 impl TrueHistory {
@@ -41,10 +45,7 @@ impl TrueHistory {
             faults: plan.faults.clone(),
             detect,
             has_shards: plan.shard_size > 0,
-            processes: BTreeMap::new(),
-            index: 0,
-            holdings: BTreeMap::new(),
-            deaths: BTreeMap::new(),
+            ..TrueHistory::default()
         }
     }
 
@@ -69,18 +70,39 @@ impl TrueHistory {
                     entries.len()
                 ));
             };
-            if let Some(fault) = self.check(now, was, entry, is_next) {
+            if let Some(fault) = self.check(now, &was, entry, is_next) {
                 return Some(format!("{fault}: {entry:?}"));
             }
+            if is_next
+                && entry.cause == TakeoverCause::Crashed
+                && state.version().records_call_takeovers()
+            {
+                for call in was.records.iter().filter(|id| state.call(**id).is_some()) {
+                    self.survived.entry(*call).or_default().push(entry.seq);
+                }
+            }
         }
-        None
+        state.cdrs().find_map(|(_, cdr)| self.check_cdr(cdr))
+    }
+
+    /// The CDR of a call that has survived its node names that takeover, and the node that admitted the call.
+    fn check_cdr(&mut self, cdr: &Cdr) -> Option<String> {
+        let survived = self.survived.remove(&cdr.id)?;
+        let (admitted_by, _) = self.processes.get(&cdr.id.incarnation().0)?;
+        let is_named = |seq: &u64| {
+            let name = format!("taken-over:{seq}:");
+            cdr.events.iter().any(|event| event.starts_with(&name))
+        };
+        (cdr.node_start.0 != *admitted_by || !survived.iter().all(is_named)).then(|| {
+            format!("a call of node {admitted_by} survived takeovers {survived:?}, but has {cdr:?}")
+        })
     }
 
     /// `is_next` tells that no batch lies between `was` and the entry.
     fn check(
         &mut self,
         now: Instant,
-        was: Holding,
+        was: &Holding,
         entry: &TakeoverEntry,
         is_next: bool,
     ) -> Option<String> {
@@ -100,7 +122,7 @@ impl TrueHistory {
         if is_next && is_alone && !self.has_shards && entry.calls as usize != was.calls {
             return Some(format!("the home had {} calls", was.calls));
         }
-        let died = *self.processes.get(&was.incarnation)?;
+        let (_, died) = *self.processes.get(&was.incarnation)?;
         if died == now {
             let claims_end = matches!(entry.cause, Crashed | Restarted);
             return claims_end.then(|| "the process still runs".to_owned());
@@ -154,8 +176,9 @@ impl TrueHistory {
 impl Invariant for TrueHistory {
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
         for node in view.nodes {
+            let incarnation = node.cluster().booted().incarnation.0;
             self.processes
-                .insert(node.cluster().booted().incarnation.0, view.at);
+                .insert(incarnation, (node.cluster().node().0, view.at));
         }
         let newest = view
             .changed
@@ -194,7 +217,9 @@ fn holdings(state: &State) -> BTreeMap<HomeId, Holding> {
         if let Some(holder) = home.holder
             && let Some(node) = state.node(holder)
         {
+            let records = state.calls().filter(|record| record.home == id);
             let holding = Holding {
+                records: records.map(|record| record.id).collect(),
                 node: holder.0,
                 incarnation: node.incarnation.0,
                 epoch: home.epoch.0,

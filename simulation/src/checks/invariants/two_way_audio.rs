@@ -133,48 +133,15 @@ mod tests {
         let mut plan = Plan::of(1, &Cut::default());
         plan.faults.clear();
         let mut reception = RtpReception::every(Duration::from_secs(1));
-        assert_eq!(
-            silence(&reception, span(0, 2_000), |gap| is_too_long(
-                1,
-                &reception,
-                gap,
-                &Effects::default(),
-                &plan
-            )),
-            None
-        );
-        assert_eq!(
-            silence(&reception, span(0, 9_000), |gap| is_too_long(
-                1,
-                &reception,
-                gap,
-                &Effects::default(),
-                &plan
-            )),
-            Some(span(0, 9_000)),
-            "it never received RTP"
-        );
+        let until = |reception: &RtpReception, ms| {
+            let is_long = |gap| is_too_long(1, reception, gap, &Effects::default(), &plan);
+            silence(reception, span(0, ms), is_long)
+        };
+        assert_eq!(until(&reception, 2_000), None);
+        assert_eq!(until(&reception, 9_000), Some(span(0, 9_000)), "no RTP");
         reception.times = (1..9).map(|second| at(second * 1_000)).collect();
-        assert_eq!(
-            silence(&reception, span(0, 9_000), |gap| is_too_long(
-                1,
-                &reception,
-                gap,
-                &Effects::default(),
-                &plan
-            )),
-            None
-        );
-        assert_eq!(
-            silence(&reception, span(0, 12_000), |gap| is_too_long(
-                1,
-                &reception,
-                gap,
-                &Effects::default(),
-                &plan
-            )),
-            Some(span(8_000, 12_000))
-        );
+        assert_eq!(until(&reception, 9_000), None);
+        assert_eq!(until(&reception, 12_000), Some(span(8_000, 12_000)));
         let ours = [span(0, 3_000), span(6_000, 9_000)];
         let theirs = [span(100, 9_100)];
         assert_eq!(

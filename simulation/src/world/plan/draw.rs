@@ -267,7 +267,7 @@ impl Plan {
     /// Restricts peers to one behaviour, or to none if it is cut, and lifts the trunk's limit.
     fn restrict_to(&mut self, kind: Kind, is_cut: bool) {
         self.limit = 1_000;
-        self.variety = Variety::plain();
+        self.variety = Variety::default();
         if matches!(kind, Kind::TcpReset | Kind::TcpHalfOpen) {
             // All peers use TCP.
             self.variety.tcp = u8::MAX;

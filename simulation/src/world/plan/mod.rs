@@ -392,7 +392,7 @@ impl Default for Plan {
             calls: Vec::new(),
             calm: CALM,
             faults: Vec::new(),
-            variety: Variety::plain(),
+            variety: Variety::default(),
             deployment: Deployment::default(),
             named: false,
             guarded: false,

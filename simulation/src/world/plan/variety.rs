@@ -15,10 +15,11 @@ use crate::world::plan::prepaid::Prepaid;
 use crate::world::plan::redirects::Redirects;
 
 /// Which addresses callers call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Homes {
     /// Floating ones, which move with their calls.
+    #[default]
     Floating,
     /// Floating ones, and the nodes' own.
     Both,
@@ -27,8 +28,8 @@ pub enum Homes {
 }
 
 /// The features of a seed's world.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(default = "Variety::plain", deny_unknown_fields)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct Variety {
     /// Which addresses callers call.
     pub homes: Homes,
@@ -125,28 +126,6 @@ impl Variety {
         }
         if let Some(redirects) = &mut self.redirects {
             redirects.signs = false;
-        }
-    }
-
-    /// The plainest sort.
-    pub fn plain() -> Variety {
-        Variety {
-            homes: Homes::Floating,
-            trunk_forbids: false,
-            gateways_forbid: false,
-            media: false,
-            third_hosts: false,
-            callees_end: false,
-            holds: false,
-            tcp: 0,
-            redirects: None,
-            insides: false,
-            watchful: false,
-            emergencies: false,
-            accounts: None,
-            manners: Manners::of([]),
-            prepaid: None,
-            decks: false,
         }
     }
 

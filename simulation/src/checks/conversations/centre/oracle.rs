@@ -24,6 +24,7 @@ use crate::world::plan::centre::{CentreScript, MemberScript, Route};
 use crate::world::plan::node_at;
 use crate::world::plan::script::RING;
 
+#[derive(Default)]
 pub(super) struct CentreOracle {
     pub verdict: Verdict,
     /// The calls that have met a storm or lost a message.
@@ -56,14 +57,8 @@ struct MemberView {
 impl CentreOracle {
     pub fn new(script: &CentreScript) -> CentreOracle {
         CentreOracle {
-            verdict: Verdict::default(),
-            excused: BTreeSet::new(),
-            judged: BTreeSet::new(),
             members: vec![MemberView::default(); script.members.len()],
-            deadlines: Deadlines::default(),
-            checked_at: Instant::ZERO,
-            unsettled_at: Instant::ZERO,
-            queued_at: Instant::ZERO,
+            ..CentreOracle::default()
         }
     }
 

@@ -15,6 +15,7 @@ use crate::parties::{ApiCall, request};
 use crate::world::plan::{CALM, FIRST};
 
 /// The orders to close, and the statements that any node has had.
+#[derive(Default)]
 pub(in crate::checks::conversations) struct Closing {
     call: Option<ApiCall>,
     sent: usize,
@@ -29,12 +30,8 @@ pub(in crate::checks::conversations) struct Closing {
 impl Closing {
     pub fn new() -> Closing {
         Closing {
-            call: None,
-            sent: 0,
             due: FIRST,
-            seen: BTreeMap::new(),
-            confirmed: BTreeMap::new(),
-            violations: Vec::new(),
+            ..Closing::default()
         }
     }
 
