@@ -229,6 +229,19 @@ fn a_second_invite_is_a_new_call_while_the_first_has_its_connection() {
     first.receives_nothing(5);
 }
 
+/// RFC 3261 §8.2.2.2.
+#[test]
+fn a_copy_at_another_node_is_merged_while_the_first_has_its_connection() {
+    let ladder = Ladder::new(1, RESOURCES);
+    ladder.set("trunk pbx", "access.networks = ['192.0.2.0/24']");
+    let [pbx, carrier] = [ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1")];
+    let (a, first) = ringing([pbx, carrier]);
+    pbx.to((node_sip(ladder.idle_node()), 5060));
+    let copy = a.second_invite().with("CSeq: 1 INVITE");
+    copy.send().receives(482);
+    first.receives_nothing(5);
+}
+
 /// The first connection may be half-open.
 #[test]
 fn a_later_invite_on_another_connection_continues_the_call() {

@@ -134,17 +134,11 @@ mod tests {
     #[test]
     fn i28_a_second_cdr_of_a_call_and_a_number_of_two_calls_are_found() {
         let mut cdrs = OneCdrPerCall::default();
-        assert_eq!(cdrs.record_cdr(1, CallId(10)), None);
-        assert_eq!(
-            cdrs.record_cdr(1, CallId(10)),
-            None,
-            "another node has it too"
-        );
-        assert_eq!(cdrs.record_cdr(2, CallId(11)), None);
-        assert!(cdrs.record_cdr(3, CallId(10)).is_some(), "a second CDR");
-        assert!(
-            cdrs.record_cdr(2, CallId(12)).is_some(),
-            "one number, two calls"
-        );
+        let mut is_found = |number, call| cdrs.record_cdr(number, CallId(call)).is_some();
+        assert!(!is_found(1, 10));
+        assert!(!is_found(1, 10), "another node has it too");
+        assert!(!is_found(2, 11));
+        assert!(is_found(3, 10), "a second CDR");
+        assert!(is_found(2, 12), "one number, two calls");
     }
 }

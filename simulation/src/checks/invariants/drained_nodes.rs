@@ -114,17 +114,11 @@ mod tests {
     fn a_drained_node_is_found_only_if_it_keeps_a_home() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let mut drained = DrainedIsEmpty::default();
-        assert_eq!(drained.check_undrained(at(0), &[1, 2]), None);
-        assert_eq!(drained.check_undrained(at(3_000), &[1]), None);
-        assert_eq!(drained.check_undrained(at(3_400), &[1, 2]), None);
-        assert!(
-            drained.check_undrained(at(3_600), &[1, 2]).is_some(),
-            "node 1"
-        );
-        assert_eq!(
-            drained.check_undrained(at(6_000), &[2]),
-            None,
-            "it began anew"
-        );
+        let mut is_found = |ms, nodes: &[u64]| drained.check_undrained(at(ms), nodes).is_some();
+        assert!(!is_found(0, &[1, 2]));
+        assert!(!is_found(3_000, &[1]));
+        assert!(!is_found(3_400, &[1, 2]));
+        assert!(is_found(3_600, &[1, 2]), "node 1");
+        assert!(!is_found(6_000, &[2]), "it began anew");
     }
 }

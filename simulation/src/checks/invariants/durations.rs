@@ -107,13 +107,20 @@ fn bounds(
     let mut earliest = effects.unavailability_at(left + TOLERANCE).start.min(left)
         - effects.unmeasured_outage(picked_up..left, plan.has_wrong_clock());
     // Without audio, the last sign of a peer whose BYE is lost may be the end of an earlier connection.
-    if lost_bye.is_some() && cdr["packets_a"].is_null() && cdr["packets_b"].is_null() {
+    let is_cut_off = |loss| {
+        matches!(
+            loss,
+            Some(Exception::ConnectionLost | Exception::FixedHomeLost)
+        )
+    };
+    let bye_loss = lost_bye.and_then(|at| effects.lost_transaction(number, "BYE", at));
+    if is_cut_off(bye_loss) && cdr["packets_a"].is_null() && cdr["packets_b"].is_null() {
         earliest = earliest - PROBED_WITHIN;
     }
     // A caller that has lost its connection, and so its answer, pays for no time.
     let is_in_time = |at| at < gone.unwrap_or(last_seen).min(began + TRANSACTION_TIMEOUT);
     if caller.is_some_and(|leg| !leg.answered.is_some_and(is_in_time))
-        && effects.lost_message(number, began, last_seen).is_some()
+        && is_cut_off(effects.lost_message(number, began, last_seen))
     {
         earliest = answered;
     }
@@ -125,7 +132,7 @@ fn bounds(
     let ends: Option<Vec<Instant>> = all().map(|leg| Some(leg.end()?.at)).collect();
     if let Some(over) = ends.into_iter().flatten().max() {
         let unheard = effects
-            .exception(number, left, over)
+            .lost_message(number, left, over)
             .map_or(Duration::ZERO, |_| TRANSACTION_TIMEOUT);
         latest = latest.min(effects.unavailability_at(over).end + unheard + effects.delay(number));
     }

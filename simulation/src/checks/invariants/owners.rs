@@ -9,7 +9,7 @@ use machine::Instant;
 
 use super::{Invariant, View};
 
-/// The peers of such work seldom notice a short absence of its node, so this reads the state.
+/// Peers seldom notice a short wait, so this reads the state.
 #[derive(Debug, Default)]
 pub(super) struct Owned {
     pub storm_start: Option<Instant>,

@@ -33,7 +33,7 @@ impl Invariant for RestoredStates {
             let bytes = Vec::from_iter(state.clone().into_snapshot(Vec::new()).flatten());
             found.extend(compare(state, ShardState::from_snapshot(&bytes)));
         });
-        found.retain(|field| !ALLOWED.iter().any(|part| field.contains(part)));
+        found.retain(|field| !is_allowed(field));
         (!found.is_empty()).then(|| found.join("; "))
     }
 }
@@ -46,10 +46,14 @@ fn compare<T: Debug>(running: &T, restored: Result<(Vec<u8>, T), impl Debug>) ->
     }
 }
 
+fn is_allowed(field: &str) -> bool {
+    // Each entry of the log brings its term.
+    field.starts_with(".term: ") || ALLOWED.iter().any(|part| field.contains(part))
+}
+
 /// The parts of paths that may differ.
-const ALLOWED: [&str; 8] = [
-    // Each batch sets these before its first command.
-    ".term: ",
+const ALLOWED: [&str; 7] = [
+    // Each batch sets it before its first command.
     ".balances.matching",
     // A stage's activation takes these from the present resources.
     ".stage.draft.version",
