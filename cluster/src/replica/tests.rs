@@ -1,5 +1,6 @@
 //! The time and the CDR files of a replica that applies batches.
 
+use std::cell::Cell;
 use std::io;
 
 use env::{Disk, DiskDone, DiskOp, FileEntry, Lane};
@@ -35,8 +36,13 @@ impl Disk for Nothing {
     }
 
     fn submit(&self, _: Lane, _: DiskOp, done: DiskDone) {
-        done(Ok(()), Vec::new());
+        SUBMITTED.set(Some(done));
     }
+}
+
+thread_local! {
+    /// Completes the last operation of the disk.
+    static SUBMITTED: Cell<Option<DiskDone>> = const { Cell::new(None) };
 }
 
 impl Entry for Nothing {
@@ -87,6 +93,8 @@ fn the_cdrs_that_a_snapshot_skips_are_requested_once_the_earlier_ones_are_writte
     files.add_entry(5, &Nothing);
     assert_eq!(files.wants(Instant::ZERO, &[2]), None);
     files.flush();
+    assert_eq!(files.wants(Instant::ZERO, &[2]), None);
+    SUBMITTED.take().unwrap()(Ok(()), Vec::new());
     let gap = Span { from: 2, to: 4 };
     assert_eq!(files.wants(Instant::ZERO, &[2]), Some((2, gap)));
 }
