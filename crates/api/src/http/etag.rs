@@ -35,6 +35,8 @@ pub(crate) struct Condition {
     r#match: Option<String>,
     /// If-None-Match: none may match; `*`: the resource must not exist.
     none_match: Option<String>,
+    /// The version of all resources from which the change was derived.
+    version: Option<u64>,
     /// No value that a tenant has set may be overwritten.
     pub(crate) protects_tenant_changes: bool,
 }
@@ -52,7 +54,15 @@ impl Condition {
         Condition {
             r#match: list(header::IF_MATCH),
             none_match: list(header::IF_NONE_MATCH),
-            protects_tenant_changes: false,
+            ..Condition::default()
+        }
+    }
+
+    /// Holds until any resource changes.
+    pub(crate) fn of_version(version: u64) -> Condition {
+        Condition {
+            version: Some(version),
+            ..Condition::default()
         }
     }
 
@@ -61,13 +71,21 @@ impl Condition {
         Condition {
             r#match: None,
             none_match: self.none_match.filter(|tags| tags.trim() == "*"),
-            protects_tenant_changes: self.protects_tenant_changes,
+            ..self
         }
     }
 
-    /// Whether the request has If-Match or If-None-Match.
+    /// Whether the change depends on what is stored.
     pub(crate) fn is_any(&self) -> bool {
-        self.r#match.is_some() || self.none_match.is_some()
+        self.r#match.is_some() || self.none_match.is_some() || self.version.is_some()
+    }
+
+    /// Evaluates the precondition on the version of all resources.
+    pub(crate) fn check_version(&self, present: u64) -> Result<(), Problem> {
+        if self.version.is_some_and(|version| version != present) {
+            return Err(Problem::precondition_failed("the resources have changed"));
+        }
+        Ok(())
     }
 
     /// Evaluates the preconditions against the stored resource, if there is one.

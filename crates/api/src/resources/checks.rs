@@ -23,6 +23,7 @@ pub(super) fn check_allowed(
     resources: &Resources,
     condition: &Condition,
 ) -> Result<(Vec<Stored>, Vec<String>), Problem> {
+    condition.check_version(resources.version)?;
     let added = self_service::check_additions(client, &set.resources, resources)?;
     let before: Vec<Stored> = set
         .resources

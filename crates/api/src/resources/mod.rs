@@ -20,6 +20,7 @@ pub(crate) mod reserved;
 pub(crate) mod routes;
 mod self_service;
 pub(crate) mod sinks;
+mod stock;
 pub(crate) mod suspension;
 mod tenant_changes;
 

@@ -2,7 +2,7 @@
 
 use cluster::Role::{Admin, Operate, Read};
 
-use super::{apply, blocklists, forms, imports, lists, numbers, prompts, rates, suspension};
+use super::{apply, blocklists, forms, imports, lists, numbers, prompts, rates, stock, suspension};
 use crate::route::Access::{Cluster, Own, SelfService};
 use crate::route::{Content, Header, Route, any_object};
 
@@ -19,6 +19,7 @@ Route::post("/v1/import/rates", Cluster(Admin), imports::rates::post).named("imp
 Route::get("/v1/tariffs/{name}/history", Cluster(Read), imports::history::page).named("list_former_rates", "a page of the rates that imports have replaced in a tariff"),
 Route::post("/v1/import/numbers", Cluster(Admin), imports::numbers::post).named("import_numbers", "imports a list of numbers (CSV, XLSX or zip), and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::numbers::NumberImport>()),
 Route::post("/v1/import/agents", SelfService(Admin), imports::agents::post).named("import_agents", "imports a list of agents (CSV, XLSX or zip), and reports its columns and changes").takes_large(Content::File("application/octet-stream")).gives(Content::json::<imports::agents::AgentImport>()),
+Route::post("/v1/numbers/assign", Cluster(Admin), stock::assign).named("assign_number", "gives a trunk a number or block in stock, or one number of such a block"),
 Route::post("/v1/numbers/delete", Cluster(Admin), numbers::delete).named("delete_numbers", "removes many numbers, all or none").takes_large(Content::json::<numbers::NumberSelection>()),
 Route::post("/v1/trunks/{name}/suspend", Cluster(Operate), suspension::suspend_trunk).named("suspend_trunk", "rejects its calls, other than emergency calls"),
 Route::post("/v1/tenants/{name}/suspend", Cluster(Operate), suspension::suspend_tenant).named("suspend_tenant", "rejects its calls, other than emergency calls"),

@@ -229,3 +229,115 @@ async fn a_block_list_is_loaded_paged_and_kept_apart_from_those_of_tenants() {
     );
     assert_eq!(api.get("/v1/blocklists/callers").await.json()["total"], 2);
 }
+
+impl TestApi {
+    async fn assign(&self, body: Value) -> Response {
+        let body = body.to_string();
+        self.request("POST", "/v1/numbers/assign", "application/json", &body)
+            .await
+    }
+
+    /// Each entry of the numbers that begin with +3130, as `FIRST LAST TRUNK` without that prefix.
+    async fn entries(&self) -> Vec<String> {
+        let list = self.get("/v1/numbers?prefix=3130").await.json();
+        let mut entries = Vec::new();
+        for item in list["items"].as_array().expect("a list") {
+            let words = ["e164", "last", "trunk"].map(|key| item[key].as_str().unwrap_or("-"));
+            entries.push(words.join(" ").replace("+3130", ""));
+        }
+        entries
+    }
+}
+
+#[tokio::test]
+async fn any_number_of_a_block_in_stock_is_assigned_alone() {
+    let api = TestApi::shared().await;
+    api.applied(
+        "[[number]]\ne164 = '+31305550100'\nlast = '+31305550104'\nextension_digits = 2\ndisplay_name = 'Stock'\n\
+         [[number]]\ne164 = '+31305550200'\nlast = '+31305550299'\n",
+    )
+    .await;
+    let rest = "5550200 5550299 -";
+    for (number, trunk, expected) in [
+        (
+            "+31 30 555 0101",
+            "b",
+            vec!["5550100 5550104 -", "5550101 - b", rest],
+        ),
+        // The block must not begin at the number that is sold already.
+        (
+            "+31305550100",
+            "t",
+            vec!["5550100 - t", "5550101 - b", "5550102 5550104 -", rest],
+        ),
+    ] {
+        let response = api.assign(json!({"number": number, "trunk": trunk})).await;
+        assert_eq!(response.status, 200, "{}", response.body);
+        assert_eq!(api.entries().await, expected);
+    }
+    for (number, label) in [("0100", Value::Null), ("0102", json!("Stock"))] {
+        let entry = api
+            .get(&format!("/v1/numbers/+3130555{number}"))
+            .await
+            .json();
+        assert_eq!(
+            (&entry["extension_digits"], &entry["display_name"]),
+            (&json!(2), &label)
+        );
+    }
+
+    for (number, trunk, status, cause) in [
+        ("+31305550101", "t", 409, "trunk b has it"),
+        ("+31305550105", "t", 400, "is not in stock"),
+        ("030 555 0102", "t", 400, "international form"),
+        ("+313055501021", "t", 400, "extension digits"),
+        ("+31305550102", "tt", 400, "no trunk is called tt"),
+    ] {
+        let response = api.assign(json!({"number": number, "trunk": trunk})).await;
+        assert_eq!(response.status, status, "{}", response.body);
+        assert!(response.body.contains(cause), "{}", response.body);
+    }
+    let house = api.token("house", "admin", Some("house")).await;
+    let own = json!({"number": "+31305550102", "trunk": "t"}).to_string();
+    let refused = api
+        .as_bearer(&house, "POST", "/v1/numbers/assign", JSON, &own)
+        .await;
+    assert_eq!(refused.status, 403);
+
+    for number in ["+31305550102", "+31305550103", "+31305550104"] {
+        api.assign(json!({"number": number, "trunk": "t"})).await;
+    }
+    api.assign(json!({"number": "+31305550250", "trunk": "b", "whole_block": true}))
+        .await;
+    assert_eq!(
+        api.entries().await[2..],
+        [
+            "5550102 - t",
+            "5550103 - t",
+            "5550104 - t",
+            "5550200 5550299 b"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_number_that_two_request_at_once_is_assigned_once() {
+    let api = TestApi::shared().await;
+    api.applied("[[number]]\ne164 = '+31305550100'\nlast = '+31305550109'\n")
+        .await;
+    let assign = |number: &str, trunk: &str| api.assign(json!({"number": number, "trunk": trunk}));
+    let (one, other, neighbour) = tokio::join!(
+        assign("+31305550100", "t"),
+        assign("+31305550100", "b"),
+        assign("+31305550101", "b")
+    );
+    let winner = match (one.status, other.status, neighbour.status) {
+        (200, 409, 200) => "5550100 - t",
+        (409, 200, 200) => "5550100 - b",
+        statuses => panic!("{statuses:?}"),
+    };
+    assert_eq!(
+        api.entries().await,
+        [winner, "5550101 - b", "5550102 5550109 -"]
+    );
+}
