@@ -38,6 +38,7 @@ pub(crate) const PARAMETERS: &[&str] = &[
     "since",
     "until",
     "limit",
+    "newest",
     "trunk",
     "tenant",
     "gateway",
@@ -90,7 +91,7 @@ pub(crate) async fn list(
             "a tenant's token finds records only by the tenant's own gateways".to_owned(),
         ));
     }
-    let is_newest = filter.after.is_none() && filter.since.is_none();
+    let is_newest = filter.after.is_none() && (filter.since.is_none() || filter.takes_newest);
     let mut search = node.cluster().search_cdrs(&filter);
     let view = RecordView::new(&filter, TenantView::of(&node, &client));
     if let Some(wanted) = StepFilter::read(&query, &view)? {
@@ -351,6 +352,7 @@ fn read(query: &[(String, String)], now: WallTime) -> Result<CdrFilter, Problem>
             "limit" => {
                 filter.limit = Some(value.parse().map_err(|_| wrong("a number of records"))?)
             }
+            "newest" => filter.takes_newest = value.parse().map_err(|_| wrong("true or false"))?,
             "trunk" => filter.trunk = text(),
             // These depend on the client.
             "tenant" | "outcome" | "queue" | "takeover" => {}

@@ -18,6 +18,8 @@ pub(crate) struct RecordQuery {
     until: Option<String>,
     /// At most so many; 1,000 if left out
     limit: Option<u64>,
+    /// With `since` and without `after`: the last `limit` records of the period, instead of the first
+    newest: Option<bool>,
     /// Those before this seq: the page before, where the newest are asked for
     before: Option<u64>,
     trunk: Option<String>,

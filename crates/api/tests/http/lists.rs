@@ -171,3 +171,20 @@ async fn event_streams_beyond_the_limit_are_refused_at_once() {
     let others: Value = api.get("/v1/calls").await.json();
     assert_eq!(others["count"], 0);
 }
+
+#[tokio::test]
+async fn the_cdrs_of_a_period_are_paged_from_its_end() {
+    // Call n ends n seconds after 05:00.
+    let api = TestApi::with(None, 0, super::recorded(50)).await;
+    let period = "/v1/cdrs?since=2026-11-21T05:00:10Z&until=2026-11-21T05:00:15Z&limit=3";
+    for (more, expected) in [
+        ("", vec![10, 11, 12]),
+        ("&newest=true", vec![12, 13, 14]),
+        ("&newest=true&before=12", vec![10, 11]),
+    ] {
+        let page = api.get(&format!("{period}{more}")).await.json();
+        let items = page["items"].as_array().expect("a list").iter();
+        let seqs: Vec<u64> = items.filter_map(|item| item["seq"].as_u64()).collect();
+        assert_eq!(seqs, expected, "{more}");
+    }
+}
