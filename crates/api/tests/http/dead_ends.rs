@@ -72,7 +72,13 @@ async fn hours_without_a_target_are_reported_once_by_apply_and_always_by_the_doc
     let api = start().await;
     let gap = ["calls to +31201234567 of trunk `t` reach nobody while schedule `office` is open"];
     let file = number("'flow:menu outside office'");
-    assert_warns(&dry_run(&api, &file).await, &gap);
+    let preview = dry_run(&api, &file).await;
+    assert_warns(&preview, &gap);
+    assert!(preview.body.contains("or move the others to `forward`"));
+    assert_warns(
+        &dry_run(&api, &file.replace("delivery", "forward")).await,
+        &[],
+    );
     assert_begin(&dead_ends(&api, "secret", "/v1/doctor").await, &[]);
     assert_warns(
         &api.request("POST", "/v1/apply", "application/toml", &file)
@@ -154,7 +160,7 @@ async fn a_closed_step_is_a_dead_end_only_if_the_flow_then_ends() {
             Some("steps[0].connect: callers of trunk `t` reach nobody: ".to_owned()),
         ),
     ] {
-        let expected = expected.map(|text| format!("flow menu: {text}"));
+        let expected = expected.map(|text| format!("flow menu, step 1: {text}"));
         assert_warns(
             &dry_run(&api, &menu(&steps)).await,
             expected.as_deref().as_slice(),
@@ -245,8 +251,7 @@ async fn a_queue_needs_a_member_that_is_ready() {
             "{queue}member = [{{ name = 'anna', trunk = 't', groups = ['desk'], agent = {agent} }}]"
         )
     };
-    let absent =
-        "flow menu: steps[0].queue: callers of trunk `t` find every member paused or logged out";
+    let absent = "flow menu, step 1: steps[0].queue: callers of trunk `t` find every member paused or logged out";
     assert_warns(&dry_run(&api, &with(true)).await, &[absent]);
     assert_warns(&dry_run(&api, &with(false)).await, &[]);
     api.applied(&with(false)).await;
@@ -262,7 +267,7 @@ async fn a_queue_needs_a_member_that_is_ready() {
         .await;
     assert_warns(
         &deleted,
-        &["flow menu: steps[0].queue: callers of trunk `t` reach nobody"],
+        &["flow menu, step 1: steps[0].queue: callers of trunk `t` reach nobody"],
     );
 }
 
@@ -287,12 +292,12 @@ async fn a_deleted_prompt_names_its_flows_but_not_the_providers_to_a_tenant() {
     )
     .await;
 
-    let own = "flow menu: steps[0].play: there is no prompt `hello.wav`";
+    let own = "flow menu, step 1: steps[0].play: there is no prompt `hello.wav`";
     let path = "/v1/prompts/hello.wav?tenant=house";
     let preview = api
         .request("DELETE", &format!("{path}&dry_run=true"), "text/plain", "")
         .await;
-    assert_warns(&preview, &[own, "flow shared: steps[0].play: "]);
+    assert_warns(&preview, &[own, "flow shared, step 1: steps[0].play: "]);
     assert_begin(&dead_ends(&api, &token, "/v1/doctor/t").await, &[]);
     let expected = [own, "in a flow of the provider, your callers miss a prompt"];
     assert_warns(

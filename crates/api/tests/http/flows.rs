@@ -100,7 +100,7 @@ async fn every_mistake_of_a_new_flow_is_an_error_and_a_missing_prompt_a_warning(
         json!({"steps": [{"play": "gone.wav"}]}),
     )
     .await;
-    let warning = "flow shared: steps[0].play: there is no prompt `gone.wav`: upload it, or callers will not hear it";
+    let warning = "flow shared, step 1: steps[0].play: there is no prompt `gone.wav`: upload it, or callers will not hear it";
     assert_eq!(
         (stored.status, &stored.json()["warnings"]),
         (200, &json!([warning]))

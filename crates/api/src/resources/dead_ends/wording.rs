@@ -84,7 +84,13 @@ fn describe(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String
             (sentence, vec![subject])
         }
         Calls::Incoming { trunk, number } => {
-            let (outcome, advice) = outcome(dead_end);
+            let (outcome, mut advice) = outcome(dead_end);
+            let entry = number
+                .as_ref()
+                .and_then(|number| snapshot.resources.numbers.get(number));
+            if advice == COVER_TIMES && entry.is_some_and(|entry| !entry.delivery.is_empty()) {
+                advice = "add a target for those times, or move the others to `forward`, so that the trunk gets these calls";
+            }
             let sentence = Sentence {
                 start: "calls to ".to_owned(),
                 end: format!(" of trunk `{trunk}` {outcome}{when}"),
@@ -112,17 +118,24 @@ fn describe(snapshot: Snapshot<'_>, dead_end: &DeadEnd) -> (Sentence, Vec<String
             if !snapshot.shows(owner) {
                 return (in_providers_flow(dead_end, &when), Vec::new());
             }
-            let sentence = in_flow(
-                dead_end,
-                &format!("flow {flow}: {field}"),
-                trunk.as_ref(),
-                &when,
-            );
+            let sentence = in_flow(dead_end, &place(flow, field), trunk.as_ref(), &when);
             (
                 sentence,
                 trunk.iter().map(|trunk| format!("`{trunk}`")).collect(),
             )
         }
+    }
+}
+
+/// A field of a flow, with the number of its step. People count steps from 1, and a key's index counts from 0.
+fn place(flow: &Name, field: &str) -> String {
+    let index = field
+        .strip_prefix("steps[")
+        .and_then(|rest| rest.split_once(']'))
+        .and_then(|(index, _)| index.parse::<usize>().ok());
+    match index {
+        Some(index) => format!("flow {flow}, step {}: {field}", index + 1),
+        None => format!("flow {flow}: {field}"),
     }
 }
 
@@ -203,7 +216,7 @@ fn outcome(dead_end: &DeadEnd) -> (&'static str, &'static str) {
             "reach nobody",
             "add a target, or the account, member or route that one needs",
         ),
-        _ => ("reach nobody", "add a target for those times"),
+        _ => ("reach nobody", COVER_TIMES),
     }
 }
 
@@ -246,5 +259,6 @@ fn listed(subjects: &BTreeSet<String>) -> String {
 }
 
 const CHECK: &str = "dead-end";
+const COVER_TIMES: &str = "add a target for those times";
 const RAISE_LIMIT: &str = "raise `concurrent`, or remove it for no limit";
 const SUBJECTS_MAX: usize = 3;
