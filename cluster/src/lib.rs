@@ -38,6 +38,7 @@ pub use model::access::{
 pub use model::adjustment::Adjustment;
 pub use model::balance::{Balance, BalanceOrder, Payment};
 pub use model::billing::{AlertKind, BillingOrder, DAY_MS, Excess, Holding, Journal, TenantAlert};
+pub use model::brand::{Brand, Logo};
 pub use model::calendar::CalendarReport;
 pub use model::certificate::{CertificateExpired, CertificateNote, SharedCertificate, Wanted};
 pub use model::connections::{Connection, ConnectionUpdate};
@@ -55,6 +56,9 @@ pub use model::quality::AttemptSums;
 pub use model::registration::{
     Binding, ContactUpdate, Device, Place, Rebind, Register, Registered,
 };
+pub use model::second_factor::{
+    Code, CodeAttempt, CodeError, CodePurpose, Reencrypted, RequiredOf, SecondFactor,
+};
 pub use model::seq_gap::SeqGap;
 pub use model::shard::QueuedCaller;
 pub use model::sink::{SinkProgress, SinkReport, SinkStep};
@@ -65,7 +69,7 @@ pub use model::takeover::{
     Eviction, HOOK_WAIT, HomeOpened, Successor, TakeoverCause, TakeoverEntry,
 };
 pub use model::unpriced::UnpricedCall;
-pub use model::user::{PasswordHash, Session, User, UserOrder};
+pub use model::user::{Invitation, PasswordHash, Session, User, UserOrder};
 pub use model::version::APPLY_VERSION;
 pub use projection::{
     AuditEntry, CdrFilter, CdrSearch, Projection, ProjectionError, Retention, Unwritten,

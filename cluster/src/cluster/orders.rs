@@ -218,6 +218,15 @@ impl Cluster {
             .await
     }
 
+    /// Replaces the provider's brand; the default one clears it. `None` if this process was fenced off meanwhile.
+    pub async fn set_brand(&self, brand: crate::Brand) -> Option<Result<(), Refused>> {
+        if !self.read(|state| state.version().has_brand()) {
+            return Some(Err(Refused::Stale));
+        }
+        self.change_access(AccessOrder::SetBrand(Arc::new(brand)))
+            .await
+    }
+
     /// Changes users or sessions. `None` if this process was fenced off meanwhile.
     pub async fn order_users(&self, order: crate::UserOrder) -> Option<Result<(), Refused>> {
         if let Some(user) = order.new_user()

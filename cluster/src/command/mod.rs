@@ -509,6 +509,12 @@ pub enum Refused {
         /// What is counted, in the plural.
         what: &'static str,
     },
+    /// A user's second factor stands in the way.
+    #[error(transparent)]
+    Code(#[from] crate::CodeError),
+    /// No invitation has this secret.
+    #[error("this link has expired, or has been used: ask an administrator for a new one")]
+    UnknownInvitation,
 }
 
 /// The result of a process's `Boot`.

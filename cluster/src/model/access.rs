@@ -148,7 +148,7 @@ pub struct Attribution {
     pub(crate) is_by_owner: bool,
 }
 
-/// A change to the API tokens or to rights, or new audit log entries.
+/// A change to the API tokens, to rights or to the brand, or new audit log entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessOrder {
     /// Adds a token.
@@ -169,6 +169,8 @@ pub enum AccessOrder {
     Join(Box<super::join_token::JoinOrder>),
     /// A change that this administrator of a tenant makes, if it may. Since version 17.
     ByTenant(Principal, Box<AccountChange>),
+    /// Replaces the brand under which users see the console. Since version 18.
+    SetBrand(Arc<super::brand::Brand>),
 }
 
 /// A change of one user or token.

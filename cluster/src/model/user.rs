@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use trunk::Name;
 
 use crate::model::access::{Principal, Role};
+use crate::model::second_factor::{CodeAttempt, Reencrypted, RequiredOf};
 
 /// A person's account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +68,15 @@ impl Session {
     }
 }
 
+/// A link by which a user chooses its password, once. Since version 18.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    /// SHA-256 of the link's secret.
+    pub digest: [u8; 32],
+    /// When it expires.
+    pub ends_at: WallTime,
+}
+
 /// A change of users or sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserOrder {
@@ -78,14 +88,26 @@ pub enum UserOrder {
     SetRole(String, Role),
     /// Gives a user another password, and ends its sessions other than the one with this digest.
     SetPassword(String, PasswordHash, Option<[u8; 32]>),
-    /// Adds a session, if the user still has the password that was verified.
+    /// Adds a session, if the user still has the password that was verified, and needs no second factor.
     SignIn(String, PasswordHash, Session),
     /// Records a use of the session with this digest.
     Use([u8; 32], WallTime),
     /// Ends the session with this digest.
     SignOut([u8; 32]),
-    /// Adds a user of the role `agent`, who signs in as this member. Since version 18.
+    /// Adds a user of the role `agent`, who signs in as this member. Since version 18, as are all that follow.
     CreateAgent(User, Name),
+    /// Checks a user's code, and then does what it was given for. A wrong one is counted.
+    Attempt(CodeAttempt),
+    /// Removes a user's second factor, and ends its sessions.
+    ResetSecondFactor(String),
+    /// Sets who must have a second factor, and ends the sessions of those who lack it.
+    RequireSecondFactor(RequiredOf),
+    /// Stores the secrets of second factors under another key.
+    Reencrypt(Vec<Reencrypted>),
+    /// Gives a user an invitation, in place of an earlier one.
+    Invite(String, Invitation),
+    /// Gives a user the password that it has chosen at this time by the invitation with this digest, and ends its sessions.
+    AcceptInvitation([u8; 32], WallTime, PasswordHash),
 }
 
 impl UserOrder {

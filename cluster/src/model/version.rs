@@ -242,7 +242,11 @@ gates! {
         /// Whether a call is refused if its trunk was deleted before its admission.
         refuses_deleted_trunks,
         /// Whether groups learn from their calls: the setbacks of PBXs, and the misses, own calls and days of agents.
-        follows_members
+        follows_members,
+        /// Whether the provider can store a brand.
+        has_brand,
+        /// Whether users can have second factors and invitations.
+        has_second_factors
     }
 }
 

@@ -1,6 +1,7 @@
 //! The weight of a command, which limits the size of a batch and of a read from the log.
 
 use crate::command::Command;
+use crate::model::access::AccessOrder;
 use crate::model::billing::BillingOrder;
 use crate::model::stage::StageOrder;
 
@@ -12,6 +13,7 @@ impl Command {
             Command::PutResources(_)
             | Command::Edit(_)
             | Command::Restore(_)
+            | Command::User(_)
             | Command::ForTenants(_) => 1 + (crate::codec::size(self) >> 13),
             Command::Billing(order)
                 if matches!(
@@ -19,6 +21,9 @@ impl Command {
                     BillingOrder::Close(_) | BillingOrder::CloseAdjusted(_)
                 ) =>
             {
+                1 + (crate::codec::size(self) >> 13)
+            }
+            Command::Access(order) if matches!(**order, AccessOrder::SetBrand(_)) => {
                 1 + (crate::codec::size(self) >> 13)
             }
             Command::Shard(command) => command.weight(),

@@ -8,6 +8,7 @@ use serde::Serialize;
 use trunk::{Kind, Name, Party, Resource, Resources, Scope};
 
 use super::billing::JournalWriter;
+use super::brand::StoredBrand;
 use super::consistency::debug_assert_call;
 use super::digest::{self, Mixer};
 use super::members::MemberWriter;
@@ -267,6 +268,7 @@ impl State {
                 self_service::check(self, author, change)?;
                 self.change_account(node, change)?;
             }
+            AccessOrder::SetBrand(brand) => self.brand = StoredBrand::new(brand.clone()),
             AccessOrder::Note(deeds) => self.audit.note(deeds),
             AccessOrder::NoteBy(author, deeds) => {
                 self.audit.note_by(author.as_ref(), deeds, &self.resources)

@@ -1,5 +1,5 @@
 //! Backups: the part of the state that outlives its cluster. It has the resources, the counts of the rate windows, balances,
-//! statements, recent usage, API tokens, users, prompts, registrations and the audit log. It has no calls, and no CDRs:
+//! statements, recent usage, API tokens, users, the brand, prompts, registrations and the audit log. It has no calls, and no CDRs:
 //! those are in files.
 
 use std::collections::BTreeMap;
@@ -11,20 +11,23 @@ use serde::{Deserialize, Serialize};
 use trunk::{Kind, Name, Resources, Row, Scope, Word};
 
 use super::billing::{BooksRow, JournalWriter, Part};
+use super::brand::StoredBrand;
 use super::numbering::{Continuation, Numbering, SavedDeed, SavedNumbers};
 use super::prompts::{Piece, Prompts};
 use super::roster::Roster;
 use super::stage::Item;
 use super::succession::Succession;
 use super::windows::AllWindows;
-use super::{Delta, SnapshotError, State, Version};
+use super::{Delta, SecondFactors, SnapshotError, State, Version};
 use crate::command::Refused;
 use crate::model::access::{Principal, Right, Token};
 use crate::model::balance::Balance;
 use crate::model::billing::Journal;
+use crate::model::brand::Brand;
 use crate::model::home::{Bound, Home};
 use crate::model::member::SetPresence;
 use crate::model::registration::{Binding, Device};
+use crate::model::second_factor::{RequiredOf, SecondFactor};
 use crate::model::seq_gap::SeqGap;
 use crate::model::skipped::Sequence;
 use crate::model::statement::{SavedUsage, Statements};
@@ -44,6 +47,8 @@ pub struct Restore {
     tokens: Vec<Token>,
     /// Each user, and its member if it is an agent.
     users: Vec<(User, Option<Name>)>,
+    second_factors: SecondFactors,
+    brand: Option<Arc<Brand>>,
     /// The members whose presence is not that of a new one.
     presences: Vec<SetPresence>,
     rights: Vec<(Principal, Right)>,
@@ -79,9 +84,12 @@ pub(crate) enum Kept {
     /// The next line gets a higher number. Since version 17, as is the next.
     Skip(Sequence, u64),
     Deed(SavedDeed),
-    /// A user and its member. Since version 18, as is the next.
+    /// A user and its member. Since version 18, as are all that follow.
     Agent(Box<User>, Name),
     Presence(SetPresence),
+    SecondFactor(Principal, Arc<SecondFactor>),
+    SecondFactorRequired(RequiredOf),
+    Brand(Arc<Brand>),
 }
 
 impl Restore {
@@ -167,6 +175,8 @@ impl Restore {
             made_at: state.calendar.date(state.time),
             numbers: SavedNumbers::of(&state),
             continuation: Vec::new(),
+            second_factors: state.users.second_factors().clone(),
+            brand: state.brand.row(),
             statements: state.statements().clone(),
             usage: state.saved_usage().cloned(),
             delivered,
@@ -206,6 +216,10 @@ impl Restore {
             self.users.retain(|(_, member)| member.is_none());
             self.presences.clear();
         }
+        if !version.has_brand() {
+            self.brand = None;
+        }
+        let second_factors = self.take_second_factors(version);
         if !version.has_rights() {
             self.rights.clear();
         }
@@ -266,6 +280,8 @@ impl Restore {
                 Some(member) => Kept::Agent(Box::new(user), member),
                 None => Kept::User(Box::new(user)),
             }))
+            .chain(second_factors)
+            .chain(self.brand.map(Kept::Brand))
             .chain(self.tokens.into_iter().map(Box::new).map(Kept::Token))
             .chain(
                 self.rights
@@ -273,6 +289,26 @@ impl Restore {
                     .map(|(principal, right)| Kept::Right(principal, right)),
             );
         Box::new(rows.chain(kept.map(Item::Kept)))
+    }
+
+    /// A cluster without second factors does not get the users who need one, since their passwords alone would admit them.
+    fn take_second_factors(&mut self, version: Version) -> Vec<Kept> {
+        let factors = std::mem::take(&mut self.second_factors);
+        let mut items = Vec::new();
+        if !version.has_second_factors() {
+            self.users
+                .retain(|(user, _)| factors.check_password_suffices(user).is_ok());
+            return items;
+        }
+        for (user, _) in &self.users {
+            if let Some(factor) = factors.get(&user.name) {
+                items.push(Kept::SecondFactor(user.into(), factor.clone()));
+            }
+        }
+        if factors.required_of() != RequiredOf::Nobody {
+            items.push(Kept::SecondFactorRequired(factors.required_of()));
+        }
+        items
     }
 
     /// Leaves the presence of members out. Returns the number of members that get another one for that.
@@ -387,6 +423,7 @@ impl State {
                 Default::default()
             },
             rights: self.rights.clone(),
+            brand: self.brand.clone(),
             prompts: self.prompts.clone(),
             apply_version: self.apply_version,
             ..State::default()
@@ -419,7 +456,7 @@ impl State {
         Ok(())
     }
 
-    /// Puts back a part of a backup whose resources are in place. The cluster had no tenants, so only a token or user can be in the way:
+    /// Puts back a part of a backup whose resources are in place. The cluster had no tenants, so only a token, user or brand can be in the way:
     /// then the cluster's own stays.
     pub(super) fn restore_item(&mut self, kept: &Kept) {
         match kept {
@@ -471,6 +508,15 @@ impl State {
                 let order = UserOrder::CreateAgent(User::clone(user), member.clone());
                 let _ = self.users.order(&order, &self.resources);
             }
+            Kept::SecondFactor(user, factor) => self.users.restore_second_factor(user, factor),
+            Kept::SecondFactorRequired(required_of) => {
+                let own = self.users.second_factors().required_of();
+                self.users.require_second_factor(own.max(*required_of));
+            }
+            Kept::Brand(brand) if self.brand.row().is_none() => {
+                self.brand = StoredBrand::new(brand.clone())
+            }
+            Kept::Brand(_) => {}
             Kept::Presence(SetPresence { member, presence }) => {
                 let _ =
                     super::members::MemberWriter::of(self).set_presence(member, *presence, None);

@@ -10,6 +10,7 @@ mod backup;
 mod balances;
 mod billing;
 mod bindings;
+mod brand;
 mod calendar;
 mod call_counts;
 mod calls;
@@ -43,6 +44,7 @@ mod queue_history;
 mod queues;
 mod rights;
 mod roster;
+mod second_factors;
 pub(crate) mod sections;
 mod self_service;
 mod shards;
@@ -102,6 +104,7 @@ pub use owners::Owners;
 pub(crate) use prompts::Piece;
 pub use prompts::{Prompt, Prompts};
 pub use queue_history::{QueueFigures, QueueHistory, QueueInterval};
+pub use second_factors::SecondFactors;
 pub use shards::{Shard, Shards};
 pub(crate) use shards::{first_tokens, is_free, is_orphan, is_revoking, may_admit, overdue};
 pub use snapshot::SnapshotError;
@@ -149,6 +152,7 @@ pub struct State {
     prompts: Prompts,
     users: Users,
     rights: rights::Rights,
+    brand: brand::StoredBrand,
     stage: Option<Box<stage::Stage>>,
     /// The version of the command semantics. It starts at 0 and rises when every node supports a newer one.
     apply_version: u32,
@@ -697,6 +701,7 @@ impl State {
             self.prompts.digest(),
             self.users.digest(),
             self.rights.digest(),
+            self.brand.digest(),
             self.stage_progress().unwrap_or(0),
         ];
         tables.into_iter().fold(0, u64::wrapping_add)
@@ -705,6 +710,11 @@ impl State {
     /// The users and their sessions.
     pub fn users(&self) -> &Users {
         &self.users
+    }
+
+    /// The provider's brand, which is empty unless one was set.
+    pub fn brand(&self) -> &Arc<crate::Brand> {
+        self.brand.get()
     }
 
     /// The demotion of a gateway, while it is in force.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trunk::{Draft, Kind, Name, Resource, Resources, Row, Scope, Word};
 
+use super::brand::StoredBrand;
 use super::digest::Mixer;
 use super::roster::Roster;
 use super::{
@@ -133,6 +134,8 @@ enum Section {
     AddressFailed(NodeId, Name),
     /// A user, and the member as which it signs in.
     Agent(String, Name),
+    SignIn(super::users::SignInPart),
+    Brand(Arc<crate::Brand>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -200,9 +203,7 @@ impl SectionReader {
                 .complete_call(call, |record| record.ivr = Some(ivr.into_live()))
                 .ok_or(damaged)?,
             Section::Invite(until, dialog, invite) => state.invites.restore(until, dialog, invite),
-            Section::OutboundRegistrations(registrations) => {
-                state.outbound_registrations = *registrations
-            }
+            Section::OutboundRegistrations(table) => state.outbound_registrations = *table,
             Section::RegistrationRoutes(registration_routes) => state
                 .outbound_registrations
                 .restore_routes(registration_routes)
@@ -226,6 +227,8 @@ impl SectionReader {
             Section::JoinTokens(table) => state.join_tokens = *table,
             Section::User(row) => state.users.put(row),
             Section::Agent(user, member) => state.users.put_agent(user, member),
+            Section::SignIn(part) => state.users.put_part(part),
+            Section::Brand(brand) => state.brand = StoredBrand::new(brand),
             Section::Right(principal, right) => state.rights.put((principal, right)),
             Section::EmergencyCaller(trunk, at) => state.emergency_callers.put(trunk, at),
             Section::Connection(home, ends) => state.connections.insert(home, ends),
@@ -428,6 +431,8 @@ impl State {
                     .agents()
                     .map(|(user, member)| Section::Agent(user, member)),
             )
+            .chain(self.users.parts().map(Section::SignIn))
+            .chain(self.brand.row().map(Section::Brand))
             .chain(take(&mut self.users).into_rows().map(Section::User))
             .chain(rights.map(|(principal, right)| Section::Right(principal, right)))
             .chain(emergency_callers.map(|(trunk, at)| Section::EmergencyCaller(trunk, at)))

@@ -52,6 +52,8 @@ fn owner_of_object<'a>(state: &'a State, command: &TenantCommand) -> Option<&'a 
         TenantCommand::User(order) => match &**order {
             UserOrder::Delete(name)
             | UserOrder::SetRole(name, _)
+            | UserOrder::ResetSecondFactor(name)
+            | UserOrder::Invite(name, _)
             | UserOrder::SetPassword(name, ..) => Some(&state.users.get(name)?.tenant),
             _ => None,
         },

@@ -1,15 +1,19 @@
-//! The users and their sessions.
+//! The users with their sessions and invitations.
 
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use trunk::{Name, Resources, changed_keys};
 
 use super::digest::Mixer;
+use super::second_factors::SecondFactors;
 use crate::codec;
 use crate::command::Refused;
-use crate::model::user::{Session, User, UserOrder};
+use crate::model::access::Principal;
+use crate::model::second_factor::{CodeAttempt, CodeError, CodePurpose, RequiredOf, SecondFactor};
+use crate::model::user::{Invitation, PasswordHash, Session, User, UserOrder};
 
 pub(super) const USERS_MAX: usize = 20_000;
 /// A further sign-in of a user ends the session that was used least recently.
@@ -23,7 +27,12 @@ pub struct Users {
     owners: OrdMap<[u8; 32], String>,
     /// The member of each user of the role `agent`.
     members: OrdMap<String, Name>,
-    /// The sum of one digest for each row and each member.
+    second_factors: SecondFactors,
+    /// The invitation of each user who has one, which may have expired.
+    invitations: OrdMap<String, Invitation>,
+    /// The user of each invitation.
+    invitees: OrdMap<[u8; 32], String>,
+    /// The sum of one digest for each row, member and invitation.
     digest: u64,
 }
 
@@ -32,6 +41,14 @@ pub struct Users {
 pub(super) struct Row {
     user: User,
     sessions: Vec<Session>,
+}
+
+/// What version 18 adds to the users in a snapshot.
+#[derive(Serialize, Deserialize)]
+pub(super) enum SignInPart {
+    SecondFactor(String, Arc<SecondFactor>),
+    Required(RequiredOf),
+    Invitation(String, Invitation),
 }
 
 impl Users {
@@ -61,8 +78,66 @@ impl Users {
         ))
     }
 
+    /// The second factors.
+    pub const fn second_factors(&self) -> &SecondFactors {
+        &self.second_factors
+    }
+
+    /// A user's invitation. It may have expired.
+    pub fn invitation_of(&self, user: &str) -> Option<&Invitation> {
+        self.invitations.get(user)
+    }
+
+    /// The user whose invitation has this digest, unless it has expired.
+    pub fn invited(&self, digest: &[u8; 32], now: WallTime) -> Option<&User> {
+        let name = self.invitees.get(digest)?;
+        if self.invitation_of(name)?.ends_at <= now {
+            return None;
+        }
+        self.get(name)
+    }
+
     pub(super) fn digest(&self) -> u64 {
-        self.digest
+        self.digest.wrapping_add(self.second_factors.digest())
+    }
+
+    pub(super) fn parts(&self) -> impl Iterator<Item = SignInPart> + use<> {
+        let required = Some(self.second_factors.required_of())
+            .filter(|required_of| *required_of != RequiredOf::Nobody);
+        let invitations = self.invitations.clone().into_iter();
+        self.second_factors
+            .iter()
+            .map(|(user, factor)| SignInPart::SecondFactor(user, factor))
+            .chain(required.map(SignInPart::Required))
+            .chain(invitations.map(|(user, link)| SignInPart::Invitation(user, link)))
+    }
+
+    pub(super) fn put_part(&mut self, part: SignInPart) {
+        match part {
+            SignInPart::SecondFactor(user, factor) => self.second_factors.put(user, factor),
+            SignInPart::Required(required_of) => self.second_factors.require(required_of),
+            SignInPart::Invitation(user, invitation) => self.put_invitation(user, invitation),
+        }
+    }
+
+    /// Gives a user of a backup its second factor. Another user of the same name stays as it is.
+    pub(super) fn restore_second_factor(&mut self, owner: &Principal, factor: &Arc<SecondFactor>) {
+        if let Principal::User(name, made_at) = owner
+            && self.get(name).is_some_and(|user| user.made_at == *made_at)
+            && self.second_factors.get(name).is_none()
+        {
+            self.second_factors.put(name.clone(), factor.clone());
+        }
+    }
+
+    pub(super) fn require_second_factor(&mut self, required_of: RequiredOf) {
+        self.second_factors.require(required_of);
+        for (name, row) in &self.rows.clone() {
+            let needs = self.second_factors.check_password_suffices(&row.user);
+            if needs == Err(CodeError::Required) && !row.sessions.is_empty() {
+                let _ = self.end_sessions(name);
+            }
+        }
     }
 
     pub(super) fn into_rows(self) -> impl Iterator<Item = Arc<Row>> {
@@ -80,9 +155,12 @@ impl Users {
         self.members.insert(user, member);
     }
 
-    /// The users without their sessions, for a backup.
+    /// The users for a backup. It has no sessions and no invitations, which would be valid again after a restore.
     pub(super) fn at_rest(&self) -> Users {
-        let mut users = Users::default();
+        let mut users = Users {
+            second_factors: self.second_factors.clone(),
+            ..Users::default()
+        };
         for user in self.iter() {
             users.put(Arc::new(Row {
                 user: user.clone(),
@@ -115,23 +193,41 @@ impl Users {
             }
             UserOrder::Delete(name) => self.delete(name),
             UserOrder::SetRole(name, role) => self.change(name, |row| row.user.role = *role),
-            UserOrder::SetPassword(name, password, kept) => self.change(name, |row| {
-                row.user.password.clone_from(password);
-                row.sessions.retain(|session| Some(session.digest) == *kept);
-            }),
-            UserOrder::SignIn(name, verified, _)
-                if self.get(name).is_none_or(|user| user.password != *verified) =>
-            {
-                Err(Refused::Stale)
+            UserOrder::SetPassword(name, password, kept) => {
+                self.set_password(name, password, *kept)
             }
-            UserOrder::SignIn(name, _, session) => self.change(name, |row| {
-                row.sessions
-                    .retain(|other| other.ends_at() > session.made_at);
-                row.sessions
-                    .sort_by_key(|other| std::cmp::Reverse(other.used_at));
-                row.sessions.truncate(SESSIONS_MAX - 1);
-                row.sessions.push(*session);
-            }),
+            UserOrder::SignIn(name, verified, session) => {
+                let user = self.with_password(name, verified)?;
+                self.second_factors.check_password_suffices(user)?;
+                self.add_session(name, session)
+            }
+            UserOrder::Attempt(attempt) => self.attempt(attempt),
+            UserOrder::ResetSecondFactor(name) => {
+                self.second_factors.remove(name);
+                self.end_sessions(name)
+            }
+            UserOrder::RequireSecondFactor(required_of) => {
+                self.require_second_factor(*required_of);
+                Ok(())
+            }
+            UserOrder::Reencrypt(secrets) => {
+                for secret in secrets {
+                    self.second_factors.reencrypt(secret);
+                }
+                Ok(())
+            }
+            UserOrder::Invite(name, _) if self.get(name).is_none() => {
+                Err(Refused::UnknownUser(name.clone()))
+            }
+            UserOrder::Invite(name, invitation) => {
+                self.put_invitation(name.clone(), *invitation);
+                Ok(())
+            }
+            UserOrder::AcceptInvitation(digest, at, password) => {
+                let user = self.invited(digest, *at);
+                let name = user.ok_or(Refused::UnknownInvitation)?.name.clone();
+                self.set_password(&name, password, None)
+            }
             UserOrder::Use(digest, at) => self.change_owner(digest, |row| {
                 let live = row
                     .sessions
@@ -218,7 +314,88 @@ impl Users {
         if let Some(member) = self.members.remove(name) {
             self.digest = self.digest.wrapping_sub(digest_of(&(name, &member)));
         }
+        self.second_factors.remove(name);
+        self.remove_invitation(name);
         self.take(name).map(drop)
+    }
+
+    /// The user, if it still has the password that a node has verified.
+    fn with_password(&self, name: &str, verified: &PasswordHash) -> Result<&User, Refused> {
+        self.get(name)
+            .filter(|user| user.password == *verified)
+            .ok_or(Refused::Stale)
+    }
+
+    fn set_password(
+        &mut self,
+        name: &str,
+        password: &PasswordHash,
+        kept: Option<[u8; 32]>,
+    ) -> Result<(), Refused> {
+        self.remove_invitation(name);
+        // Whoever has guessed codes knew the old password. A session must not be able to end the wait for itself.
+        if kept.is_none() {
+            self.second_factors.forget_failures(name);
+        }
+        self.change(name, |row| {
+            row.user.password.clone_from(password);
+            row.sessions.retain(|session| Some(session.digest) == kept);
+        })
+    }
+
+    fn attempt(&mut self, attempt: &CodeAttempt) -> Result<(), Refused> {
+        let name = &attempt.user;
+        let user = self.with_password(name, &attempt.password)?;
+        let lacks_one_afterwards = match attempt.purpose {
+            CodePurpose::SignIn(_) => self.second_factors.get(name).is_none(),
+            CodePurpose::Enrol(..) => false,
+            CodePurpose::Remove => true,
+        };
+        if lacks_one_afterwards && self.second_factors.required_of().includes(user) {
+            return Err(CodeError::Required.into());
+        }
+        self.second_factors.check(attempt)?;
+        match &attempt.purpose {
+            CodePurpose::SignIn(session) => self.add_session(name, session),
+            CodePurpose::Enrol(factor, session) => {
+                self.second_factors
+                    .put(name.clone(), Arc::new(factor.clone()));
+                self.change(name, |row| row.sessions = vec![*session])
+            }
+            CodePurpose::Remove => {
+                self.second_factors.remove(name);
+                Ok(())
+            }
+        }
+    }
+
+    fn add_session(&mut self, name: &str, session: &Session) -> Result<(), Refused> {
+        self.change(name, |row| {
+            row.sessions
+                .retain(|other| other.ends_at() > session.made_at);
+            row.sessions
+                .sort_by_key(|other| std::cmp::Reverse(other.used_at));
+            row.sessions.truncate(SESSIONS_MAX - 1);
+            row.sessions.push(*session);
+        })
+    }
+
+    fn end_sessions(&mut self, name: &str) -> Result<(), Refused> {
+        self.change(name, |row| row.sessions.clear())
+    }
+
+    fn put_invitation(&mut self, user: String, invitation: Invitation) {
+        self.remove_invitation(&user);
+        self.digest = self.digest.wrapping_add(digest_of(&(&user, &invitation)));
+        self.invitees.insert(invitation.digest, user.clone());
+        self.invitations.insert(user, invitation);
+    }
+
+    fn remove_invitation(&mut self, user: &str) {
+        if let Some(invitation) = self.invitations.remove(user) {
+            self.digest = self.digest.wrapping_sub(digest_of(&(user, &invitation)));
+            self.invitees.remove(&invitation.digest);
+        }
     }
 
     fn take(&mut self, name: &str) -> Result<Arc<Row>, Refused> {
@@ -250,7 +427,7 @@ impl Users {
     }
 }
 
-fn digest_of(value: &impl Serialize) -> u64 {
+pub(super) fn digest_of(value: &impl Serialize) -> u64 {
     let mut bytes = Vec::new();
     let mut mixer = Mixer::new(b'U');
     codec::append(value, &mut bytes);

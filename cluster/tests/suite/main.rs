@@ -36,6 +36,7 @@ mod rating;
 mod registrations;
 mod replication;
 mod restored_numbers;
+mod second_factors;
 mod shards;
 mod single_sender;
 mod sinks;
