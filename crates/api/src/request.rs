@@ -8,6 +8,7 @@ pub use crate::billing::statement::adjust::NewAdjustment;
 pub use crate::billing::statement::close::CloseMonth;
 pub use crate::calls::control::{Hold, Leg};
 pub use crate::calls::transfer::Transfer;
+pub use crate::login::second_factor::SecondFactorPolicy;
 pub use crate::login::users::{NewUser, UserChange};
 pub use crate::members::presence::{NewPresence, PresenceChange};
 pub use crate::nodes::join_tokens::NewJoinToken;

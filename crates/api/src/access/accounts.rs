@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::{AccountChange, Cluster, Principal, Refused, Role, UserOrder};
+use cluster::{AccountChange, Cluster, CodeError, Principal, Refused, Role, UserOrder};
 use machine::WallTime;
 use node::NodeHandle;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use crate::access::{Client, Credential};
 use crate::commit::{await_commit, fenced};
-use crate::problem::Problem;
+use crate::problem::{Code, Problem};
 
 /// What a tenant's administrator may add of one kind.
 #[derive(Serialize, ToSchema)]
@@ -113,7 +113,24 @@ pub(crate) fn refusal(why: Refused) -> Problem {
         Refused::UnknownUser(_) | Refused::UnknownToken(_) | Refused::UnknownTenant(_) => {
             Problem::not_found(why.to_string())
         }
+        Refused::UnknownInvitation => Problem::not_found(why.to_string()),
+        Refused::Code(error) => error.into(),
         _ => Problem::conflict(why.to_string()),
+    }
+}
+
+impl From<CodeError> for Problem {
+    fn from(error: CodeError) -> Problem {
+        let detail = error.to_string();
+        match error {
+            CodeError::Missing => Problem::new(Code::CodeRequired, detail),
+            CodeError::Required => Problem::new(Code::EnrolmentRequired, detail),
+            CodeError::Wrong | CodeError::Used => {
+                Problem::new(Code::CodeRefused, detail).at("code")
+            }
+            CodeError::Locked { wait_s } => Problem::new(Code::SignInThrottled, detail)
+                .retry_after(u32::try_from(wait_s).unwrap_or(u32::MAX)),
+        }
     }
 }
 
@@ -128,7 +145,7 @@ impl From<SelfServiceError> for Problem {
     }
 }
 
-/// Commits a user's change of its own sessions or password.
+/// Commits a change that needs no tenant's permission, such as a user's change of its own sessions or password.
 pub(crate) async fn commit_own(cluster: &Cluster, order: UserOrder) -> Result<(), Problem> {
     require_users(cluster).await?;
     await_commit(cluster.order_users(order))

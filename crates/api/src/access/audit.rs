@@ -71,6 +71,12 @@ impl Client {
         .await;
     }
 
+    /// Records a user's change of its own account.
+    pub(crate) async fn audit_own(&self, node: &NodeHandle, what: &str) {
+        self.audit(node, what, "user", &self.who, self.tenant.as_ref())
+            .await;
+    }
+
     /// Records several changes in the audit log: the kind, name and tenant of each.
     pub(crate) async fn audit_all(
         &self,

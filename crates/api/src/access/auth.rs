@@ -40,6 +40,8 @@ const USER_FACTOR: u32 = 5;
 
 /// The prefix of our tokens' secrets.
 pub(crate) const TOKEN_PREFIX: &str = "banyan_";
+/// That of a provider who has set its own name.
+pub(crate) const NEUTRAL_TOKEN_PREFIX: &str = "sipapi_";
 /// The client name for the token that the node file configures.
 const FILE_TOKEN_NAME: &str = "http.token_file";
 /// The client name for a local request that needs no token.
@@ -137,7 +139,11 @@ impl Authenticator {
             return Ok((client, Some(quota)));
         }
         // A revoked token must never gain rights, even if it was the last token.
-        let is_ours = given.is_some_and(|given| given.starts_with(TOKEN_PREFIX.as_bytes()));
+        let is_ours = given.is_some_and(|given| {
+            [TOKEN_PREFIX, NEUTRAL_TOKEN_PREFIX]
+                .iter()
+                .any(|prefix| given.starts_with(prefix.as_bytes()))
+        });
         if self.token.is_some() || is_ours || (given.is_some() && has_tokens) {
             return Err(Problem::unauthorized(match given {
                 None => "send Authorization: Bearer TOKEN",

@@ -1,7 +1,5 @@
 //! API tokens: create, list, change and revoke. A secret is shown once and never stored.
 
-use std::fmt::Write as _;
-
 use axum::Extension;
 use axum::extract::{Path, State};
 use axum::response::Json;
@@ -12,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use trunk::{Managed, Name, Word};
 use utoipa::ToSchema;
 
-use crate::access::auth::{TOKEN_PREFIX, digest};
+use crate::access::auth::{NEUTRAL_TOKEN_PREFIX, TOKEN_PREFIX, digest, hex};
 use crate::access::rights::{self, Rights, RightsChange};
 use crate::access::{Client, accounts};
 use crate::http::{JsonBody, Paging, Query, time};
@@ -259,12 +257,13 @@ fn unknown(name: &str) -> Problem {
 
 /// 192 random bits, with a prefix by which secret scanners can find a leaked token.
 fn generate_secret(node: &NodeHandle) -> String {
-    node.draw::<24>()
-        .iter()
-        .fold(TOKEN_PREFIX.to_owned(), |mut text, byte| {
-            let _ = write!(text, "{byte:02x}");
-            text
-        })
+    let has_name = node.cluster().read(|state| state.brand().name.is_some());
+    let prefix = if has_name {
+        NEUTRAL_TOKEN_PREFIX
+    } else {
+        TOKEN_PREFIX
+    };
+    format!("{prefix}{}", hex(&node.draw::<24>()))
 }
 
 fn read(wanted: &NewToken, now: WallTime, digest: [u8; 32]) -> Result<Token, Problem> {

@@ -1,9 +1,12 @@
-//! Sign-in to the console: users with passwords, and their sessions.
+//! Sign-in to the console: users with passwords and second factors, and their invitations and sessions.
 
+mod invitations;
 mod passwords;
 pub(crate) mod routes;
+pub(crate) mod second_factor;
 pub(crate) mod sessions;
 mod throttle;
+mod totp;
 pub(crate) mod users;
 
 /// A name as it is stored.

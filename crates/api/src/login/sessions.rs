@@ -9,14 +9,16 @@ use axum::body::Bytes;
 use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{AppendHeaders, IntoResponse, Json, Response};
-use cluster::{Session, User, UserOrder};
+use cluster::{Code, CodePurpose, Session, User, UserOrder};
 use node::{NodeHandle, Permit, Pool};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use trunk::{Share, Word};
 use utoipa::ToSchema;
 
 use super::throttle::{Throttle, source_of};
-use super::{normalize_name, passwords};
+use super::totp::Enrolment;
+use super::{normalize_name, passwords, second_factor};
 use crate::access::accounts::{self, Allowance};
 use crate::access::auth::{digest, hex};
 use crate::access::rights::Rights;
@@ -30,6 +32,10 @@ use crate::problem::Problem;
 pub(crate) struct SignIn {
     name: String,
     password: String,
+    /// Of a user with a second factor: the code of its authenticator app, or a recovery code
+    code: Option<String>,
+    /// Sets up or replaces the second factor, which ends the user's other sessions
+    enrolment: Option<Enrolment>,
 }
 
 /// A change of one's own password.
@@ -55,6 +61,9 @@ pub(crate) struct Identity {
     /// Of a tenant's administrator: which of users, tokens, flows, schedules, members and groups it may add
     #[serde(skip_serializing_if = "Option::is_none")]
     self_service: Option<BTreeMap<String, Allowance>>,
+    /// After an enrolment: each works once in place of a code. They are not shown again
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recovery_codes: Option<Vec<String>>,
 }
 
 /// The sign-ins at this node.
@@ -76,13 +85,14 @@ impl Default for Attempts {
 
 impl Attempts {
     /// The user, if this is its password.
-    async fn verify(
+    pub(super) async fn verify(
         &self,
         node: &NodeHandle,
-        given: SignIn,
+        name: &str,
+        password: String,
         from: Option<IpAddr>,
     ) -> Result<Option<User>, Problem> {
-        let name = normalize_name(&given.name);
+        let name = normalize_name(name);
         let _place = self.join_queue(from)?;
         self.lock()
             .admit(&name, from, node.wall())
@@ -90,11 +100,8 @@ impl Attempts {
         let user = node
             .cluster()
             .read(|state| state.users().get(&name).cloned());
-        let is_right = passwords::verify(
-            user.as_ref().map(|user| user.password.clone()),
-            given.password,
-        )
-        .await;
+        let is_right =
+            passwords::verify(user.as_ref().map(|user| user.password.clone()), password).await;
         if matches!(is_right, Ok(false)) {
             tracing::warn!(
                 user = user.as_ref().map(|user| user.name.as_str()),
@@ -132,17 +139,10 @@ pub(crate) async fn sign_in(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    cookie::check_site(&headers)?;
-    // A form of another site can't send this type.
-    if !headers
-        .get(header::CONTENT_TYPE)
-        .is_some_and(|value| value.as_bytes().starts_with(b"application/json"))
-    {
-        return Err(Problem::bad_request("send Content-Type: application/json"));
-    }
-    let given = read_json(&body)?;
-    let user = attempts.verify(&node, given, Some(peer.ip())).await?;
-    let user = user.ok_or_else(|| Problem::unauthorized("the name or the password is wrong"))?;
+    let given: SignIn = read_anonymous(&headers, &body)?;
+    let from = Some(peer.ip());
+    let user = attempts.verify(&node, &given.name, given.password, from);
+    let user = user.await?.ok_or_else(wrong_password)?;
     let secret = hex(&node.draw::<32>());
     let now = node.wall();
     let session = Session {
@@ -150,18 +150,65 @@ pub(crate) async fn sign_in(
         made_at: now,
         used_at: now,
     };
-    accounts::commit_own(
-        node.cluster(),
-        UserOrder::SignIn(user.name, user.password, session),
-    )
-    .await?;
-    let client = cookie::client_of(&node, &secret, Some(peer.ip()))?;
+    let (purpose, recovery_codes) = match &given.enrolment {
+        Some(enrolment) => {
+            second_factor::require_version(&node).await?;
+            let (factor, codes) = enrolment.confirm(&node, &user.name)?;
+            (CodePurpose::Enrol(factor, session), Some(codes))
+        }
+        None => (CodePurpose::SignIn(session), None),
+    };
+    let attempt = second_factor::attempt(&node, &user, given.code.as_deref(), purpose)?;
+    let code = attempt.code.map(|(_, code)| code);
+    // Older programs know only this order. `apply` refuses it if the user needs a second factor.
+    let order = if code.is_none() && recovery_codes.is_none() {
+        UserOrder::SignIn(user.name.clone(), user.password, session)
+    } else {
+        UserOrder::Attempt(attempt)
+    };
+    if let Err(problem) = accounts::commit_own(node.cluster(), order).await {
+        if code.is_some() {
+            tracing::warn!(user = user.name, ?from, "a sign-in with a code has failed");
+        }
+        return Err(problem);
+    }
+    let client = cookie::client_of(&node, &secret, from)?;
+    if matches!(code, Some(Code::Recovery(_))) {
+        client.audit_own(&node, "used a recovery code").await;
+    }
+    if recovery_codes.is_some() {
+        client.audit_own(&node, "set up a second factor").await;
+    }
     tracing::info!(user = client.who, from = %peer.ip(), "a user has signed in");
     let cookie = [(
         header::SET_COOKIE,
         cookie::set(&secret, cookie::is_https(&headers)),
     )];
-    Ok((cookie, Json(identity(&node, &client, Some(&secret)))).into_response())
+    let identity = Identity {
+        recovery_codes,
+        ..identity(&node, &client, Some(&secret))
+    };
+    Ok((cookie, Json(identity)).into_response())
+}
+
+/// Reads the body of a request that needs no session, unless a page of another site may have sent it.
+pub(super) fn read_anonymous<T: DeserializeOwned>(
+    headers: &HeaderMap,
+    body: &Bytes,
+) -> Result<T, Problem> {
+    cookie::check_site(headers)?;
+    // A form of another site can't send this type.
+    if !headers
+        .get(header::CONTENT_TYPE)
+        .is_some_and(|value| value.as_bytes().starts_with(b"application/json"))
+    {
+        return Err(Problem::bad_request("send Content-Type: application/json"));
+    }
+    read_json(body)
+}
+
+pub(super) fn wrong_password() -> Problem {
+    Problem::unauthorized("the name or the password is wrong")
 }
 
 /// GET /v1/session.
@@ -205,12 +252,8 @@ pub(crate) async fn change_password(
         ));
     };
     let change: PasswordChange = read_json(&body)?;
-    let given = SignIn {
-        name: client.who.clone(),
-        password: change.current,
-    };
     attempts
-        .verify(&node, given, client.from)
+        .verify(&node, &client.who, change.current, client.from)
         .await?
         .ok_or_else(|| Problem::field("current", "current: wrong password"))?;
     let password = passwords::hash(&node, &client.who, change.password).await?;
@@ -219,15 +262,7 @@ pub(crate) async fn change_password(
         UserOrder::SetPassword(client.who.clone(), password, Some(session)),
     )
     .await?;
-    client
-        .audit(
-            &node,
-            "set the password",
-            "user",
-            &client.who,
-            client.tenant.as_ref(),
-        )
-        .await;
+    client.audit_own(&node, "set the password").await;
     Ok(Json(identity(&node, &client, cookie::read(&headers))))
 }
 
@@ -246,6 +281,7 @@ fn identity(node: &NodeHandle, client: &Client, secret: Option<&str>) -> Identit
         csrf_token: secret.map(cookie::csrf_token),
         rights: Rights::of(node, client),
         self_service: (!allowances.is_empty()).then_some(allowances),
+        recovery_codes: None,
     }
 }
 

@@ -10,7 +10,7 @@ use trunk::{Managed, Name, Word};
 use utoipa::ToSchema;
 
 use super::sessions::Attempts;
-use super::{normalize_name, passwords};
+use super::{normalize_name, passwords, second_factor};
 use crate::access::rights::{self, Rights, RightsChange};
 use crate::access::tokens::parse_role;
 use crate::access::{Client, accounts};
@@ -49,6 +49,9 @@ pub struct UserChange {
     /// Generate a password, which is shown once
     #[serde(default)]
     pub reset_password: bool,
+    /// Remove the second factor, and end the user's sessions
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reset_second_factor: bool,
     /// Whether the user may list, play and download recordings
     #[serde(skip_serializing_if = "Option::is_none")]
     pub play_recordings: Option<bool>,
@@ -81,6 +84,12 @@ pub struct UserRow {
     pub made_at: String,
     #[serde(flatten)]
     pub rights: Rights,
+    /// When its second factor was set up, if it has one
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_factor_at: Option<String>,
+    /// When its unused invitation expires, or has expired
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub invitation_expires_at: Option<String>,
     /// A password that was just generated; it is not shown again
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
@@ -268,6 +277,9 @@ pub(crate) async fn change(
     if role > Some(user.role) {
         require_no_expiry(&node, &client)?;
     }
+    if body.reset_second_factor {
+        second_factor::require_version(&node).await?;
+    }
     let generated =
         (body.reset_password && body.password.is_none()).then(|| passwords::generate(&node));
     if let Some(password) = body.password.or(generated.clone()) {
@@ -282,6 +294,14 @@ pub(crate) async fn change(
         .await?;
         client
             .audit(&node, "set the password", "user", &name, tenant.as_ref())
+            .await;
+    }
+    if body.reset_second_factor {
+        let order = UserOrder::ResetSecondFactor(name.clone());
+        commit(&node, &client, tenant.as_ref(), order).await?;
+        let what = "reset the second factor";
+        client
+            .audit(&node, what, "user", &name, tenant.as_ref())
             .await;
     }
     rights
@@ -328,7 +348,7 @@ pub(crate) async fn delete(
     Ok(Json(row(&node, &user, None)))
 }
 
-async fn commit(
+pub(super) async fn commit(
     node: &NodeHandle,
     client: &Client,
     owner: Option<&Name>,
@@ -356,7 +376,7 @@ async fn hash_password(
 }
 
 /// Refuses a tenant's token that expires, which could otherwise keep its access through a user.
-fn require_no_expiry(node: &NodeHandle, client: &Client) -> Result<(), Problem> {
+pub(super) fn require_no_expiry(node: &NodeHandle, client: &Client) -> Result<(), Problem> {
     if accounts::expiry(node, client).is_some() {
         return Err(Problem::forbidden(
             "your token expires and a user does not: sign in as a user, or use a token without an expiry",
@@ -385,7 +405,7 @@ fn check_characters(name: &str, tenant: Option<&Name>) -> Result<(), Problem> {
     Ok(())
 }
 
-fn find(node: &NodeHandle, client: &Client, name: &str) -> Result<User, Problem> {
+pub(super) fn find(node: &NodeHandle, client: &Client, name: &str) -> Result<User, Problem> {
     accounts::require(node, client, Managed::Users)?;
     let found = node
         .cluster()
@@ -407,6 +427,14 @@ fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
         rights: node
             .cluster()
             .read(|state| Rights::stored(state, &user.into())),
+        second_factor_at: node.cluster().read(|state| {
+            let factor = state.users().second_factors().get(&user.name)?;
+            Some(factor.made_at.to_rfc3339())
+        }),
+        invitation_expires_at: node.cluster().read(|state| {
+            let invitation = state.users().invitation_of(&user.name)?;
+            Some(invitation.ends_at.to_rfc3339())
+        }),
         password,
     }
 }

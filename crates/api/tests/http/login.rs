@@ -1,5 +1,7 @@
 //! Users, sessions, and the protection of their cookies.
 
+mod second_factor;
+
 use serde_json::{Value, json};
 
 use super::{Response, TestApi};

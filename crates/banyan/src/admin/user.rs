@@ -1,6 +1,6 @@
-//! `user create|list|set|delete`: who may sign in to the console.
+//! `user create|list|set|delete|require-second-factor`: who may sign in to the console.
 
-use api::request::{NewUser, UserChange};
+use api::request::{NewUser, SecondFactorPolicy, UserChange};
 use api::response::UserRow;
 use clap::Subcommand;
 use serde_json::Value;
@@ -48,7 +48,7 @@ pub enum UserCommand {
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
     },
-    /// Change a user's role, rights or password; a new password ends the user's sessions
+    /// Change a user's role, rights or password, or reset its second factor; a new password ends its sessions
     #[command(after_help = "Example:\n  banyan user set anna@example.net --reset-password")]
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["play_recordings", "delete_recordings"]))]
     Set {
@@ -63,6 +63,9 @@ pub enum UserCommand {
         /// Read a new password from standard input
         #[arg(long, group = "change")]
         password_stdin: bool,
+        /// Remove the second factor, as after the loss of a phone, and end the user's sessions
+        #[arg(long, group = "change")]
+        reset_second_factor: bool,
         #[command(flatten)]
         rights: RightsArgs,
         #[command(flatten)]
@@ -73,6 +76,15 @@ pub enum UserCommand {
     Delete {
         /// The sign-in name
         name: String,
+        #[command(flatten)]
+        report: Report,
+    },
+    /// Set who must have a second factor; those without one are signed out, and set it up at their next sign-in
+    #[command(after_help = "Example:\n  banyan user require-second-factor everybody")]
+    RequireSecondFactor {
+        /// Staff are the users without a tenant
+        #[arg(value_parser = ["nobody", "staff", "everybody"])]
+        who: String,
         #[command(flatten)]
         report: Report,
     },
@@ -113,6 +125,7 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
             name,
             role,
             reset_password,
+            reset_second_factor,
             password_stdin,
             rights,
             report,
@@ -121,6 +134,7 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
                 role: role.map(|role| role.word().to_owned()),
                 password: read_password(*password_stdin)?,
                 reset_password: *reset_password,
+                reset_second_factor: *reset_second_factor,
                 play_recordings: rights.play_recordings,
                 delete_recordings: rights.delete_recordings,
             };
@@ -128,6 +142,14 @@ pub fn user(client: &Client, command: &UserCommand) -> Result {
         }
         UserCommand::Delete { name, report } => {
             print(*report, "deleted", &client.delete(&path(name))?)
+        }
+        UserCommand::RequireSecondFactor { who, report } => {
+            let policy = SecondFactorPolicy {
+                required_of: who.clone(),
+            };
+            let response = client.patch("/v1/second-factor", &policy)?;
+            report.print(&format!("a second factor is required of {who}"), &response);
+            Ok(())
         }
     }
 }

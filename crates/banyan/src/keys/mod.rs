@@ -4,6 +4,7 @@ mod expiry;
 mod monitor;
 mod passwords;
 mod referenced;
+mod second_factors;
 mod secret;
 pub(crate) mod tls;
 

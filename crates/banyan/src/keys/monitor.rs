@@ -11,6 +11,7 @@ use machine::WallTime;
 use node::{Documents, KeyReport, NodeHandle, Problem};
 
 use super::passwords::Passwords;
+use super::second_factors::SecondFactorCheck;
 use super::{CertificateFile, referenced, secret};
 use crate::keys::tls::Certificates;
 
@@ -22,6 +23,7 @@ pub struct Monitor {
     referenced: Vec<referenced::Latest>,
     keys: Option<ClusterKeys>,
     passwords: Passwords,
+    second_factors: SecondFactorCheck,
     /// The current warnings, and when each was last logged.
     logged: BTreeMap<String, WallTime>,
 }
@@ -40,6 +42,7 @@ impl Monitor {
             keys,
             referenced: Vec::new(),
             passwords: Passwords::new(file),
+            second_factors: SecondFactorCheck::default(),
             logged: BTreeMap::new(),
         };
         monitor.log(&monitor.check_certificates(now).1, now);
@@ -57,7 +60,11 @@ impl Monitor {
                 tokio::time::sleep(INTERVAL).await;
                 if self.check(&node).await && node.cluster().may_send() {
                     // Without a majority the commit would wait, and the checks with it.
-                    let _ = tokio::time::timeout(COMMIT_MAX, self.passwords.reencrypt(&node)).await;
+                    let commits = async {
+                        self.passwords.reencrypt(&node).await;
+                        self.second_factors.reencrypt(&node).await;
+                    };
+                    let _ = tokio::time::timeout(COMMIT_MAX, commits).await;
                 }
             }
         });
@@ -68,6 +75,7 @@ impl Monitor {
         let now = node.wall();
         let (mut report, mut warnings) = self.check_certificates(now);
         warnings.extend(self.passwords.report(node, &mut report).await);
+        warnings.extend(self.second_factors.report(node, &mut report).await);
         let mut is_due = false;
         if let Some(keys) = &self.keys {
             let own = secret::fingerprints(keys);
