@@ -20,6 +20,7 @@ mod package;
 mod resources;
 mod server;
 mod setup;
+mod status;
 
 use std::process::ExitCode;
 
@@ -39,10 +40,7 @@ use resources::{apply, blocklist, check, delete, edit, get, imports, numbers, pr
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let matches = Cli::command().get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let names_endpoint = matches.value_source("endpoint") != Some(ValueSource::DefaultValue);
-    match run(cli, names_endpoint) {
+    match parse_and_run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let text = failure.to_string();
@@ -54,11 +52,19 @@ fn main() -> ExitCode {
     }
 }
 
+fn parse_and_run() -> Result {
+    let matches = cli::matches()?;
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let names_endpoint = matches.value_source("endpoint") != Some(ValueSource::DefaultValue);
+    run(cli, names_endpoint)
+}
+
 fn run(cli: Cli, names_endpoint: bool) -> Result {
     let client = || client::local::for_command(&cli.cluster, names_endpoint);
     match cli.command {
         Command::Server(args) => server::server(&args),
         Command::Guard => guard::guard(),
+        Command::Status(report) => status::status(&client(), report),
         Command::Check { files, report } => check::check(&files, report),
         Command::Apply(args) => apply::apply(&client(), &args),
         Command::Import(command) => imports::run(&client(), &command),

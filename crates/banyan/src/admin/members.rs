@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use api::request::Join;
-use api::response::{MemberChange, NodeRow, Status};
+use api::response::{HomeList, MemberChange, NodeRow, Status};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
@@ -23,7 +23,8 @@ pub enum NodeCommand {
     /// Print the quorum, the leader, and the state of each node
     #[command(
         after_help = "Examples:\n  banyan node status\n  banyan node status 2 -o json\n\n\
-        Exit 1 where no majority of the voters can be reached. LAG is in log entries, COMMIT in milliseconds."
+        Exit 1 if no majority of the voters can be reached. HEARTBEAT is as the leader receives it. A node MAY SEND from its \
+        virtual IPs while a majority confirms it. LOG ENTRY is the last that it has applied, and BEHIND counts those that it lacks."
     )]
     Status {
         /// A node's id or name; all if left out
@@ -241,8 +242,11 @@ fn status(client: &Client, format: Format) -> Result {
     let Status { nodes, keys, .. } = &status;
     match format {
         Format::Table => {
-            print_text(&headline(&status));
-            print_text(&format!("\n{}", output::table(&nodes.sent, COLUMNS)));
+            let homes: HomeList = typed(&client.get("/v1/homes")?)?;
+            let floating = homes.items.iter().filter(|home| home.kind == "floating");
+            print_text(&headline(&status, floating.count()));
+            let rows: Vec<Value> = nodes.sent.iter().map(in_plain_words).collect();
+            print_text(&format!("\n{}", output::table(&rows, COLUMNS)));
             print_problems(nodes);
             print_text(&format!("\n{}", kernel_path(&status)));
             if nodes.iter().any(has_placement) {
@@ -253,7 +257,7 @@ fn status(client: &Client, format: Format) -> Result {
             }
             if !status.moves.is_empty() {
                 print_text(&format!(
-                    "\n{} home(s) still to move, one at a time:\n{}",
+                    "\n{} virtual IP(s) still to move, one at a time:\n{}",
                     status.moves.len(),
                     output::table_of(&status.moves, MOVES)
                 ));
@@ -272,6 +276,23 @@ fn status(client: &Client, format: Format) -> Result {
     } else {
         Err(Failure::Reported(1))
     }
+}
+
+/// A node's row with words in place of the API's colours and booleans.
+fn in_plain_words(node: &Value) -> Value {
+    let mut row = node.clone();
+    for (key, value) in row.as_object_mut().into_iter().flatten() {
+        let word = match (key.as_str(), value.as_str(), value.as_bool()) {
+            ("light", Some("green"), _) => "ok",
+            ("light", Some("yellow"), _) => "late",
+            ("light", Some("red"), _) => "missing",
+            ("lease", _, Some(true)) => "yes",
+            ("lease", _, Some(false)) => "no",
+            _ => continue,
+        };
+        *value = word.into();
+    }
+    row
 }
 
 /// Prints a line for each problem of these nodes.
@@ -310,14 +331,14 @@ fn has_placement(node: &NodeRow) -> bool {
 }
 
 /// The cluster in a line or two.
-fn headline(status: &Status) -> String {
+fn headline(status: &Status, virtual_ips: usize) -> String {
     let leader = match status.leader.zip(status.term) {
         Some((leader, term)) => format!("node {leader} leads in term {term}"),
         None => "no leader".to_owned(),
     };
     let mut text = format!("{}\n{leader}", status.message);
-    if let Some((homes, calls)) = status.homes.zip(status.calls) {
-        text += &format!("; {homes} home(s), {calls} call(s)");
+    if let Some(calls) = status.calls {
+        text += &format!("; {virtual_ips} virtual IP(s), {calls} call(s)");
     }
     if let Some(warning) = &status.warning {
         text += &format!("\nwarning: {warning}");
@@ -326,6 +347,12 @@ fn headline(status: &Status) -> String {
 }
 
 fn join(client: &Client, node: &str, report: Report) -> Result {
+    if api::Invitation::decode(node).is_some() {
+        return Err(Failure::Usage(
+            "that is a join token; use `banyan cluster join JOIN_TOKEN` on the new machine"
+                .to_owned(),
+        ));
+    }
     let wrong = || {
         Failure::Usage(format!(
             "{node}: a node is written as ID@ADDR:PORT, such as 4@192.0.2.4:7000"
@@ -425,13 +452,13 @@ const COLUMNS: &[Column] = &[
     column("NAME", "name"),
     column("STATE", "state"),
     column("ROLE", "role"),
-    column("LIGHT", "light"),
-    column("LEASE", "lease"),
-    column("APPLIED", "applied"),
-    column("LAG", "lag"),
+    column("HEARTBEAT", "light"),
+    column("MAY SEND", "lease"),
+    column("LOG ENTRY", "applied"),
+    column("BEHIND", "lag"),
     column("COMMIT P50", "commit_p50_ms"),
     column("P99", "commit_p99_ms"),
-    column("HOMES", "homes"),
+    column("VIRTUAL IPS", "floating_homes"),
     column("CALLS", "calls"),
     column("ROOM", "room"),
     column("RELAY %", "relay_percent"),
@@ -444,7 +471,7 @@ const PLACEMENT: &[Column] = &[
     column("ZONE", "zone"),
     column("ROLE", "role"),
     column("WEIGHT", "weight"),
-    column("FLOATING HOMES", "floating_homes"),
+    column("VIRTUAL IPS", "floating_homes"),
     column("WITNESS", "witness"),
     column("REGION", "region"),
 ];
@@ -480,13 +507,13 @@ mod tests {
             "message": "all voters answer", "leader": 2, "term": 7, "homes": 6, "calls": 41, "quorum": true,
         });
         assert_eq!(
-            headline(&typed(&status).unwrap()),
-            "all voters answer\nnode 2 leads in term 7; 6 home(s), 41 call(s)"
+            headline(&typed(&status).unwrap(), 3),
+            "all voters answer\nnode 2 leads in term 7; 3 virtual IP(s), 41 call(s)"
         );
         status["leader"] = Value::Null;
         assert_eq!(
-            headline(&typed(&status).unwrap()),
-            "all voters answer\nno leader; 6 home(s), 41 call(s)"
+            headline(&typed(&status).unwrap(), 3),
+            "all voters answer\nno leader; 3 virtual IP(s), 41 call(s)"
         );
     }
 

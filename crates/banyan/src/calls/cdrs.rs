@@ -176,9 +176,9 @@ const AUDIO_COLUMNS: &[Column] = &[
     column("TO", "to"),
     column("BAD FROM", "bad_audio"),
     column("CALLER LOSS %", "loss_percent_a"),
-    column("JITTER MS", "jitter_ms_a"),
+    column("JITTER", "jitter_ms_a"),
     column("CALLEE LOSS %", "loss_percent_b"),
-    column("JITTER MS", "jitter_ms_b"),
+    column("JITTER", "jitter_ms_b"),
 ];
 /// The table of callers that have waited.
 const QUEUE_COLUMNS: &[Column] = &[
@@ -187,7 +187,7 @@ const QUEUE_COLUMNS: &[Column] = &[
     column("TRUNK", "trunk"),
     column("FROM", "from"),
     column("TO", "to"),
-    column("WAITED MS", "wait_ms"),
+    column("WAITED", "wait_ms"),
     column("OUTCOME", "outcome"),
     column("ANSWERED BY", "answered_by"),
 ];

@@ -2,6 +2,8 @@
 
 use api::response::{Record, Trace, TraceMessage, TraceNode};
 
+use crate::output::duration;
+
 /// No row is wider.
 const WIDTH: usize = 100;
 /// The columns of the three vertical lines.
@@ -68,8 +70,7 @@ pub fn ending(record: &Record) -> String {
         side => plain(side),
     };
     let how = if record.answered_at.is_some() {
-        let ms = record.duration_ms;
-        format!("ended after {}.{} s", ms / 1_000, ms % 1_000 / 100)
+        format!("ended after {}", duration::of_ms(record.duration_ms))
     } else {
         format!("not answered, {}", record.sip_status)
     };
@@ -82,9 +83,9 @@ pub fn ending(record: &Record) -> String {
     }
     let events = record.events.iter();
     for pause in events.filter_map(|event| call::TakeoverPause::from_event(event)) {
-        let ms = pause.until_ms.saturating_sub(pause.from_ms);
-        let after_s = pause.from_ms / 1_000;
-        out += &format!("taken over after {after_s} s, with a pause of {ms} ms\n");
+        let length = duration::of_ms(pause.until_ms.saturating_sub(pause.from_ms));
+        let after = duration::of_ms(pause.from_ms);
+        out += &format!("taken over after {after}, with a pause of {length}\n");
     }
     let events = record.events.iter();
     for side in events.filter_map(|event| event.strip_prefix("no-audio-from-")) {
@@ -305,7 +306,7 @@ node-3 does not answer: what it sent and received is missing
                 {"target": "sip:+31301234567@192.0.2.2", "status": 200, "started_at": "2026-12-20T01:59:55.000Z"},
             ],
         });
-        let expected = "\nended after 13.3 s: BYE (caller)\ntried before: sip:+31301234567@192.0.2.1, 408\n\
+        let expected = "\nended after 13.3s: BYE (caller)\ntried before: sip:+31301234567@192.0.2.1, 408\n\
                         for a while no audio came from the callee\n";
         assert_eq!(ending(&Record::of(&record).unwrap()), expected);
         record["answered_at"] = Value::Null;

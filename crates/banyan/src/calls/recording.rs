@@ -257,7 +257,7 @@ pub const COLUMNS: &[Column] = &[
     column("SHA-256", "sha256"),
     column("FROM", "from"),
     column("TO", "to"),
-    column("MS", "duration_ms"),
+    column("DURATION", "duration_ms"),
 ];
 /// The number of rows in a table without `--limit`.
 const TABLE_ROWS: usize = 100;

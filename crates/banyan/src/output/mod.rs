@@ -1,6 +1,7 @@
 //! Printing: tables for people, JSON, CSV and TOML for machines.
 
 pub(crate) mod csv_columns;
+pub(crate) mod duration;
 pub(crate) mod report;
 
 use std::io::{self, Write};
@@ -16,8 +17,17 @@ use crate::output::csv_columns::full_header;
 pub struct Column {
     /// Its heading.
     pub title: &'static str,
-    /// The dotted path of its value.
+    /// The dotted path of its value. One that ends in `_ms` or `_s` is printed as a duration, with its unit.
     pub path: &'static str,
+}
+
+impl Column {
+    /// Its cell in an item's row.
+    fn cell(&self, item: &Value) -> String {
+        let value = at(item, self.path);
+        let duration = value.and_then(|value| duration::of_field(self.path, value));
+        duration.unwrap_or_else(|| cell(value))
+    }
 }
 
 /// A column with this heading and path.
@@ -80,7 +90,7 @@ pub fn table(items: &[Value], columns: &[Column]) -> String {
     table.load_preset(presets::NOTHING);
     table.set_header(columns.iter().map(|column| column.title));
     for item in items {
-        table.add_row(columns.iter().map(|column| cell(at(item, column.path))));
+        table.add_row(columns.iter().map(|column| column.cell(item)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
@@ -124,7 +134,14 @@ fn flatten(prefix: &str, value: &Value, rows: &mut Vec<(String, String)>) {
                 flatten(&format!("{prefix}[{index}]"), value, rows);
             }
         }
-        other => rows.push((prefix.to_owned(), cell(Some(other)))),
+        other => {
+            // The field's name has the unit, so its number stays.
+            let text = match duration::of_large_field(prefix, other) {
+                Some(duration) => format!("{other} ({duration})"),
+                None => cell(Some(other)),
+            };
+            rows.push((prefix.to_owned(), text));
+        }
     }
 }
 
@@ -222,13 +239,12 @@ impl<'a> Listing<'a> {
     }
 
     fn table_row(&mut self, item: &Value) -> String {
-        let cell = |item, column: &Column| cell(at(item, column.path));
         if !self.widths.is_empty() {
             let cells = self
                 .columns
                 .iter()
                 .zip(&self.widths)
-                .map(|(column, width)| format!("{:width$}  ", cell(item, column)));
+                .map(|(column, width)| format!("{:width$}  ", column.cell(item)));
             return cells.collect::<String>().trim_end().to_owned() + "\n";
         }
         self.first.push(item.clone());
@@ -238,7 +254,7 @@ impl<'a> Listing<'a> {
         let width = |column: &Column| {
             self.first
                 .iter()
-                .map(|item| cell(item, column).chars().count())
+                .map(|item| column.cell(item).chars().count())
                 .fold(column.title.len(), usize::max)
         };
         self.widths = self.columns.iter().map(width).collect();
@@ -353,6 +369,18 @@ mod tests {
         assert_eq!(json(&Value::Array(Vec::new())), "[]");
         assert_eq!(csv("regions", &[], &columns), "name,signalling,media\n");
         assert_eq!(table(&[], &columns), "NAME\n");
+    }
+
+    #[test]
+    fn a_duration_is_reworded_only_for_people() {
+        let items = [json!({"away_ms": 1_728_001_889, "up_s": 59})];
+        let columns = [column("AWAY", "away_ms")];
+        assert_eq!(table(&items, &columns), "AWAY\n20d\n");
+        assert_eq!(
+            fields(&items[0]),
+            "away_ms  1728001889 (20d)\nup_s     59\n"
+        );
+        assert_eq!(csv("", &items, &columns), "away_ms,up_s\n1728001889,59\n");
     }
 
     #[test]

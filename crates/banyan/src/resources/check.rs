@@ -11,8 +11,8 @@ use trunk::settings::PortRange;
 use crate::failure::{Failure, Result};
 use crate::guard::lacks_interface;
 use crate::keys::CertificateFile;
-use crate::output::print_text;
 use crate::output::report::Report;
+use crate::output::{Column, column, print_text, table};
 use crate::resources::files::{is_missing, nothing_in, read};
 use crate::server::node_config::{PORT_QUARANTINE, stir_authorities};
 
@@ -53,8 +53,9 @@ pub fn check(files: &[PathBuf], report: Report) -> Result {
     if checked.has_errors() {
         return Err(Failure::Reported(2));
     }
-    for line in checked.node.iter().flat_map(capacities) {
-        print_text(&line);
+    if let Some(node) = &checked.node {
+        let rows: Vec<Value> = Ports::all_of(node).iter().map(Ports::row).collect();
+        print_text(&table(&rows, PORT_COLUMNS));
     }
     let nodes = usize::from(checked.node.is_some());
     print_text(&format!(
@@ -76,37 +77,72 @@ fn checked_json(checked: &config::Checked) -> Value {
             "hint": problem.hint,
         })
     };
+    let ports: Vec<Ports> = checked.node.iter().flat_map(Ports::all_of).collect();
     json!({
         "ok": !checked.has_errors(),
         "node_files": usize::from(checked.node.is_some()),
         "resources": checked.resources.len(),
         "problems": checked.problems.iter().map(problem).collect::<Vec<_>>(),
-        "capacity": checked.node.iter().flat_map(capacities).collect::<Vec<_>>(),
+        "capacity": ports.iter().map(Ports::sentence).collect::<Vec<_>>(),
     })
 }
 
-/// The call capacity of the node's and each home's RTP ports.
-fn capacities(node: &NodeFile) -> Vec<String> {
-    let own = ("media.ports".to_owned(), node.media.ports);
-    let homes = node.homes.iter().map(|home| {
-        (
-            format!("media_ports of home {}", home.name),
-            home.media_ports,
-        )
-    });
-    let line = |(whose, ports): (String, PortRange)| {
-        let capacity = Capacity::of(&(ports.first..=ports.last), PORT_QUARANTINE);
-        format!(
-            "{whose} {ports}: {} calls with media at once; {} new ones a second where a call lasts 3 minutes, {} where it \
-             lasts a second; the last {} are kept for emergency calls",
-            capacity.at_once,
-            capacity.per_second(Duration::from_secs(180)),
-            capacity.per_second(Duration::from_secs(1)),
-            capacity.emergency_reserve(),
-        )
-    };
-    std::iter::once(own).chain(homes).map(line).collect()
+/// The RTP ports of the node or of a home, and the calls that they carry.
+struct Ports {
+    setting: String,
+    range: PortRange,
+    capacity: Capacity,
 }
+
+impl Ports {
+    fn all_of(node: &NodeFile) -> Vec<Ports> {
+        let ports = |setting: String, range: PortRange| Ports {
+            setting,
+            range,
+            capacity: Capacity::of(&(range.first..=range.last), PORT_QUARANTINE),
+        };
+        let mut all = vec![ports("media.ports".to_owned(), node.media.ports)];
+        for home in &node.homes {
+            let setting = format!("media_ports of home {}", home.name);
+            all.push(ports(setting, home.media_ports));
+        }
+        all
+    }
+
+    fn row(&self) -> Value {
+        json!({
+            "setting": self.setting,
+            "range": self.range.to_string(),
+            "at_once": self.capacity.at_once,
+            "reserve": self.capacity.emergency_reserve(),
+            "rate": format!("{} a second", self.capacity.per_second(USUAL_CALL)),
+        })
+    }
+
+    /// Its entry in the JSON output, from which programs read the numbers.
+    fn sentence(&self) -> String {
+        format!(
+            "{} {}: {} calls with media at once; {} new ones a second where a call lasts 3 minutes, {} where it \
+             lasts a second; the last {} are kept for emergency calls",
+            self.setting,
+            self.range,
+            self.capacity.at_once,
+            self.capacity.per_second(USUAL_CALL),
+            self.capacity.per_second(Duration::from_secs(1)),
+            self.capacity.emergency_reserve(),
+        )
+    }
+}
+
+const USUAL_CALL: Duration = Duration::from_secs(180);
+
+const PORT_COLUMNS: &[Column] = &[
+    column("SETTING", "setting"),
+    column("PORTS", "range"),
+    column("CALLS AT ONCE", "at_once"),
+    column("OF THESE FOR EMERGENCIES", "reserve"),
+    column("NEW 3-MINUTE CALLS", "rate"),
+];
 
 /// Checks the certificates that a node file names.
 fn certificates(source: &Source) -> Vec<Problem> {

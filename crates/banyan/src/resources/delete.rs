@@ -35,11 +35,10 @@ pub fn delete(
     report: Report,
 ) -> Result {
     let kind = kind_of(kind)?;
-    if !kind.is_resource && !["registrations", "recordings"].contains(&kind.name) {
-        return Err(Failure::Usage(match kind.name {
-            "users" => "use `banyan user delete`".to_owned(),
-            "tokens" => "use `banyan token revoke`".to_owned(),
-            other => format!("{other} can't be deleted"),
+    if !kind.can_be_deleted() {
+        return Err(Failure::Usage(match kind.removing_command() {
+            Some(command) => format!("use `banyan {command}`"),
+            None => format!("{} can't be deleted", kind.name),
         }));
     }
     if binding.is_some() && kind.name != "registrations" {

@@ -39,7 +39,7 @@ pub struct GetArgs {
     #[arg(long, value_name = "NAME")]
     pub trunk: Option<String>,
     /// CDRs, numbers or recordings of this tenant
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, alias = "customer", value_name = "NAME")]
     pub tenant: Option<String>,
     /// Numbers with this prefix, and blocks that have such a number
     #[arg(long, value_name = "PREFIX")]
@@ -48,7 +48,7 @@ pub struct GetArgs {
     #[arg(long)]
     pub unassigned: bool,
     /// CDRs of calls from this gateway, or with any attempt at it
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, alias = "carrier", value_name = "NAME")]
     pub gateway: Option<String>,
     /// CDRs or recordings of calls from or to this number, in any usual spelling, or to numbers with this prefix (+31612*)
     #[arg(long, value_name = "NUMBER")]
@@ -101,6 +101,14 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     if args.output == Format::Toml {
         return print_toml(client, kind, args.name.as_deref(), &numbers::query(args));
     }
+    if kind.name == "alerts" {
+        if args.name.is_some() {
+            return Err(Failure::Usage(
+                "`get alerts` prints all alerts: leave out the name".to_owned(),
+            ));
+        }
+        return crate::status::list_alerts(client, args.output, kind.columns);
+    }
     if kind.name == "queues" {
         return queues(client, args, kind);
     }
@@ -131,13 +139,15 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return Ok(());
     }
     match find(client, kind, name)? {
-        Some(found) => output::item(kind.name, &found, args.output, kind.columns),
+        Some(found) => {
+            output::item(kind.name, &found, args.output, kind.columns)
+        }
         None if kind.name == "tariffs" && tariff_terms(client, name).is_some() => {
             Err(hidden_definition(name))
         }
         None => Err(Failure::General(format!(
             "no {} is called {name}; `banyan get {}` lists them",
-            args.kind, kind.name
+            kind.singular, kind.name
         ))),
     }
 }
@@ -294,16 +304,14 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
         )));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
-        Some(found) => output::item(
-            kind.name,
-            &found,
-            if report.is_json() {
+        Some(found) => {
+            let format = if report.is_json() {
                 Format::Json
             } else {
                 Format::Table
-            },
-            &[],
-        ),
+            };
+            output::item(kind.name, &found, format, &[])
+        }
         None => Err(Failure::General(format!(
             "{name} does not exist; `banyan get {}` lists those that do",
             kind.name

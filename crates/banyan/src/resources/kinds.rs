@@ -15,24 +15,82 @@ pub struct Kind {
     pub columns: &'static [Column],
 }
 
+impl Kind {
+    /// Whether `banyan delete` takes it.
+    pub fn can_be_deleted(&self) -> bool {
+        self.is_resource || ["registrations", "recordings"].contains(&self.name)
+    }
+
+    /// The command that removes an object which `banyan delete` does not take.
+    pub fn removing_command(&self) -> Option<&'static str> {
+        match self.name {
+            "users" => Some("user delete"),
+            "tokens" => Some("token revoke"),
+            "nodes" => Some("node remove"),
+            "calls" => Some("call hangup"),
+            _ => None,
+        }
+    }
+}
+
 /// The kinds that operators apply.
 pub fn resource_kinds() -> impl Iterator<Item = &'static Kind> {
     KINDS.iter().filter(|kind| kind.is_resource)
 }
 
-/// The kind that a user names.
+/// The kind that a user names, or the advice what to type instead.
 pub fn kind_of(word: &str) -> Result<&'static Kind> {
-    if let Some(kind) = KINDS
-        .iter()
-        .find(|kind| kind.name == word || kind.singular == word)
-    {
+    if let Some(kind) = find_kind(word) {
         return Ok(kind);
     }
     let names: Vec<&str> = KINDS.iter().map(|kind| kind.name).collect();
-    Err(Failure::Usage(format!(
-        "{word} is not a kind; kinds are {}",
-        names.join(", ")
-    )))
+    let advice = match (command_for_list(word), word.split_once('/')) {
+        (Some(command), _) => format!("use `banyan {command}`"),
+        (None, Some((kind, name))) => {
+            format!("write the name as a word of its own: `{kind} {name}`")
+        }
+        (None, None) => format!("kinds are {}", names.join(", ")),
+    };
+    Err(Failure::Usage(format!("{word} is not a kind; {advice}")))
+}
+
+/// The kind with this singular or plural, also by the words of the console and the manual.
+pub fn find_kind(word: &str) -> Option<&'static Kind> {
+    let word = word.to_ascii_lowercase();
+    let name = match word.strip_suffix('s').unwrap_or(&word) {
+        "customer" => "tenants",
+        "carrier" => "gateways",
+        "agent" => "members",
+        "did" => "numbers",
+        "vip" | "virtual-ip" => "homes",
+        "live-call" => "calls",
+        "past-call" | "record" => "cdrs",
+        "change" => "audit",
+        "refusal" | "refused-source" => "refused",
+        _ => &word,
+    };
+    KINDS
+        .iter()
+        .find(|kind| kind.name == name || kind.singular == name)
+}
+
+/// The command that prints a list which `get` does not have.
+pub fn command_for_list(word: &str) -> Option<&'static str> {
+    Some(match word {
+        "status" | "cluster" | "overview" | "health" => "status",
+        "events" => "get alerts",
+        "usage" => "usage",
+        "statement" | "statements" | "invoices" | "months" => "month list",
+        "rates" | "prices" => "get tariff NAME -o csv",
+        "prompt" | "prompts" => "prompt list",
+        "blocklist" | "blocklists" | "block-lists" => "blocklist show callers",
+        "presence" => "member list",
+        "agent-days" => "member days",
+        "join-tokens" => "cluster tokens",
+        "shards" => "node status",
+        "trace" | "traces" => "trace ID",
+        _ => return None,
+    })
 }
 
 /// The columns of `calls`.
@@ -220,6 +278,16 @@ pub const KINDS: &[Kind] = &[
         columns: &[column("NAME", "name")],
     },
     Kind {
+        name: "alerts",
+        singular: "alert",
+        is_resource: false,
+        columns: &[
+            column("LEVEL", "level"),
+            column("WHAT", "what"),
+            column("NEXT STEP", "next_step"),
+        ],
+    },
+    Kind {
         name: "nodes",
         singular: "node",
         is_resource: false,
@@ -228,7 +296,7 @@ pub const KINDS: &[Kind] = &[
             column("NAME", "name"),
             column("STATE", "state"),
             column("ROLE", "role"),
-            column("HOMES", "homes"),
+            column("VIRTUAL IPS", "floating_homes"),
             column("CALLS", "calls"),
             column("ADDRESS", "cluster_address"),
             column("INCARNATION", "incarnation"),
@@ -262,7 +330,7 @@ pub const KINDS: &[Kind] = &[
             column("CAUSE", "cause"),
             column("CONTINUED", "calls_continued"),
             column("LOST", "calls_lost"),
-            column("AWAY MS", "away_ms"),
+            column("AWAY", "away_ms"),
             column("ACCURACY", "accuracy"),
         ],
     },
@@ -279,7 +347,7 @@ pub const KINDS: &[Kind] = &[
             column("STATE", "state"),
             column("CONTACT", "contact"),
             column("SOURCE", "source"),
-            column("EXPIRES S", "expires_s"),
+            column("EXPIRES IN", "expires_s"),
             column("NODE", "node"),
             column("BINDING", "binding"),
         ],
@@ -326,7 +394,7 @@ pub const KINDS: &[Kind] = &[
             column("NAME", "name"),
             column("WAITING", "waiting"),
             column("RINGING", "ringing"),
-            column("LONGEST WAIT MS", "longest_wait_ms"),
+            column("LONGEST WAIT", "longest_wait_ms"),
         ],
     },
     Kind {
@@ -340,7 +408,7 @@ pub const KINDS: &[Kind] = &[
             column("FROM", "from"),
             column("TO", "to"),
             column("STATUS", "sip_status"),
-            column("MS", "duration_ms"),
+            column("DURATION", "duration_ms"),
             column("BY", "hangup_by"),
             column("REASON", "reason"),
             column("EVENTS", "events"),

@@ -133,6 +133,6 @@ fn path(name: Option<&str>, tenant: Option<&str>) -> String {
 const COLUMNS: &[Column] = &[
     column("NAME", "name"),
     column("TENANT", "tenant"),
-    column("MS", "duration_ms"),
+    column("DURATION", "duration_ms"),
     column("UPLOADED", "uploaded_at"),
 ];

@@ -2,6 +2,7 @@
 
 use api::response::Suspension;
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::cli::Format;
 use crate::client::{Client, escape, typed};
@@ -11,7 +12,7 @@ use crate::output::{self, print_text};
 #[derive(Debug, Args)]
 pub struct Customer {
     /// Its kind
-    #[arg(value_parser = ["trunk", "tenant"])]
+    #[arg(value_parser = kind_parser())]
     kind: String,
     /// Its name
     name: String,
@@ -27,6 +28,15 @@ pub struct SuspendArgs {
     /// Also end its calls in progress, on all nodes
     #[arg(long)]
     hang_up: bool,
+}
+
+fn kind_parser() -> impl TypedValueParser<Value = String> {
+    let trunk = PossibleValue::new("trunk").alias("trunks");
+    let tenant = PossibleValue::new("tenant").aliases(["tenants", "customer", "customers"]);
+    PossibleValuesParser::new([trunk, tenant]).map(|word| match word.as_str() {
+        "trunk" | "trunks" => "trunk".to_owned(),
+        _ => "tenant".to_owned(),
+    })
 }
 
 /// `banyan suspend`.

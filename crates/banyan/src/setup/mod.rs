@@ -42,6 +42,9 @@ pub enum ClusterCommand {
         /etc/banyan/node.toml and the secrets, and starts the service. It can be repeated."
     )]
     Join(join::JoinArgs),
+    /// The same as `banyan status`
+    #[command(after_help = "Example:\n  banyan cluster status")]
+    Status(Report),
     /// Make a join token; it is shown once
     #[command(after_help = "Example:\n  banyan cluster invite --nodes 2 --expires 1d")]
     Invite {
@@ -119,6 +122,7 @@ pub fn run(client: impl FnOnce() -> Client, command: &ClusterCommand) -> Result 
     match command {
         ClusterCommand::Init(args) => init::init(args),
         ClusterCommand::Join(args) => join::join(args),
+        ClusterCommand::Status(report) => crate::status::status(&client(), *report),
         ClusterCommand::Invite {
             nodes,
             expires,

@@ -147,7 +147,8 @@ fn commands(words: &[&str]) -> Vec<String> {
     let names = list
         .lines()
         .take_while(|line| !line.is_empty())
-        .filter(|line| !line.starts_with("    "));
+        // The headings of groups are indented less, and the rest of a summary more.
+        .filter(|line| line.starts_with("  ") && !line.starts_with("    "));
     names
         .filter_map(|line| line.split_whitespace().next())
         .filter(|name| *name != "help")

@@ -29,7 +29,7 @@ fn a_larger_node_joins_and_a_smaller_one_leaves_while_calls_are_up() {
         cluster
             .order(1, &["status"])
             .1
-            .contains("3 home(s) still to move")
+            .contains("3 virtual IP(s) still to move")
     });
     println!("{}", cluster.ordered(1, &["status"]));
 

@@ -1,8 +1,12 @@
 //! The command line: its commands and their help. A command's arguments are in its own module.
 
+mod guesses;
+mod help;
+
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 
 use crate::admin::members::NodeCommand;
 use crate::admin::token::TokenCommand;
@@ -19,6 +23,7 @@ use crate::demo::DemoCommand;
 use crate::diagnostics::capacity_plan::PlanArgs;
 use crate::diagnostics::explain::ExplainArgs;
 use crate::diagnostics::load::LoadCommand;
+use crate::failure::{Failure, Result};
 use crate::output::report::Report;
 use crate::resources::apply::ApplyArgs;
 use crate::resources::blocklist::BlocklistCommand;
@@ -43,6 +48,27 @@ pub struct Cli {
     pub command: Command,
     #[command(flatten)]
     pub cluster: ClusterArgs,
+}
+
+/// Parses the process's arguments. Prints the help or the parser's error and exits, unless the right command is known.
+pub fn matches() -> Result<ArgMatches> {
+    let error = match help::with_groups(Cli::command()).try_get_matches() {
+        Ok(matches) => return Ok(matches),
+        Err(error) => error,
+    };
+    let arguments: Vec<String> = std::env::args_os()
+        .skip(1)
+        .map(|argument| argument.to_string_lossy().into_owned())
+        .collect();
+    let advice = match error.kind() {
+        ErrorKind::InvalidSubcommand => guesses::for_unknown_command(&arguments),
+        ErrorKind::MissingRequiredArgument => guesses::for_missing_argument(&arguments),
+        _ => None,
+    };
+    match advice {
+        Some(advice) => Err(Failure::Usage(advice)),
+        None => error.exit(),
+    }
 }
 
 /// Which cluster to talk to.
@@ -84,6 +110,12 @@ pub enum Command {
     /// Keeps a server's floating addresses, and outlives it; the server starts it.
     #[command(hide = true)]
     Guard,
+    /// Show whether the cluster is well, and what to do if it is not
+    #[command(
+        after_help = "Examples:\n  banyan status\n  banyan status -o json\n\nExit 0 if the cluster is well or has only notices, 1 if it has \
+        problems, 3 if the node can't be reached or has no majority. A tenant's token gets its own calls and alerts."
+    )]
+    Status(Report),
     /// Validate node and resource files, without a cluster
     #[command(after_help = "Example:\n  banyan check node.toml resources.toml\n\n\
         Every mistake is printed as file:line:column: message (hint); exit 2 if there is any.")]
@@ -99,20 +131,21 @@ pub enum Command {
         after_help = "Example:\n  banyan apply -f resources.toml --dry-run\n  banyan apply -f resources.toml"
     )]
     Apply(ApplyArgs),
-    /// Import a rate deck or a list of numbers from CSV, XLSX or zip
+    /// Import rates, numbers or agents from CSV, XLSX or zip
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan import rates deck.xlsx --tariff carrier-a --currency EUR --dry-run\n  \
         banyan import numbers numbers.csv --country NL"
     )]
     Import(ImportCommand),
-    /// Print resources, nodes, calls or call detail records
+    /// Print resources, alerts, call detail records and other lists
     #[command(
         after_help = "Examples:\n  banyan get trunks\n  banyan get trunk easycall-ams -o toml\n  banyan get all -o toml\n  \
         banyan get cdrs --trunk easycall-ams --limit 10 -o json\n  banyan get cdrs --number +31201234567 --since \
-        2026-11-21\n  banyan get cdrs --after 120000 -o csv\n\nKinds: tenants, trunks, numbers, gateways, \
+        2026-11-21\n  banyan get cdrs --after 120000 -o csv\n\nThe console's words work too: \
+        customers are tenants, carriers are gateways, and agents are members.\n\nKinds: tenants, trunks, numbers, gateways, \
         flows, tariffs, regions, sinks, routes, schedules, groups, members, emergency, cnam, stir, all (every resource), \
-        profiles, nodes, homes, registrations, refused, certificates, calls, queues, cdrs, recordings, audit, balances, takeovers, users, tokens"
+        profiles, alerts, nodes, homes, registrations, refused, certificates, calls, queues, cdrs, recordings, audit, balances, takeovers, users, tokens"
     )]
     Get(GetArgs),
     /// Print a resource with its defaults, and how it is doing
@@ -130,19 +163,19 @@ pub enum Command {
         after_help = "Example:\n  banyan edit trunk easycall-ams\n\nA concurrent change is not overwritten: the edit is refused, and your text is kept."
     )]
     Edit {
-        /// trunk, number, gateway, tenant, flow, tariff, region, sink or route
+        /// Its kind, such as trunk, gateway, number or flow
         kind: String,
         /// Its name
         name: String,
         #[command(flatten)]
         report: Report,
     },
-    /// Remove a resource; refused while others name it
+    /// Remove an unused resource, a registration or a recording
     #[command(
         after_help = "Example:\n  banyan delete number +31201234567\n  banyan delete numbers --trunk bakery --prefix +3120 --dry-run"
     )]
     Delete {
-        /// trunk, number, gateway, tenant, flow, tariff, region, sink, route, registration or recording
+        /// A kind of resource, such as trunk or number; or registration or recording
         kind: String,
         /// Its name
         name: Option<String>,
@@ -154,7 +187,7 @@ pub enum Command {
         #[command(flatten)]
         report: Report,
     },
-    /// Reject the calls of a trunk or tenant, other than emergency calls
+    /// Reject the calls of a trunk or tenant, except emergency calls
     #[command(
         after_help = "Examples:\n  banyan suspend tenant bakery\n  banyan suspend trunk bakery --hang-up"
     )]
@@ -168,20 +201,20 @@ pub enum Command {
         after_help = "Examples:\n  banyan blocklist add destinations '+882*'\n  banyan blocklist show callers --tenant bakery"
     )]
     Blocklist(BlocklistCommand),
-    /// Manage the users of the console, each with a role and optionally a tenant
+    /// Manage the users of the console, and their roles
     #[command(
         subcommand,
         after_help = "Example:\n  banyan user create anna@example.net --role admin"
     )]
     User(UserCommand),
-    /// Manage API tokens, each with a role and optionally a tenant
+    /// Manage API tokens, and their roles
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan token create billing --role read --expires 90d\n  banyan token create easycall \
         --role admin --tenant easycall\n  banyan token list\n  banyan token revoke billing\n\nWho changed what: `banyan get audit`."
     )]
     Token(TokenCommand),
-    /// Upload, list and delete the audio that flows play
+    /// Upload, list, save and delete the audio that flows play
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan prompt put welcome.wav\n  banyan prompt list"
@@ -204,15 +237,16 @@ pub enum Command {
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
     },
-    /// Show or end one call
+    /// Show, end, transfer, hold or resume one call
     #[command(
         subcommand,
         after_help = "Example:\n  banyan call show 0000010000000001\n  banyan call hangup 0000010000000001"
     )]
     Call(CallCommand),
-    /// Show, log in and pause the members of groups: agents and PBXs
+    /// Show, log in, log out and pause the agents and PBXs of groups
     #[command(
         subcommand,
+        alias = "agent",
         after_help = "Examples:\n  banyan member login anna\n  banyan member list --group support"
     )]
     Member(MemberCommand),
@@ -225,16 +259,16 @@ pub enum Command {
         that were refused. Passwords, keys and typed digits are masked."
     )]
     Trace(TraceArgs),
-    /// Show how a SIP message is parsed, and which response it would get
+    /// Show how a SIP message is parsed, and which response it gets
     #[command(
         after_help = "Example:\n  banyan explain invite.sip\n  banyan explain invite.sip --from \
         192.0.2.7:5060 --config node.toml --resources resources.toml\n\nExit 0 accept, 1 reject or drop, 2 \
         unreadable file."
     )]
     Explain(ExplainArgs),
-    /// Place calls and answer those that come back
+    /// Place test calls, and answer those that come back
     Load(LoadCommand),
-    /// Start three nodes here, place calls with audio, kill a node, and print the results
+    /// Start three nodes here, place calls, and kill a node
     Demo(DemoCommand),
     /// Create a cluster, join one, and manage join tokens
     #[command(
@@ -242,7 +276,7 @@ pub enum Command {
         after_help = "Examples:\n  banyan cluster init --vip 192.0.2.10\n  banyan cluster join TOKEN\n  banyan cluster invite"
     )]
     Cluster(Box<ClusterCommand>),
-    /// Show, add, drain and remove the cluster's members
+    /// Show, add, drain, remove and repair the cluster's nodes
     #[command(
         subcommand,
         after_help = "Examples:\n  banyan node status\n  banyan node join 4@192.0.2.4:7000\n  banyan node drain 2\n  \
@@ -250,9 +284,9 @@ pub enum Command {
         1 no, 2 bad usage, 3 not reachable or no quorum."
     )]
     Node(NodeCommand),
-    /// Write the cluster's durable state to a file: resources, balances, statements, recent usage, registrations
+    /// Write the cluster's durable state to a file
     #[command(
-        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup --records records/\n\nThe file holds password hashes: protect it like cluster.secret_file, and back that up too."
+        after_help = "Example:\n  banyan backup banyan-2026-11-30.backup --records records/\n\nThe file has the resources, balances, statements, recent usage and registrations. It holds password hashes: protect it like cluster.secret_file, and back that up too."
     )]
     Backup {
         /// The file to write
@@ -269,7 +303,7 @@ pub enum Command {
         empty data_dirs and with the secret_file and the sip.domain that it had."
     )]
     Restore(crate::admin::backup::RestoreArgs),
-    /// Node files
+    /// Print a commented node file to start from
     #[command(subcommand, after_help = "Example:\n  banyan config init > node.toml")]
     Config(ConfigCommand),
     /// Print a completion script for a shell
@@ -284,12 +318,12 @@ pub enum Command {
         /// The folder
         folder: PathBuf,
     },
-    /// Estimate the channels to buy, and the nodes, ports and bandwidth that they need
+    /// Estimate the channels, nodes, ports and bandwidth that you need
     #[command(
         after_help = "Examples:\n  banyan plan --calls-per-week 100000\n  banyan plan --seats 5000 --cores 8"
     )]
     Plan(PlanArgs),
-    /// Rate old call detail records again, and print those that would cost something else
+    /// Price past calls again, and print those whose price would differ
     #[command(
         after_help = "Examples:\n  banyan rate --since 2026-11-01\n  banyan rate --since 2026-11-01 --until 2026-12-01 \
         --file tariffs-2027.toml -o csv\n\nNothing is changed. Each call is priced by the tariff that its record names, \
@@ -303,26 +337,26 @@ pub enum Command {
         tenant are remembered."
     )]
     Pay(PayArgs),
-    /// Print calls, minutes, amounts, cost, margin, ASR, ACD and PDD, in sums
+    /// Sum up calls, minutes, amounts, cost, margin, ASR, ACD and PDD
     #[command(
         after_help = "Examples:\n  banyan usage --since 2026-12 --until 2027-01 --zone Europe/Amsterdam\n  banyan usage --by \
         gateway --since 2026-12-26\n  banyan usage --tenant easycall --by day,destination -o csv\n\nA call counts at the time at \
         which it ended. The ASR and PDD of a gateway are those of its attempts."
     )]
     Usage(UsageArgs),
-    /// Print a tenant's fees, calls, payments and balance of a month, without taxes
+    /// Print a tenant's statement of a month, without taxes
     #[command(
         after_help = "Examples:\n  banyan statement easycall --month 2026-12 > easycall-2026-12.html\n  banyan statement \
         easycall --month 2026-12 --zone Europe/Amsterdam -o json"
     )]
     Statement(StatementArgs),
-    /// Close a month into numbered statements, correct or list them, or delete old ones
+    /// Close a month into statements; correct, list or delete them
     #[command(
         subcommand,
         after_help = "Example:\n  banyan month close 2026-12 --provider \"Example BV\""
     )]
     Month(MonthCommand),
-    /// Check a trunk or the whole cluster for common faults, and suggest fixes
+    /// Check a trunk or the cluster for common faults, and suggest fixes
     #[command(
         after_help = "Example:\n  banyan doctor easycall-ams\n  banyan doctor --backup banyan.backup\n\nFor a trunk, it resolves and probes the targets, and checks refused sources and the last calls.\nFor the cluster, it checks redundancy, ports, emergency routes, spending caps, TLS and a backup.\nExit 1 if anything failed."
     )]
@@ -336,7 +370,7 @@ pub enum Command {
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
     },
-    /// Show the route that a call from a trunk to a number would take now, with prices and reasons
+    /// Show where a call would go, at which price, and why
     #[command(
         after_help = "Example:\n  banyan route easycall-ams +49301234567\n\nTargets are listed in the order in which they are tried. \
         CHARGES is what the carrier asks for three minutes. Exit 1 if the call would be refused."

@@ -1,0 +1,123 @@
+//! What one node knows about the cluster now.
+
+use api::response::{HomeRow, Rows, Status};
+use machine::WallTime;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::client::{Client, typed};
+use crate::failure::{Failure, Result};
+
+/// The responses from which the status is made.
+pub(super) struct Snapshot {
+    pub(super) overview: Overview,
+    pub(super) virtual_ips: Rows<HomeRow>,
+    /// Those of the last 24 hours, newest first.
+    pub(super) takeovers: Rows<Takeover>,
+    pub(super) now: WallTime,
+}
+
+/// The parts of `/v1/overview` that the status shows.
+#[derive(Deserialize)]
+pub(super) struct Overview {
+    pub(super) calls: Calls,
+    pub(super) status: Status,
+    pub(super) alerts: Vec<ReportedAlert>,
+}
+
+/// The live calls.
+#[derive(Deserialize, Serialize)]
+pub(super) struct Calls {
+    pub(super) answered: usize,
+    pub(super) ringing: usize,
+    /// They are among the answered calls. A node of release 0.6 does not count them.
+    pub(super) queued: Option<usize>,
+}
+
+/// An alert as the API has it, without a next step.
+#[derive(Deserialize)]
+pub(super) struct ReportedAlert {
+    pub(super) level: String,
+    pub(super) kind: String,
+    pub(super) name: Option<String>,
+    pub(super) what: String,
+}
+
+/// The parts of an entry of `/v1/takeovers` that the status shows.
+#[derive(Deserialize)]
+pub(super) struct Takeover {
+    pub(super) at: String,
+    /// The virtual IP; `None` for a node's own address.
+    pub(super) address: Option<String>,
+    pub(super) from: u64,
+    pub(super) to: Option<u64>,
+    pub(super) cause: String,
+    pub(super) calls_continued: u32,
+    pub(super) calls_lost: u32,
+    pub(super) away_ms: Option<u64>,
+    pub(super) accuracy: Option<String>,
+}
+
+impl Snapshot {
+    /// Asks a node. It answers from its own copy of the state, also without a majority.
+    pub(super) fn fetch(client: &Client) -> Result<Snapshot> {
+        let response = client.get("/v1/overview")?;
+        // Missing fields are read as false, so another server's page would look like a cluster without a majority.
+        if !response["status"].is_object() {
+            return Err(Failure::Unreachable(
+                "the endpoint does not answer as a node does. Check --endpoint or BANYAN_ENDPOINT"
+                    .to_owned(),
+            ));
+        }
+        let now = env::Clock::wall(&node::SystemClock::start());
+        let snapshot = Snapshot::new(typed(&response)?, now);
+        if snapshot.is_of_tenant() {
+            return Ok(snapshot);
+        }
+        snapshot.with_lists(client.items("/v1/homes")?, client.items("/v1/takeovers")?)
+    }
+
+    pub(super) fn new(overview: Overview, now: WallTime) -> Snapshot {
+        Snapshot {
+            overview,
+            virtual_ips: Rows::default(),
+            takeovers: Rows::default(),
+            now,
+        }
+    }
+
+    /// Adds the floating ones of the homes, and the recent ones of the takeovers.
+    pub(super) fn with_lists(
+        mut self,
+        mut homes: Vec<Value>,
+        mut takeovers: Vec<Value>,
+    ) -> Result<Snapshot> {
+        homes.retain(|home| home["kind"] == "floating");
+        takeovers.retain(|takeover| {
+            let age_ms = takeover["at"].as_str().and_then(|at| self.age_ms(at));
+            age_ms.is_some_and(|age_ms| age_ms < RECENT_MS)
+        });
+        takeovers.reverse();
+        self.virtual_ips = rows(homes)?;
+        self.takeovers = rows(takeovers)?;
+        Ok(self)
+    }
+
+    /// A tenant learns nothing about nodes, not even which one has answered.
+    pub(super) fn is_of_tenant(&self) -> bool {
+        self.overview.status.node.is_none()
+    }
+
+    /// The time since `at`, which is 0 if this machine's clock is behind.
+    pub(super) fn age_ms(&self, at: &str) -> Option<u64> {
+        let at = trunk::parse_time(at)?;
+        Some(u64::try_from(self.now.0 - at.0).unwrap_or(0))
+    }
+}
+
+fn rows<T: DeserializeOwned>(items: Vec<Value>) -> Result<Rows<T>> {
+    typed(&Value::Array(items))
+}
+
+const RECENT_MS: u64 = 24 * 3_600_000;
