@@ -9,6 +9,7 @@
 
 mod access;
 mod billing;
+mod brand;
 mod calls;
 mod cdrs;
 mod commit;
@@ -32,6 +33,7 @@ mod trunks;
 mod uploads;
 mod view;
 
+pub use billing::statement::rounding::rounded_sum;
 pub use nodes::invitation::Invitation;
 pub use server::https::{HandshakeFailure, Https};
 pub use server::in_memory::InMemory;

@@ -4,6 +4,8 @@
 mod access;
 #[path = "http/agents.rs"]
 mod agents;
+#[path = "http/brand.rs"]
+mod brand;
 #[path = "http/dead_ends.rs"]
 mod dead_ends;
 #[path = "http/errors.rs"]
@@ -30,6 +32,8 @@ mod precedence;
 mod self_service;
 #[path = "http/shares.rs"]
 mod shares;
+#[path = "http/statements.rs"]
+mod statements;
 #[path = "http/tenants.rs"]
 mod tenants;
 #[path = "http/uploads.rs"]

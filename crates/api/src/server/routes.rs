@@ -20,6 +20,7 @@ pub(super) fn all() -> Vec<Route> {
         crate::cdrs::routes::routes(),
         crate::nodes::routes::routes(),
         crate::login::routes::routes(),
+        crate::brand::routes::routes(),
         crate::monitoring::routes::routes(),
         vec![
             Route::get("/openapi.json", Access::Own(Role::Read), document)

@@ -135,4 +135,7 @@ pub struct StatementBalance {
     pub paid: String,
     pub calls: String,
     pub closing: String,
+    /// Only with `format=rounded`: what must be added to reach `closing`, if anything
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rounding: Option<String>,
 }

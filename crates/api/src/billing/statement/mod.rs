@@ -8,7 +8,8 @@ pub(crate) mod document;
 mod fees;
 mod month;
 mod page;
-mod rounding;
+mod rounded;
+pub(crate) mod rounding;
 pub(crate) mod saved_usage;
 
 use axum::Extension;
@@ -36,8 +37,16 @@ pub(crate) struct StatementQuery {
     month: Option<String>,
     /// The IANA time zone in which the month begins and ends; left out: that of the closed statement, else UTC
     zone: Option<String>,
-    /// json, or html for a page to print; left out: json
+    /// json; rounded for the same with sums in the currency's decimals, whose lines add up; or html for a page to print.
+    /// Left out: json
     format: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+enum Format {
+    Exact,
+    Rounded,
+    Page,
 }
 
 /// GET /v1/statements/{tenant}.
@@ -53,10 +62,14 @@ pub(crate) async fn statement(
         .ok()
         .flatten()
         .ok_or_else(unknown)?;
-    let is_page = match params.format.as_deref() {
-        None | Some("json") => false,
-        Some("html") => true,
-        Some(_) => return Err(Problem::parameter("format", "format: write json or html")),
+    let format = match params.format.as_deref() {
+        None | Some("json") => Format::Exact,
+        Some("rounded") => Format::Rounded,
+        Some("html") => Format::Page,
+        Some(_) => {
+            let detail = "format: write json or html, or rounded for JSON with rounded sums";
+            return Err(Problem::parameter("format", detail));
+        }
     };
     let month = Month::read(
         params.month.as_deref(),
@@ -69,7 +82,7 @@ pub(crate) async fn statement(
     if let Some(closed) =
         closed.filter(|closed| params.zone.is_none() || closed.zone == month.zone())
     {
-        return blocking::off_thread(move || closed_response(&closed, is_page)).await?;
+        return blocking::off_thread(move || closed_response(&closed, format)).await?;
     }
     let mut query = month.query();
     query.only.push((Dimension::Tenant, id.key().to_string()));
@@ -82,14 +95,17 @@ pub(crate) async fn statement(
         &Usage::new(report),
         &statements,
     );
-    Ok(if is_page {
-        page_response(&statement)
-    } else {
-        Json(statement).into_response()
+    Ok(match format {
+        Format::Exact => Json(statement).into_response(),
+        Format::Rounded => Json(rounded::of(statement)).into_response(),
+        Format::Page => {
+            let brand = node.cluster().read(|state| state.brand().clone());
+            page_response(page::of_open(&rounded::of(statement), &brand))
+        }
     })
 }
 
-fn closed_response(closed: &ClosedStatement, is_page: bool) -> Result<Response, Problem> {
+fn closed_response(closed: &ClosedStatement, format: Format) -> Result<Response, Problem> {
     let damaged = |error: &dyn std::error::Error| {
         Problem::internal(format!(
             "statement {} can't be read: {error}",
@@ -97,22 +113,17 @@ fn closed_response(closed: &ClosedStatement, is_page: bool) -> Result<Response, 
         ))
     };
     let json = closed::unpack(closed).map_err(|error| damaged(&error))?;
-    if is_page {
-        return Ok(page_response(
-            &serde_json::from_slice(&json).map_err(|error| damaged(&error))?,
-        ));
-    }
-    Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
+    let read = || serde_json::from_slice::<Statement>(&json).map_err(|error| damaged(&error));
+    Ok(match format {
+        Format::Exact => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
+        Format::Rounded => Json(rounded::of(read()?)).into_response(),
+        Format::Page => page_response(page::of_closed(&read()?)),
+    })
 }
 
-fn page_response(statement: &Statement) -> Response {
-    let policy =
-        "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
-    (
-        [(header::CONTENT_SECURITY_POLICY, policy)],
-        Html(page::render(statement)),
-    )
-        .into_response()
+fn page_response(page: String) -> Response {
+    let policy = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'; base-uri 'none'";
+    ([(header::CONTENT_SECURITY_POLICY, policy)], Html(page)).into_response()
 }
 
 /// The tenant with this name or id, if it exists or has left a journal.

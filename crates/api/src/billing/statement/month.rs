@@ -367,6 +367,7 @@ impl Month {
             paid: amount(paid),
             calls: amount(calls),
             closing: amount(closing),
+            rounding: None,
         })
     }
 }

@@ -1,13 +1,105 @@
 //! A statement as one HTML page to print. It loads nothing, and has no script.
+//!
+//! The page of a closed statement is rendered at each request, and must keep its bytes: change only that of an open one.
 
 use std::fmt::Write as _;
+use std::iter::once;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cluster::Brand;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::document::Statement;
+use super::rounding;
+use crate::brand::support;
 
-pub(super) fn render(statement: &Statement) -> String {
+/// What differs between the pages of open and closed statements.
+struct Look {
+    /// Follows [`STYLE`].
+    style: String,
+    /// Precedes the heading.
+    letterhead: String,
+    /// Writes an amount with its currency.
+    money: fn(&str, &str) -> String,
+    /// The heading of a fee's `days`.
+    days: &'static str,
+    /// Precedes the note on taxes.
+    notes: String,
+}
+
+/// The page of a closed statement, with its exact amounts.
+pub(super) fn of_closed(statement: &Statement) -> String {
+    let look = Look {
+        style: String::new(),
+        letterhead: String::new(),
+        money: |amount, currency| padded(amount, 2, currency),
+        days: "Item-days",
+        notes: String::new(),
+    };
+    render(statement, &look)
+}
+
+/// The page of an open statement, whose sums are rounded already.
+pub(super) fn of_open(statement: &Statement, brand: &Brand) -> String {
+    let mut look = Look {
+        style: OPEN_STYLE.to_owned(),
+        letterhead: letterhead(brand),
+        money: |amount, currency| padded(amount, rounding::decimals(currency) as usize, currency),
+        days: "Days billed",
+        notes: "Lines are rounded so that they add up to their total. ".to_owned(),
+    };
+    if let Some(colour) = &brand.colour {
+        // Only lines have the colour, so that the text is readable with any.
+        let _ = writeln!(
+            look.style,
+            "header, th {{ border-bottom-color: {} }}",
+            escaped(colour)
+        );
+    }
+    if !statement.fees.is_empty() {
+        look.notes += "Fees are billed by the day: two numbers for ten days are 20 days. ";
+    }
+    render(statement, &look)
+}
+
+/// The provider's logo, name and support address. The logo is embedded, because the page is saved and sent as one file.
+fn letterhead(brand: &Brand) -> String {
+    let mut parts = String::new();
+    if let Some(logo) = &brand.logo {
+        let media_type = escaped(&logo.media_type);
+        let encoded = STANDARD.encode(&logo.bytes);
+        let _ = write!(
+            parts,
+            "<img alt=\"\" src=\"data:{media_type};base64,{encoded}\">"
+        );
+    }
+    if let Some(name) = &brand.name {
+        let _ = write!(parts, "<strong>{}</strong>", escaped(name));
+    }
+    if let Some(address) = &brand.support
+        && let Some(url) = support::url(address)
+    {
+        let (url, address) = (escaped(&url), escaped(address));
+        let _ = write!(
+            parts,
+            "<span>Support: <a href=\"{url}\">{address}</a></span>"
+        );
+    }
+    if parts.is_empty() {
+        return parts;
+    }
+    format!("<header>{parts}</header>\n")
+}
+
+fn render(statement: &Statement, look: &Look) -> String {
+    let Look {
+        style,
+        letterhead,
+        notes,
+        ..
+    } = look;
     let name = escaped(
         statement
             .display_name
@@ -25,7 +117,7 @@ pub(super) fn render(statement: &Statement) -> String {
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width\">\n<title>Statement {month}: {name}</title>\n\
-         <style>{STYLE}</style>\n<h1>Statement {month}</h1>\n"
+         <style>{STYLE}{style}</style>\n{letterhead}<h1>Statement {month}</h1>\n"
     );
     if let (Some(number), Some(provider), Some(closed_at)) =
         (statement.number, &statement.provider, &statement.closed_at)
@@ -61,12 +153,15 @@ pub(super) fn render(statement: &Statement) -> String {
             escaped(since)
         );
     }
-    page += &tables(statement);
-    page + "<p class=\"small\">Amounts exclude taxes. This is not a tax invoice.</p>\n</html>\n"
+    page += &tables(statement, look);
+    page + &format!(
+        "<p class=\"small\">{notes}Amounts exclude taxes. This is not a tax invoice.</p>\n</html>\n"
+    )
 }
 
 /// The totals. Only a statement with adjustments has their column, so that the pages of older ones stay the same.
-fn summary(statement: &Statement) -> String {
+fn summary(statement: &Statement, look: &Look) -> String {
+    let money = look.money;
     let rows = statement.totals.iter().map(|totals| {
         let adjusted = totals.adjustments.as_deref().unwrap_or("0");
         let sums: [&str; 5] = [
@@ -106,7 +201,8 @@ fn summary(statement: &Statement) -> String {
     )
 }
 
-fn tables(statement: &Statement) -> String {
+fn tables(statement: &Statement, look: &Look) -> String {
+    let money = look.money;
     let fees = statement.fees.iter().map(|fee| {
         let item = format!(
             "{}, tariff {}",
@@ -157,21 +253,11 @@ fn tables(statement: &Statement) -> String {
             money(&payment.amount, &payment.currency),
         ]
     });
-    let balance = statement.balance.iter().map(|balance| {
-        let sums = [
-            &balance.opening,
-            &balance.paid,
-            &balance.calls,
-            &balance.closing,
-        ];
-        let [opening, paid, calls, closing] = sums.map(|sum| money(sum, &balance.currency));
-        [balance.currency.clone(), opening, paid, calls, closing]
-    });
     let tables = [
-        summary(statement),
+        summary(statement, look),
         table(
             "Recurring fees",
-            ["Item", "A month, each", "Item-days", "Amount"],
+            ["Item", "A month, each", look.days, "Amount"],
             fees,
         ),
         table(
@@ -180,15 +266,11 @@ fn tables(statement: &Statement) -> String {
             usage,
         ),
         table("Payments", ["Reference", "Date", "Amount"], payments),
-        table(
-            "Balance for calls",
-            ["Currency", "Opening", "Payments", "Calls", "Closing"],
-            balance,
-        ),
+        balance(statement, look),
         table(
             "List of calls",
             ["Call", "Billed", "Amount"],
-            call_rows(statement),
+            call_rows(statement, look),
         ),
     ];
     let html = tables.concat();
@@ -199,8 +281,39 @@ fn tables(statement: &Statement) -> String {
     }
 }
 
+fn balance(statement: &Statement, look: &Look) -> String {
+    let Some(balance) = &statement.balance else {
+        return String::new();
+    };
+    let title = "Balance for calls";
+    let currency = balance.currency.clone();
+    let money = |sum: &String| (look.money)(sum, &balance.currency);
+    let sums = [
+        &balance.opening,
+        &balance.paid,
+        &balance.calls,
+        &balance.closing,
+    ];
+    let [opening, paid, calls, closing] = sums.map(money);
+    match balance.rounding.as_ref().map(money) {
+        None => table(
+            title,
+            ["Currency", "Opening", "Payments", "Calls", "Closing"],
+            once([currency, opening, paid, calls, closing]),
+        ),
+        Some(rounding) => table(
+            title,
+            [
+                "Currency", "Opening", "Payments", "Calls", "Rounding", "Closing",
+            ],
+            once([currency, opening, paid, calls, rounding, closing]),
+        ),
+    }
+}
+
 /// The rows of the list of calls, with times in the statement's zone.
-fn call_rows(statement: &Statement) -> impl Iterator<Item = [String; 3]> {
+fn call_rows(statement: &Statement, look: &Look) -> impl Iterator<Item = [String; 3]> {
+    let money = look.money;
     let zone = TimeZone::get(&statement.zone).unwrap_or(TimeZone::UTC);
     statement.calls.iter().flatten().map(move |call| {
         let answered = call.answered_at.parse::<Timestamp>().unwrap_or_default();
@@ -243,10 +356,13 @@ fn table<const N: usize>(
     )
 }
 
-/// An exact amount, with two decimals at least.
-fn money(amount: &str, currency: &str) -> String {
+/// An amount with all its digits, and `decimals_min` decimals at least.
+fn padded(amount: &str, decimals_min: usize, currency: &str) -> String {
     let (units, decimals) = amount.split_once('.').unwrap_or((amount, ""));
-    format!("{units}.{decimals:0<2} {currency}")
+    if decimals.is_empty() && decimals_min == 0 {
+        return format!("{units} {currency}");
+    }
+    format!("{units}.{decimals:0<decimals_min$} {currency}")
 }
 
 fn escaped(text: &str) -> String {
@@ -268,4 +384,14 @@ th:first-child, td:first-child { padding-left: 0; text-align: left; white-space:
 .total { font-size: 1.3em; font-weight: bold }
 .note { border: 1px solid #111; padding: .5em }
 .small { margin-top: 2em; font-size: .85em }
+";
+
+const OPEN_STYLE: &str = "\
+html { background: #fff }
+header { display: flex; flex-wrap: wrap; align-items: center; gap: .5em 1em; padding-bottom: 1em; border-bottom: 3px solid #111; overflow-wrap: anywhere }
+header img { max-width: 14em; max-height: 3.5em }
+header strong { flex: auto; font-size: 1.3em }
+header a { color: inherit }
+th:first-child, td:first-child { overflow-wrap: break-word }
+@media screen and (max-width: 36em) { table { font-size: .8em } th, td { padding-left: .5em; white-space: normal } }
 ";

@@ -1,6 +1,46 @@
 //! Amounts in the minor unit of their currency (ISO 4217).
 
 use iso_currency::Currency;
+use trunk::Money;
+
+/// A decimal amount, rounded half away from zero and written with the decimals of its currency. Any other text is
+/// returned as it is.
+pub fn rounded_sum(amount: &str, currency: &str) -> String {
+    match millionths(amount) {
+        Some(exact) => minor_text(to_minor(exact, currency), currency),
+        None => amount.to_owned(),
+    }
+}
+
+/// Rounds the lines of a sum so that they add up to `total`, which is that sum rounded up or down.
+///
+/// This is the method of the largest remainder: a line moves by less than one minor unit, and an even one stays.
+pub(super) fn apportion(lines: Vec<&mut String>, total: &str, currency: &str) {
+    let unit = 10_i128.pow(6 - decimals(currency));
+    let mut lines: Vec<(i128, &mut String)> = lines
+        .into_iter()
+        .filter_map(|line| Some((millionths(line)?, line)))
+        .collect();
+    let floors: i128 = lines.iter().map(|(exact, _)| exact.div_euclid(unit)).sum();
+    let mut missing = millionths(total).map_or(0, |total| total / unit - floors);
+    lines.sort_by_key(|(exact, _)| -exact.rem_euclid(unit));
+    for (exact, line) in lines {
+        let mut shown = exact - exact.rem_euclid(unit);
+        if missing > 0 && shown != exact {
+            shown += unit;
+            missing -= 1;
+        }
+        *line = minor_text(to_minor(shown, currency), currency);
+    }
+}
+
+/// Reads a decimal amount such as `-4.5`.
+pub(super) fn millionths(amount: &str) -> Option<i128> {
+    match amount.strip_prefix('-') {
+        Some(digits) => Money::parse(digits).map(|money| -i128::from(money.0)),
+        None => Money::parse(amount).map(|money| i128::from(money.0)),
+    }
+}
 
 /// An amount in millionths, rounded half away from zero to the currency's minor unit.
 pub(super) fn to_minor(millionths: i128, currency: &str) -> i64 {
@@ -26,7 +66,7 @@ pub(super) fn minor_text(minor: i64, currency: &str) -> String {
 }
 
 /// A code that the standard does not have, or that has no minor unit there, gets two decimals.
-fn decimals(currency: &str) -> u32 {
+pub(super) fn decimals(currency: &str) -> u32 {
     Currency::from_code(currency)
         .and_then(Currency::exponent)
         .map_or(2, u32::from)

@@ -11,21 +11,46 @@ export function figure(value, unit = "", decimals = 0) {
   return unit ? `${text}\u00a0${unit}` : text;
 }
 
-/**
- * An amount with all its digits, and two decimals at least.
- * @type {(amount: string | null | undefined, currency?: Maybe<string>) => Maybe<string>}
- */
-export function money(amount, currency) {
-  if (amount === null || amount === undefined) return null;
-  const [units, decimals = ""] = amount.split(".");
-  return `${units}.${decimals.padEnd(2, "0")}${currency ? "\u00a0" + currency : ""}`;
+/** The currencies of ISO 4217 that do not have two decimals. Browsers know other figures for some, and statements follow the standard. */
+const DECIMALS = [
+  "0 BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF",
+  "3 BHD IQD JOD KWD LYD OMR TND",
+  "4 CLF UYW",
+];
+
+/** @param {string | null | undefined} currency */
+export const decimalsOf = (currency) => Number(DECIMALS.find((line) => currency && line.split(" ").includes(currency))?.[0] ?? 2);
+
+/** @type {(amount: string | number, currency: string | null | undefined, decimalsMax: number) => string} */
+function amountText(amount, currency, decimalsMax) {
+  // Intl reads a text as an exact decimal, and rounds half away from zero as the API does. The types of ES2022 know neither this nor "negative".
+  const signDisplay = /** @type {"auto"} */ ("negative");
+  const format = new Intl.NumberFormat(undefined, { minimumFractionDigits: decimalsOf(currency), maximumFractionDigits: decimalsMax, signDisplay });
+  const text = format.format(/** @type {number} */ (amount));
+  return currency ? `${text}\u00a0${currency}` : text;
 }
 
 /**
- * A sum, rounded to two decimals.
- * @type {(amount: Maybe<string>, currency: Maybe<string>) => Maybe<string>}
+ * A rate or a price with all its digits, and at least the decimals of its currency.
+ * @type {(amount: string | null | undefined, currency?: Maybe<string>) => Maybe<string>}
  */
-export const rounded = (amount, currency) => (amount === null ? null : figure(Number(amount), currency ?? "", 2));
+export const money = (amount, currency) => (amount === null || amount === undefined ? null : amountText(amount, currency, 9));
+
+/**
+ * A sum, rounded to the decimals of its currency.
+ * @type {(amount: string | number | null | undefined, currency: Maybe<string>) => Maybe<string>}
+ */
+export const rounded = (amount, currency) => (amount === null || amount === undefined ? null : amountText(amount, currency, decimalsOf(currency)));
+
+/**
+ * The difference of two sums as they are shown, so that the three figures agree.
+ * @type {(amount: string, less: string, currency: Maybe<string>) => Maybe<string>}
+ */
+export function roundedDifference(amount, less, currency) {
+  const plain = new Intl.NumberFormat("en", { maximumFractionDigits: decimalsOf(currency), useGrouping: false });
+  const shown = (/** @type {string | number} */ sum) => Number(plain.format(/** @type {number} */ (sum)));
+  return rounded(shown(amount) - shown(less), currency);
+}
 
 /** @param {number | null | undefined} seconds */
 export function duration(seconds) {
@@ -65,7 +90,7 @@ export const isoDate = (at) => isoMinute(at).slice(0, 10);
  * @param {string} warning
  */
 export const withStepNumbers = (warning) =>
-  warning.replace(/: steps\[(\d+)\](?:\.gather\.(\S+)|\S*):/, (_, at, key) => `, step ${Number(at) + 1}${key ? `, key ${key}` : ""}:`);
+  warning.replace(/(?:, step \d+)?: steps\[(\d+)\](?:\.gather\.(\S+)|\S*):/, (_, at, key) => `, step ${Number(at) + 1}${key ? `, key ${key}` : ""}:`);
 
 /**
  * A setting's key as a label.
