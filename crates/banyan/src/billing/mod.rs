@@ -3,4 +3,5 @@
 pub(crate) mod month;
 pub(crate) mod pay;
 pub(crate) mod rate;
+pub(crate) mod sums;
 pub(crate) mod usage;

@@ -345,7 +345,7 @@ const CALL_COLUMNS: &[Column] = &[
     column("ANSWERED", "answered_at"),
     column("FROM", "from"),
     column("TO", "to"),
-    column("DURATION_MS", "duration_ms"),
+    column("DURATION", "duration_ms"),
 ];
 const TENANTS_AT_ONCE: usize = 1_000;
 const REFUSALS_SHOWN: usize = 20;

@@ -4,6 +4,7 @@ use api::response::{BalanceRow, Named, Statement, UsageList};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
+use super::sums;
 use crate::cli::Format;
 use crate::client::{Client, escape, typed};
 use crate::failure::Result;
@@ -38,7 +39,7 @@ pub struct UsageArgs {
     /// Only this gateway's calls and attempts
     #[arg(long, value_name = "NAME")]
     gateway: Option<String>,
-    /// Output format
+    /// Output format. A table has rounded sums, and the others have exact ones
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     output: Format,
 }
@@ -82,15 +83,15 @@ const GROUPS: [Column; 10] = [
 const FIGURES: [Column; 11] = [
     column("CALLS", "calls"),
     column("ATTEMPTS", "attempts"),
-    column("BILLED S", "billed_s"),
+    column("BILLED", "billed_s"),
     column("AMOUNT", "amount"),
     column("CURRENCY", "currency"),
     column("COST", "cost"),
     column("COST CURRENCY", "cost_currency"),
     column("MARGIN", "margin"),
     column("ASR %", "asr"),
-    column("ACD S", "acd_s"),
-    column("PDD MS", "pdd_ms"),
+    column("ACD", "acd_s"),
+    column("PDD", "pdd_ms"),
 ];
 
 /// `banyan usage`.
@@ -132,7 +133,13 @@ pub fn usage(client: &Client, args: &UsageArgs) -> Result {
         .filter(|column| is_by(column.path))
         .chain(FIGURES.into_iter().filter(is_shown))
         .collect();
-    output::list("usage", &items.sent, args.output, &columns)?;
+    let mut rows = items.sent.clone();
+    if args.output == Format::Table {
+        for row in &mut rows {
+            sums::round_usage(row);
+        }
+    }
+    output::list("usage", &rows, args.output, &columns)?;
     let unrated: u64 = items.iter().map(|item| item.unrated).sum();
     let uncosted: u64 = items.iter().filter_map(|item| item.uncosted).sum();
     if unrated > 0 {
@@ -192,7 +199,8 @@ impl Balances {
         let mut all = std::collections::BTreeMap::new();
         if wanted {
             // Without them the columns stay empty; the list of tenants reports what else is wrong.
-            let _ = client.each_item("/v1/balances", &mut |item| {
+            let _ = client.each_item("/v1/balances", &mut |mut item| {
+                sums::round_balance(&mut item);
                 all.extend(typed(&item).map(|row: BalanceRow| (row.tenant, item)));
                 true
             });

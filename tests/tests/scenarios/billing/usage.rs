@@ -123,6 +123,14 @@ fn usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
         csv.contains("\n'=<b>NL & co,2,") && csv.contains(",-0.15,"),
         "{csv}"
     );
+    let table = run(&node, "usage --tenant cafe");
+    let cells: Vec<&str> = table.split_whitespace().collect();
+    assert!(
+        cells
+            .windows(4)
+            .any(|four| four == ["0.10", "EUR", "0.25", "-0.15"]),
+        "{table}"
+    );
     assert!(run(&node, "usage --by tenat").contains("did you mean `tenant`?"));
     assert!(run(&node, "usage --since 2025-12 --until 2025-12").contains("must be later"));
 
@@ -161,7 +169,7 @@ fn usage_and_statements_are_sums_of_the_records_in_a_time_zone() {
     assert!(
         run(&node, "get tenants")
             .lines()
-            .any(|line| line.starts_with("shop") && line.contains("8.8"))
+            .any(|line| line.starts_with("shop") && line.contains(" 8.80 "))
     );
 
     assert_tenant_token_is_confined(&node);

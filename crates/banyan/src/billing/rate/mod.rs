@@ -293,7 +293,7 @@ const COLUMNS: &[Column] = &[
     column("ID", "id"),
     column("TRUNK", "trunk"),
     column("TO", "to"),
-    column("MS", "duration_ms"),
+    column("DURATION", "duration_ms"),
     column("RECORDED", "recorded"),
     column("NOW", "now"),
     column("UNKNOWN BECAUSE", "unknown"),
