@@ -63,10 +63,10 @@ export class Window {
   sees = (text) => this.page.getByText(text).filter({ visible: true }).first().waitFor();
 
   async signIn(Name, Password) {
-    await this.sees("Sign in to Banyan");
+    await this.sees("Sign in to ");
     await this.fill({ Name, Password });
     await this.click("Sign in");
-    await this.page.locator("dialog", { hasText: "Sign in to Banyan" }).waitFor({ state: "detached" });
+    await this.page.locator("dialog", { hasText: "Sign in to " }).waitFor({ state: "detached" });
     await this.loaded();
   }
 

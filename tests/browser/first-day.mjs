@@ -11,7 +11,7 @@ const DECK = "Rates of Secret Carrier\n\nDestination;Dial code;Peak;Off-peak;Bil
 export async function addUser(window, Name, Role, Customer = "") {
   await window.menu("Users");
   await window.click("Add a user");
-  await window.fill({ Name, Role, Customer });
+  await window.fill({ Name, Role, Customer, Password: "generated" });
   await window.click("Add");
   const password = await window.page.locator("dialog pre").textContent();
   await window.click("Done");

@@ -78,3 +78,18 @@ fn a_month_is_closed_in_the_console() {
 fn a_caller_who_gave_up_is_found_in_the_console() {
     run("call-steps.test.mjs");
 }
+
+#[test]
+fn an_invited_user_signs_in_with_a_second_factor() {
+    run("sign-in.test.mjs");
+}
+
+#[test]
+fn the_portal_has_the_brand_of_its_provider() {
+    run("brand.test.mjs");
+}
+
+#[test]
+fn the_overview_agrees_with_the_queues_and_the_cluster() {
+    run("overview.test.mjs");
+}

@@ -67,5 +67,6 @@ function match(pattern, parts) {
 function markMenu(address) {
   for (const item of document.querySelectorAll("nav.menu a")) {
     item.ariaCurrent = item.getAttribute("href") === `#${address}` ? "page" : null;
+    if (item.ariaCurrent) item.scrollIntoView({ block: "nearest" });
   }
 }

@@ -1,9 +1,11 @@
 // What surrounds every view: the menu, the user, and the alerts.
 
-import { client, isProvider, send } from "../lib/api.js";
-import { badge, button, el, fill, link, notice, toast } from "../lib/dom.js";
+import { client, isProvider } from "../lib/api.js";
+import { badge, button, el, fill, link, notice } from "../lib/dom.js";
 import { workButton } from "../lib/files.js";
-import { ask } from "../parts/dialog.js";
+import { withStepNumbers } from "../lib/format.js";
+import { branded } from "../lib/wording.js";
+import { brandMark, supportLink } from "./brand.js";
 import { otherNodes } from "./other-nodes.js";
 import { routes } from "./routes.js";
 import { signOut, switchUser } from "./sign-in.js";
@@ -17,7 +19,7 @@ export function drawShell() {
   const toggle = button("Menu", () => (toggle.ariaExpanded = String(side.classList.toggle("open"))), "toggle");
   toggle.ariaExpanded = "false";
   side.addEventListener("click", (event) => event.target instanceof HTMLAnchorElement && side.classList.contains("open") && toggle.click());
-  const top = el("div", { class: "top" }, link("Banyan", "overview", "brand"), state, toggle);
+  const top = el("div", { class: "top" }, link(brandMark(), "overview", "brand"), state, toggle);
   const skip = button("Skip to the content", () => main.focus(), "skip");
   fill(document.body, el("header", {}, skip, top, side), el("div", { class: "content" }, alerts, main), el("div", { class: "toasts", role: "status" }));
   let shown = "";
@@ -43,7 +45,7 @@ export function drawShell() {
 function problems({ overview, error }) {
   if (!overview) {
     const isSilent = error?.status === 0;
-    return [isSilent ? "The server of this page does not answer. What you see may be out of date, and what you typed is kept. Trying again." : `The status is unknown: ${error?.message}`];
+    return [isSilent ? "The server of this page does not answer. What you see may be out of date, and what you typed is kept. Trying again." : `The status is unknown: ${branded(error?.message ?? "")}`];
   }
   const bad = overview.alerts.filter((it) => it.level === "bad").map(alertText);
   return isProvider() || overview.status.quorum ? bad : ["The service is disrupted: new calls and changes may fail.", ...bad];
@@ -53,7 +55,7 @@ function problems({ overview, error }) {
 export function alertText({ kind, name, what }) {
   if (kind === "node") return `Node ${name} is ${what}`;
   const subject = { gateway: "Carrier", tenant: "Customer", sink: "Sink", flow: "Flow", group: "Group", member: "Member" }[kind] ?? "Cluster";
-  return `${subject}${name ? " " + name : ""}: ${what}`;
+  return withStepNumbers(`${subject}${name ? " " + name : ""}: ${branded(what)}`);
 }
 
 function menu() {
@@ -75,21 +77,9 @@ function user() {
     el(
       "div",
       { class: "actions" },
-      kind === "user" && button("Password", changePassword),
+      kind === "user" && link("Account", "account", "button"),
       kind === "local" ? button("Sign in", switchUser) : workButton("Sign out", signOut),
     ),
+    el("p", { class: "support" }, supportLink()),
   );
-}
-
-export async function changePassword() {
-  const isChanged = await ask({
-    title: "Change your password",
-    verb: "Change",
-    inputs: [
-      { key: "current", label: "Current password", type: "password", autocomplete: "current-password", required: true },
-      { key: "password", label: "New password", type: "password", autocomplete: "new-password", required: true, help: "At least 12 characters. Your other sessions end." },
-    ],
-    submit: (body) => send("PUT", "session/password", { body }),
-  });
-  if (isChanged) toast("Your password is changed.");
 }

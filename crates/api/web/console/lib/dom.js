@@ -1,5 +1,7 @@
 // Builds elements. Text is always inserted as text, never as markup.
 
+import { brand, branded } from "./wording.js";
+
 /**
  * @template {keyof HTMLElementTagNameMap} Tag
  * @param {Tag} tag
@@ -63,7 +65,7 @@ export const notice = (level, ...text) => el("div", { class: `notice ${level}` }
 
 /** @type {(title: string, about?: Child, ...actions: Child[]) => HTMLElement} */
 export function heading(title, about, ...actions) {
-  document.title = `${title} · Banyan`;
+  document.title = `${title} · ${brand.name}`;
   const text = el("div", {}, el("h1", { tabindex: -1 }, title), about ? el("p", { class: "quiet" }, about) : null);
   return el("div", { class: "heading" }, text, el("div", { class: "actions" }, actions));
 }
@@ -74,9 +76,12 @@ export function card(title, body, ...actions) {
   return el("section", { class: "card" }, head, body);
 }
 
+/** @type {(value: Child) => Child} In a narrow tile, a currency or another unit goes to the next line as a whole. */
+const breakable = (value) => (typeof value === "string" ? value.replace(/\u00a0(?=\p{L}{3,}$)/u, " ") : value);
+
 /** @type {(label: string, value: Child, more?: Child) => HTMLElement} */
 export const tile = (label, value, more) =>
-  el("div", { class: "tile" }, el("span", {}, label), el("b", {}, value ?? "–"), more ? el("span", {}, more) : null);
+  el("div", { class: "tile" }, el("span", {}, label), el("b", {}, breakable(value) ?? "–"), more ? el("span", {}, more) : null);
 
 /**
  * Labelled values; those without a value are left out.
@@ -100,7 +105,7 @@ export function meter(share, level = "") {
  */
 export function prose(text) {
   const plain = text.replace(/ See \[[^\]]*\]\([^)]*\)\./g, "").replace(/\[([^\]]*)\]\([^)]*\)/g, "$1");
-  return plain.split("`").map((part, at) => (at % 2 ? el("code", {}, part) : part));
+  return branded(plain).split("`").map((part, at) => (at % 2 ? el("code", {}, part) : part));
 }
 
 /** @type {(address: string, query?: Query) => void} */
@@ -113,7 +118,7 @@ export const redraw = () => dispatchEvent(new Event("redraw"));
 
 /** @param {string} text */
 export function toast(text) {
-  const note = el("p", {}, text);
+  const note = el("p", {}, branded(text));
   document.querySelector(".toasts")?.replaceChildren(note);
   setTimeout(() => note.remove(), 3000 + 60 * text.length);
 }

@@ -3,6 +3,8 @@
 import { now } from "../lib/api.js";
 import { badge, el, link, path } from "../lib/dom.js";
 import { duration, figure, label } from "../lib/format.js";
+import { describeTarget } from "../lib/targets.js";
+import { brand } from "../lib/wording.js";
 
 /** @type {Record<string, string>} */
 const LEVELS = { answered: "good", abandoned: "bad", failed: "bad", overflowed: "note" };
@@ -11,17 +13,17 @@ const LEVELS = { answered: "good", abandoned: "bad", failed: "bad", overflowed: 
 const INPUTS = { chosen: "Entered a valid code", other: "Pressed no valid key", timeout: "Pressed no key" };
 
 /** @type {Record<string, string>} */
-const ENDS = { caller: "The caller hung up", callee: "Ended by the callee", system: "Ended by Banyan" };
+const ENDS = { caller: "The caller hung up", callee: "Ended by the callee" };
 
 /** @param {Api.CallStep} step */
 function title({ kind, name, target, result, duration_ms }) {
-  const who = el("b", {}, name ?? target);
+  const who = el("b", {}, name ?? (target && describeTarget(target)));
   if (target?.startsWith("call:")) return ["Joined to ", link("another call", path`calls/${target.replace("call:", "")}`)];
   switch (kind) {
     case "flow": return ["Flow ", who];
     case "key": return name ? ["Pressed ", who] : INPUTS[result ?? "other"];
     case "queue": return [result ? "Waited in " : "Waits in ", who];
-    case "ring": return [result ? "Called " : "Calling ", who, name && target && el("span", { class: "quiet wide" }, ` at ${target}`)];
+    case "ring": return [result ? "Called " : "Calling ", who, name && target && el("span", { class: "quiet wide" }, ` at ${describeTarget(target)}`)];
     case "talk": return target ? ["Connected to ", who] : "Connected";
     case "takeover": return ["Taken over, with a pause of ", el("b", {}, figure(duration_ms, "ms"))];
     case "bot": return ["Voice bot ", el("b", {}, target?.replace("stream:", ""))];
@@ -55,5 +57,5 @@ export function timeline(steps, { started_at, ended_at, hangup_by }) {
     if (result && kind !== "key") row.children[1].append(" ", badge([label(result), status && ` ${status}`], LEVELS[result]));
     return row;
   });
-  return el("ol", { class: "call-steps" }, lines, hangup_by && line("end", ENDS[hangup_by], total, null));
+  return el("ol", { class: "call-steps" }, lines, hangup_by && line("end", ENDS[hangup_by] ?? `Ended by ${brand.name}`, total, null));
 }

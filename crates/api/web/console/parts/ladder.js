@@ -1,10 +1,11 @@
-// The SIP messages of a call, between the lines of the caller, Banyan and the callee.
+// The SIP messages of a call, between the lines of the caller, the provider and the callee.
 
 import { el } from "../lib/dom.js";
+import { brand } from "../lib/wording.js";
 
 /** @param {Api.Message[]} messages */
 export function ladder(messages) {
-  const head = el("div", { class: "parties", "aria-hidden": "true" }, ["Seconds", "Caller", "Banyan", "Callee"].map((it) => el("span", {}, it)));
+  const head = el("div", { class: "parties", "aria-hidden": "true" }, ["Seconds", "Caller", brand.name, "Callee"].map((it) => el("span", {}, it)));
   return el("div", { class: "ladder" }, head, messages.map(rung));
 }
 

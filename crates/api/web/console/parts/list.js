@@ -1,11 +1,12 @@
 // Filters and pages of a list. Both are part of the view's address.
 
-import { el, go, link, queryString } from "../lib/dom.js";
+import { button, el, go, link, queryString } from "../lib/dom.js";
 import { input } from "./input.js";
 import { empty, section } from "./section.js";
 import { table } from "./table.js";
 
 export const PAGE_ROWS = 25;
+const FIELDS_UNFOLDED_MAX = 5;
 
 const here = () => location.hash.slice(1).split("?")[0];
 
@@ -16,7 +17,15 @@ export function filters(page, inputs, verb = "Search") {
     event.preventDefault();
     go(here(), Object.fromEntries(fields.map((it) => [it.key, it.read()])));
   };
-  return el("form", { class: "filters", onsubmit: apply }, fields.map((it) => it.node), el("button", {}, verb));
+  // On a narrow screen, a long form shows only its first fields and those that are in use.
+  const folded = fields.length > FIELDS_UNFOLDED_MAX ? fields.slice(2).filter((it) => !it.read()) : [];
+  for (const field of folded) field.node.classList.add("wide");
+  const unfold = button("More filters", () => {
+    for (const field of folded) field.node.classList.remove("wide");
+    unfold.remove();
+    folded[0].control.focus();
+  }, "narrow");
+  return el("form", { class: "filters", onsubmit: apply }, fields.map((it) => it.node), el("button", {}, verb), folded.length > 0 && unfold);
 }
 
 /**

@@ -1,8 +1,10 @@
 // The choice of a month, and the dialogs that close and correct one.
 
+import { decimalPoint } from "../forms/values.js";
 import { get, now, send } from "../lib/api.js";
 import { button, el, fill, link, notice, path, redraw, toast } from "../lib/dom.js";
 import { ZONE, duration, figure, isoDate, money, time } from "../lib/format.js";
+import { PRODUCT, brand } from "../lib/wording.js";
 import { action, ask } from "./dialog.js";
 import { table } from "./table.js";
 
@@ -39,7 +41,7 @@ async function askToClose({ tenant, month, zone }) {
     inputs: [
       { key: "month", label: "Month", choices: monthChoices().slice(1), value: month },
       { key: "zone", label: "Time zone", required: true, value: zone ?? last.zone ?? ZONE },
-      { key: "provider", label: "Your company's name", required: true, value: last.provider ?? "" },
+      { key: "provider", label: "Your company's name", required: true, value: last.provider ?? (brand.name === PRODUCT ? "" : brand.name) },
       { key: "calls", label: "List each call", type: "checkbox" },
       { key: "incomplete", label: "Close it although entries may be missing", type: "checkbox", folded: "After a restore" },
     ],
@@ -81,11 +83,21 @@ async function sendInParts(order, progress) {
   return parts;
 }
 
+/**
+ * Gives a customer's name for its id. Only where a deleted one had the same name, the id must tell the two apart.
+ * @param {{tenant_id: string}[]} rows
+ */
+function customerNames(rows) {
+  const name = (/** @type {string} */ id) => id.split("@")[0];
+  return (/** @type {string} */ id) => (rows.some((row) => row.tenant_id !== id && name(row.tenant_id) === name(id)) ? id : name(id));
+}
+
 /** @param {Api.MonthClosed[]} parts */
 function refusals(parts) {
   const refused = parts.flatMap((part) => part.refused);
   if (!refused.length) return null;
-  const reasons = refused.slice(0, REFUSALS_SHOWN).map(({ tenant_id, reason }) => `${tenant_id}: ${reason}.`);
+  const nameOf = customerNames(parts.flatMap((part) => [...part.refused, ...part.items, ...(part.preview ?? [])]));
+  const reasons = refused.slice(0, REFUSALS_SHOWN).map(({ tenant_id, reason }) => `${nameOf(tenant_id)}: ${reason}.`);
   return [`The month stays open for ${figure(refused.length)} of the customers.`, ...reasons].join("\n");
 }
 
@@ -93,6 +105,7 @@ function refusals(parts) {
 function preview(parts) {
   const statements = parts.flatMap((part) => part.preview ?? []).sort((a, b) => b.unrated - a.unrated);
   const calls = statements.flatMap(({ tenant_id, unrated_calls }) => unrated_calls.map((call) => ({ tenant_id, ...call })));
+  const nameOf = customerNames(statements);
   const unrated = parts.reduce((sum, part) => sum + part.unrated, 0);
   const refused = refusals(parts);
   return el("div", { class: "stack" },
@@ -100,14 +113,14 @@ function preview(parts) {
     parts.flatMap((part) => part.warnings ?? []).slice(0, ROWS_SHOWN).map((warning) => notice("note", warning)),
     unrated > 0 && notice("note", `Answered calls without a price: ${figure(unrated)}. They are not in the totals. Bill them by a charge on the customer's statement.`),
     calls.length > 0 && table("Calls without a price", calls.slice(0, ROWS_SHOWN), [
-      ["Customer", (call) => call.tenant_id, "text"],
-      ["Answered", (call) => link(time(call.answered_at), path`records/${call.id}`)],
-      ["To", (call) => call.to],
+      ["Customer", (call) => nameOf(call.tenant_id), "text"],
+      ["Answered", (call) => link(time(call.answered_at), path`records/${call.id}`), "wraps"],
+      ["To", (call) => call.to, "wide"],
       ["Duration", (call) => duration(Math.ceil(call.duration_ms / 1000)), "number wide"],
     ]),
     el("p", {}, `Statements to store: ${figure(statements.length)}.`),
     statements.length > 0 && table("Totals", statements.slice(0, ROWS_SHOWN), [
-      ["Customer", (row) => row.tenant_id, "text"],
+      ["Customer", (row) => nameOf(row.tenant_id), "text"],
       ["Without a price", (row) => figure(row.unrated), "number"],
       ["Total", (row) => row.totals.map((total) => money(total.total_rounded, total.currency)).join(", ") || "none", "number"],
     ]),
@@ -121,7 +134,7 @@ function preview(parts) {
  */
 export const adjustButton = (tenant, openMonth, currency) =>
   action("Charge or credit", () => ({
-    title: `A one-off amount for ${tenant}`,
+    title: `A one-off amount for ${tenant.split("@")[0]}`,
     text: el("p", {}, openMonth ? `It goes on the statement of ${openMonth}.` : "This month is closed, so it goes on the next statement.", " It does not change a prepaid balance."),
     verb: "Add it",
     done: openMonth ? "It is on the statement." : "It is on the next statement.",
@@ -131,5 +144,5 @@ export const adjustButton = (tenant, openMonth, currency) =>
       { key: "description", label: "Text on the statement", required: true },
       { key: "id", label: "Reference", required: true, help: "Such as a ticket's number. A repeated one counts once." },
     ],
-    submit: (values) => send("POST", path`statements/${tenant}/adjustments`, { body: { ...values, month: openMonth } }),
+    submit: (values) => send("POST", path`statements/${tenant}/adjustments`, { body: { ...values, amount: decimalPoint(values.amount), month: openMonth } }),
   }));

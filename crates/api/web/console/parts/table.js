@@ -1,9 +1,10 @@
-// A table. It scrolls sideways where it is too wide, and words are never broken.
+// A table. It scrolls sideways where it is too wide.
 
 import { el } from "../lib/dom.js";
 
 /**
- * A heading, the cell of a row, and its look: `number`, `text` (which may wrap), `wraps` (only on narrow screens), `wide` (hidden on them).
+ * A heading, the cell of a row, and its look: `number`, `text` (which may wrap), `folds` (the same, but as narrow as its words), `name` (which may
+ * break anywhere), `wraps` (only on narrow screens), `wide` (hidden on them).
  * @template T
  * @typedef {[heading: string, cell: (row: T) => Child, look?: string] | false} Column
  */

@@ -4,6 +4,8 @@ import { find, isProvider, may, now, send } from "../lib/api.js";
 import { card, el, facts, heading, link, notice, path } from "../lib/dom.js";
 import { downloadButton } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
+import { describeTarget } from "../lib/targets.js";
+import { brand } from "../lib/wording.js";
 import { audioCards, audioNotices } from "../parts/audio.js";
 import { DIRECTIONS, callButtons, outcomeBadge, recordingBadge, stageBadge } from "../parts/call-parts.js";
 import { timeline } from "../parts/call-steps.js";
@@ -17,6 +19,19 @@ import { empty, section } from "../parts/section.js";
 const GAP = /^recording-gap:(\d+\.\d+)-(\d+\.\d+)$/;
 /** The steps show its details. */
 const TAKEN_OVER = /^(taken-over):.*/;
+
+/** The reasons of a record that are no words for people. */
+const REASONS = new Map([
+  ["operator", "Hung up in the console, by a command or through the API"],
+  ["cancelled", "The caller hung up before an answer"],
+  ["node drains", "Its server was stopped for maintenance"],
+  ["no quorum", "Its server had lost contact with the others"],
+  ["media.timeout", "No audio arrived for too long"],
+  ["media.codecs", "The two sides have no codec in common"],
+  ["timers.session", "The session was not refreshed in time"],
+  ["delivery.max_duration", "It reached the longest duration that is allowed"],
+  ["tenant.credit", "The balance was used up"],
+]);
 
 const NOT_KEPT = "Its messages are no longer kept. With trace.file, they outlast a node's crash; with a trunk's trace = disk, later calls too.";
 const NO_BEGINNING = "The first messages are missing. They were lost with their node, or later calls have overwritten them.";
@@ -109,12 +124,12 @@ function gap(event) {
 /** @type {(it: Api.Cdr, page: Page) => Child} */
 function past(it, page) {
   const summary = facts([
-    ["Outcome", [outcomeBadge(it), it.answered_by && ` by ${it.answered_by}`]],
+    ["Outcome", [outcomeBadge(it), it.answered_by && ` by ${describeTarget(it.answered_by)}`]],
     ["Waited", it.wait_ms ? duration(it.wait_ms / 1000) : null],
     ["SIP status", it.sip_status],
-    ["Reason", it.reason],
+    ["Reason", it.reason && (REASONS.get(it.reason) ?? it.reason)],
     ["Started", time(it.started_at)],
-    ["Duration", `${duration(it.duration_ms / 1000)}, ended by the ${it.hangup_by}`],
+    ["Duration", `${duration(it.duration_ms / 1000)}, ended by ${it.hangup_by === "system" ? brand.name : `the ${it.hangup_by}`}`],
     ["Trunk", named("trunks", it.trunk)],
     ["Carrier", isProvider() && named("gateways", it.gateway)],
     ["Linked call", it.linked_id && link(it.linked_id, path`records/${it.linked_id}`)],

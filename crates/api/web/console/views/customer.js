@@ -1,5 +1,6 @@
 // One customer: its balance, payments and trunks.
 
+import { decimalPoint } from "../forms/values.js";
 import { client, get, isProvider, now, providerMay, send } from "../lib/api.js";
 import { card, el, facts, heading, link, notice, path, queryString, tile } from "../lib/dom.js";
 import { ZONE, figure, isoDate, money, rounded, time } from "../lib/format.js";
@@ -84,5 +85,5 @@ const payButton = ({ tenant, currency }) =>
       { key: "id", label: "Reference", required: true, help: "Such as an invoice number. Each reference counts once, so it is safe to repeat." },
     ],
     done: "The payment is recorded.",
-    submit: (body) => send("POST", path`balances/${tenant}`, { body: { ...body, amount: body.amount.replace(/,(\d{1,2})$/, ".$1") } }),
+    submit: (body) => send("POST", path`balances/${tenant}`, { body: { ...body, amount: decimalPoint(body.amount) } }),
   }));

@@ -11,6 +11,9 @@ import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
 import { unknownPrices } from "../parts/unknown-prices.js";
 
+/** @type {[string, string][]} The API rounds the lines so that they add up to their total. */
+const AMOUNTS = [["", "Rounded"], ["exact", "Exact"]];
+
 /** @param {Page} page */
 export default async function view(page) {
   const name = page.params.name ?? client.me.tenant;
@@ -26,9 +29,9 @@ export default async function view(page) {
   const download = downloadButton("Download to print", `${name}-${month}.html`, address, { month, zone, format: "html" });
   const adjust = providerMay("admin") && adjustButton(name, isOpen ? month : undefined, closed.items[0]?.totals[0]?.currency);
   return [
-    heading(`Statement of ${name}`, "Amounts exclude taxes. This is not a tax invoice.", download, adjust, mayClose && closeButton({ tenant: name, month, zone })),
-    filters(page, [{ key: "month", label: "Month", choices }, isOpen && { key: "zone", label: "Time zone", value: zone }], "Show"),
-    section(page, () => get(address, { month, zone }), (data) => [closedNotice(data), statement(data)]),
+    heading(`Statement of ${closed.items[0]?.tenant ?? name}`, "Amounts exclude taxes. This is not a tax invoice.", download, adjust, mayClose && closeButton({ tenant: name, month, zone })),
+    filters(page, [{ key: "month", label: "Month", choices }, isOpen && { key: "zone", label: "Time zone", value: zone }, { key: "amounts", label: "Amounts", choices: AMOUNTS }], "Show"),
+    section(page, () => get(address, { month, zone, format: page.query.amounts === "exact" ? "json" : "rounded" }), (data) => [closedNotice(data), statement(data)]),
   ];
 }
 
@@ -39,11 +42,11 @@ function closedNotice({ number, provider, closed_at, zone, calls }) {
 }
 
 /** @param {Api.Statement} statement */
-function statement({ number, provisional, complete_since, totals, fees, usage, payments, balance, adjustments }) {
+function statement({ provisional, complete_since, totals, fees, usage, payments, balance, adjustments }) {
   if (!totals.length && !usage.length) return empty("This month has no fees, calls or payments.");
   const sums = totals.map(({ currency, ...it }) => [
-    tile("Total", money(number ? it.total_rounded : it.total, currency)), tile("Fees", money(it.fees, currency)), tile("Calls", money(it.calls, currency)), tile("Paid", money(it.paid, currency)),
-    it.adjustments !== undefined && tile("One-off", money(it.adjustments, currency)),
+    tile("Total", money(it.total, currency)), tile("Fees", money(it.fees, currency)), tile("Calls", money(it.calls, currency)),
+    it.adjustments !== undefined && tile("One-off", money(it.adjustments, currency)), tile("Paid", money(it.paid, currency)),
   ]);
   return [
     provisional && notice("note", "Provisional: the month is not over."),
@@ -57,13 +60,13 @@ function statement({ number, provisional, complete_since, totals, fees, usage, p
       ["Billed time", (it) => duration(it.billed_s), "number wide"],
       ["Amount", (it) => money(it.amount, it.currency) ?? "free", "number"],
     ])),
-    fees.length > 0 && card("Recurring fees", table("Recurring fees", fees, [
+    fees.length > 0 && card("Recurring fees", [table("Recurring fees", fees, [
       ["Item", (it) => (it.item === "trunk" ? "Trunks" : "Numbers")],
       ["Tariff", (it) => it.tariff, "wide"],
       ["A month, each", (it) => money(it.monthly, it.currency), "number wide"],
-      ["Item-days", (it) => figure(it.days), "number"],
+      ["Days billed", (it) => figure(it.days), "number"],
       ["Amount", (it) => money(it.amount, it.currency), "number"],
-    ])),
+    ]), el("p", { class: "help" }, "Fees are billed by the day: two numbers for ten days are 20 days.")]),
     adjustments && card("One-off charges and credits", table("One-off charges and credits", adjustments, [
       ["Date", (it) => it.date, "wide"],
       ["Item", (it) => it.description, "text"],

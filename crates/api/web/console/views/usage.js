@@ -3,7 +3,7 @@
 import { get, isProvider, now } from "../lib/api.js";
 import { heading } from "../lib/dom.js";
 import { csv, save, workButton } from "../lib/files.js";
-import { ZONE, duration, figure, isoDate, rounded } from "../lib/format.js";
+import { ZONE, duration, figure, isoDate, rounded, roundedDifference } from "../lib/format.js";
 import { filters } from "../parts/list.js";
 import { customerFilter, named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
@@ -31,7 +31,7 @@ export default function view(page) {
       ["Billed minutes", (it) => figure(it.billed_s / 60, "", 1), "number wide"],
       [provider ? "Revenue" : "Charges", (it) => rounded(it.amount, it.currency), "number"],
       provider && ["Cost", (it) => rounded(it.cost, it.cost_currency), "number wide"],
-      provider && ["Margin", (it) => rounded(it.margin, it.currency), "number"],
+      provider && ["Margin", (it) => it.margin && roundedDifference(it.amount ?? "0", it.cost ?? "0", it.currency), "number"],
     ]);
     return [unknownPrices(items), sums];
   };
