@@ -25,7 +25,7 @@ tenant = [{ name = "bakery", credit = "10", self_service = { users = 3, tokens =
 tariff = [{ name = "retail", currency = "EUR", trunk_fee = "6.20", rates = [{ prefix = "+31", per_minute = "0.0125" }] }]
 trunk = [{ name = "shop", tenant = "bakery", tariff = "retail", delivery.targets = ["sip:pbx@${NET}.201:5080"] }]
 number = [{ e164 = "${NUMBER}", trunk = "shop" }]
-member = [{ name = "bakery.ben", trunk = "shop", target = "sip:ben@${NET}.201:5080" }]
+member = [{ name = "bakery.ben", agent = true, trunk = "shop", target = "sip:ben@${NET}.201:5080" }]
 group = [{ name = "bakery.sales", tenant = "bakery" }]
 flow = [{ name = "bakery.line", tenant = "bakery", steps = [{ queue = { name = "orders", targets = ["group:bakery.sales"] } }] }]
 gateway = [{ name = "carrier", targets = ["sip:${NET}.202:5080"], networks = ["${NET}.202/32"] }]`;
