@@ -4,9 +4,11 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
+use hmac::{Hmac, Mac};
 use peer::load::LoadArgs;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tests::certificate::Authority;
 use tests::held_calls::HeldCalls;
 use tests::node::Node;
@@ -179,6 +181,7 @@ fn passwords_under_a_lost_secret_are_named_and_recovered_with_it() {
         );
         trio.node_mut(1).start();
     };
+    let step = enrol_user(trio.node(1));
     start_with(&mut trio, SECRETS[3]);
     let named = "the secrets of gateway carrier, sink billing can't be decrypted";
     assert!(
@@ -188,7 +191,10 @@ fn passwords_under_a_lost_secret_are_named_and_recovered_with_it() {
     );
     assert!(trio.ordered(1, &["status"]).contains(named));
     assert_eq!(alerts(trio.node(1), named).len(), 1);
-    assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(2.0));
+    assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(3.0));
+    let of_user = "the second factor of the user anna can't be decrypted";
+    assert_eq!(alerts(trio.node(1), of_user).len(), 1);
+    assert_eq!(sign_in(trio.node(1), json!({"code": totp(step + 1)})), 409);
 
     start_with(&mut trio, SECRETS[2]);
     assert_eq!(
@@ -201,6 +207,45 @@ fn passwords_under_a_lost_secret_are_named_and_recovered_with_it() {
     start_with(&mut trio, SECRETS[3]);
     assert_eq!(trio.node(1).metric("banyan_secrets_unreadable"), Some(0.0));
     Carrier::new(&trio).challenge(trio.node(1).sip());
+    // The restarts may have taken longer than a time step.
+    let code = totp(time_step().max(step + 1));
+    assert_eq!(sign_in(trio.node(1), json!({"code": code})), 200);
+}
+
+/// Adds the user `anna` with the secret of RFC 6238 appendix B. Returns the time step whose code it has used.
+fn enrol_user(node: &Node) -> u64 {
+    let user = json!({"name": "anna", "role": "read", "password": PASSWORD});
+    assert_eq!(post(node, "/v1/users", &user), 200);
+    let step = time_step();
+    let enrolment = json!({"secret": "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ", "code": totp(step)});
+    assert_eq!(sign_in(node, json!({"enrolment": enrolment})), 200);
+    step
+}
+
+fn sign_in(node: &Node, mut body: Value) -> u16 {
+    body["name"] = "anna".into();
+    body["password"] = PASSWORD.into();
+    post(node, "/v1/session", &body)
+}
+
+fn post(node: &Node, path: &str, body: &Value) -> u16 {
+    let kind = "Content-Type: application/json\r\n";
+    let response = http::request_with(node.http(), "POST", path, kind, &body.to_string());
+    response.expect("the node runs").status
+}
+
+fn time_step() -> u64 {
+    UNIX_EPOCH.elapsed().expect("it is past").as_secs() / 30
+}
+
+/// RFC 4226 §5.3.
+fn totp(step: u64) -> String {
+    let mut mac = Hmac::<sha1::Sha1>::new_from_slice(b"12345678901234567890").expect("any length");
+    mac.update(&step.to_be_bytes());
+    let hash = mac.finalize().into_bytes();
+    let offset = usize::from(hash[19] & 15);
+    let word = u32::from_be_bytes(hash[offset..offset + 4].try_into().expect("four bytes"));
+    format!("{:06}", (word & 0x7fff_ffff) % 1_000_000)
 }
 
 #[test]
