@@ -51,7 +51,7 @@ export const manages = (kind) => providerMay("admin") || !!allowance(kind);
 export async function attempt(method, address, { query = {}, body, headers = {}, signal } = {}) {
   const token = sessionStorage.getItem("token");
   const all = new Headers(headers);
-  if (token) all.set("Authorization", `Bearer ${token}`);
+  if (token && !all.has("Authorization")) all.set("Authorization", `Bearer ${token}`);
   if (client.me.csrf_token && method !== "GET") all.set("X-CSRF-Token", client.me.csrf_token);
   if (body && !(body instanceof Blob)) all.set("Content-Type", "application/json");
   const sent = body === undefined || typeof body === "string" || body instanceof Blob ? body : JSON.stringify(body);

@@ -1,6 +1,6 @@
 // What the views of users and tokens share.
 
-import { allowance, isProvider, send } from "../lib/api.js";
+import { ApiError, allowance, attempt, client, isProvider, send } from "../lib/api.js";
 import { el } from "../lib/dom.js";
 import { copyable } from "../lib/files.js";
 import { time } from "../lib/format.js";
@@ -35,7 +35,7 @@ export const searchInput = () => ({ key: "search", label: isProvider() ? "Name o
 /** @type {(account?: Api.Rights) => import("./input.js").Input[]} */
 export const rightInputs = (account) => [
   { key: "play_recordings", label: "May play recordings", type: "checkbox", value: String(account?.play_recordings), help: "Also lists and downloads them." },
-  { key: "delete_recordings", label: "May delete recordings", type: "checkbox", value: String(account?.delete_recordings), help: "You can grant only a right that you have." },
+  { key: "delete_recordings", label: "May delete recordings", type: "checkbox", value: String(account?.delete_recordings), help: lacksRight() ? "You can grant only a right that you have." : undefined },
 ];
 
 /**
@@ -49,15 +49,41 @@ export const newAccount = ({ play_recordings, delete_recordings, tenant, ...rest
   delete_recordings: delete_recordings ? true : undefined,
 });
 
+const lacksRight = () => !client.me.play_recordings || !client.me.delete_recordings;
+
 /** @type {(account: Api.Account, address: string) => HTMLElement} */
 export const rightsButton = (account, address) =>
   action("Rights", () => ({
     title: `The rights of ${account.name}`,
     verb: "Save",
-    inputs: rightInputs(account),
+    inputs: [...rightInputs(account), isProvider() && lacksRight() && NODE_TOKEN],
     done: "The rights are changed.",
-    submit: (values) => send("PATCH", address, { body: { play_recordings: !!values.play_recordings, delete_recordings: !!values.delete_recordings } }),
+    async submit(values) {
+      const body = { play_recordings: !!values.play_recordings, delete_recordings: !!values.delete_recordings };
+      await (values.token ? sendWithToken(address, body, values.token) : send("PATCH", address, { body }));
+      // They may be the client's own, on which the menu depends.
+      const { play_recordings, delete_recordings } = await send("GET", "session");
+      if (play_recordings !== client.me.play_recordings || delete_recordings !== client.me.delete_recordings) location.reload();
+      return true;
+    },
   }));
+
+/**
+ * The first administrator has no right to pass on, but has installed the node and so knows this token.
+ * @type {import("./input.js").Input}
+ */
+const NODE_TOKEN = {
+  key: "token",
+  label: "The node's API token",
+  type: "password",
+  help: "It can grant both rights. On a node, it is in the file that `http.token_file` names, usually `/etc/banyan/api.token`. It is used for this change only.",
+};
+
+/** @type {(address: string, body: object, token: string) => Promise<unknown>} */
+const sendWithToken = (address, body, token) =>
+  attempt("PATCH", address, { body, headers: { Authorization: `Bearer ${token.replace(/[^!-~]/g, "")}` } }).catch((error) =>
+    Promise.reject(error instanceof ApiError && error.status === 401 ? new Error("token: it is unknown, or has ended") : error),
+  );
 
 /** @returns {(import("./table.js").Column<Api.Account> | false)[]} */
 export const accountColumns = () => [
@@ -68,6 +94,6 @@ export const accountColumns = () => [
   ["Created", (it) => time(it.made_at), "wide"],
 ];
 
-/** @type {(title: string, secret: string) => Promise<unknown>} */
-export const showSecret = (title, secret) =>
-  ask({ title, text: [el("p", {}, "Copy it now. It is not shown again."), copyable(secret)], verb: "Done", mayCancel: false, submit: async () => true });
+/** @type {(title: string, secret: string, note?: Child) => Promise<unknown>} */
+export const showSecret = (title, secret, note) =>
+  ask({ title, text: [note, el("p", {}, "Copy it now. It is not shown again."), copyable(secret)], verb: "Done", mayCancel: false, submit: async () => true });

@@ -2,7 +2,8 @@
 
 import { editor } from "../forms/editor.js";
 import { get, send } from "../lib/api.js";
-import { el, fill, heading, link, notice, path, queryString } from "../lib/dom.js";
+import { button, el, fill, heading, link, notice, path, queryString } from "../lib/dom.js";
+import { addUser } from "../parts/new-user.js";
 import { pbxCards } from "../parts/pbx.js";
 import { failure } from "../parts/section.js";
 
@@ -33,7 +34,7 @@ export default async function view(page) {
   /** @param {Resource} value */
   async function done({ name, access }) {
     const cards = await pbxCards(page, name, password).catch((error) => failure(error, () => done({ name, access })));
-    const next = [link("Import numbers", `import/numbers${queryString({ trunk: name })}`, "button"), link("Open the customer", path`tenants/${name}`, "button primary")];
+    const next = [button("Invite its first user", () => addUser(name)), link("Import numbers", `import/numbers${queryString({ trunk: name })}`, "button"), link("Open the customer", path`tenants/${name}`, "button primary")];
     const warning = !access?.networks && notice("note", "Copy the settings now. The password is not shown again.");
     fill(content, heading(`${name} is ready`, "Enter these settings in the customer's PBX.", next), warning, cards).querySelector("h1")?.focus();
   }

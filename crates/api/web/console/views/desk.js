@@ -1,6 +1,6 @@
 // The one page of an agent's own sign-in: its presence, its call and its day.
 
-import { changePassword } from "../app/shell.js";
+import { brandMark, supportLink } from "../app/brand.js";
 import { signOut } from "../app/sign-in.js";
 import { get, send } from "../lib/api.js";
 import { badge, button, card, el, facts, fill, heading, notice, tile, toast } from "../lib/dom.js";
@@ -10,12 +10,14 @@ import { clock, dayBar, dayKey, reasonText } from "../parts/agent-day.js";
 import { ask } from "../parts/dialog.js";
 import { ACTIVITIES } from "../parts/members.js";
 import { reloadSection, section } from "../parts/section.js";
+import { showAccount } from "./account.js";
 
 const REASONS = ["Break", "Lunch", "Meeting", "Training"];
 
 export function drawDesk() {
   const page = { params: {}, query: {}, signal: new AbortController().signal };
-  const main = el("main", { class: "desk" }, section(page, () => get("desk"), draw, 1000));
+  const top = el("div", { class: "desk-top" }, el("div", { class: "brand" }, brandMark()), supportLink());
+  const main = el("main", { class: "desk" }, top, section(page, () => get("desk"), draw, 1000));
   fill(document.body, main, el("div", { class: "toasts", role: "status" }));
 }
 
@@ -24,7 +26,7 @@ function draw(desk) {
   const { name, display_name, call, today } = desk;
   const tiles = [tile("Answered", figure(today.answered)), tile("Missed", figure(today.missed)), tile("Talk", clock(today.talk_ms)), tile("Paused", clock(today.paused_ms))];
   return [
-    heading(display_name ?? name, null, button("Password", changePassword), workButton("Sign out", signOut)),
+    heading(display_name ?? name, null, button("Account", showAccount), workButton("Sign out", signOut)),
     el("section", { class: "card stack" }, state(desk), el("div", { class: "actions" }, buttons(desk))),
     call && card(call.outgoing ? "Your call" : desk.activity === "ringing" ? "Incoming call" : "In a call", caller(call)),
     card("Today", [el("div", { class: "tiles" }, tiles), dayBar(today, today.logged_in_ms), dayKey()]),
