@@ -728,3 +728,20 @@ async fn a_tenant_changes_its_own_schedule_and_route_shows_it() {
         403
     );
 }
+
+#[tokio::test]
+async fn a_token_of_a_provider_with_its_own_name_has_a_neutral_prefix_and_stays_revoked() {
+    // Without a token file, an unknown secret of another form would count as local access.
+    let api = TestApi::start(None, 1_000).await;
+    api.agreed().await;
+    let brand = r#"{"name": "Acme"}"#;
+    api.request("PUT", "/v1/brand", "application/json", brand)
+        .await;
+    let token = api.token("crm", "read", None).await;
+    assert!(token.starts_with("sipapi_"), "{token}");
+    let read = async || api.as_bearer(&token, "GET", "/v1/trunks", "", "").await;
+    assert_eq!(read().await.status, 200);
+    api.request("DELETE", "/v1/tokens/crm", "text/plain", "")
+        .await;
+    assert_eq!(read().await.status, 401);
+}
