@@ -42,6 +42,8 @@ struct NodeReports {
     /// The same for the previous window.
     previous_window_start: SyncSample,
     window_began_at: Instant,
+    /// Whether the node had started at the last report.
+    counts_commits: bool,
 }
 
 /// The interval between reports.
@@ -186,7 +188,8 @@ impl Reporter {
     fn own_report(&self, up: Duration) -> Report {
         let status = self.site.cluster.cluster().status();
         let now = self.site.now();
-        let recent = lock(&self.reports).recent(status.commits, now);
+        let has_started = self.site.readiness.has_started();
+        let recent = lock(&self.reports).since_start(status.commits, now, has_started);
         let homes = self.home_controller.homes.all();
         let ports_room = homes.iter().map(|home| (home.id, home.ports.room() as u32));
         Report {
@@ -349,6 +352,18 @@ impl NodeReports {
         self.comparison.differing.remove(&node);
     }
 
+    /// The recent commits, without those of the node's start. They wait for an election, and would make a healthy
+    /// node look slow.
+    fn since_start(&mut self, sample: SyncSample, now: Instant, has_started: bool) -> SyncSample {
+        if !self.counts_commits {
+            self.previous_window_start = sample;
+            self.window_start = sample;
+            self.window_began_at = now;
+            self.counts_commits = has_started;
+        }
+        self.recent(sample, now)
+    }
+
     /// The histogram of recent commits.
     fn recent(&mut self, sample: SyncSample, now: Instant) -> SyncSample {
         if now.since(self.window_began_at) >= COMMIT_WINDOW {
@@ -438,6 +453,23 @@ mod tests {
         bad.note(two, &[(48, true), (64, false)], 3);
         assert_eq!(bad.note(three, &[(64, false)], 3), Some(48));
         assert_eq!(bad.note(two, &[(80, false)], 3), None, "once is enough");
+    }
+
+    #[test]
+    fn a_commit_that_waited_for_the_first_election_is_in_no_percentile() {
+        let at = |s| Instant::ZERO + Duration::from_secs(s);
+        let mut reports = NodeReports::default();
+        let mut sample = SyncSample::default();
+        reports.since_start(sample, at(0), false);
+        // The bounds of these buckets are 1 s and 2 ms.
+        sample.buckets[13] = 1;
+        reports.since_start(sample, at(1), true);
+        sample.buckets[8] = 1;
+        let recent = reports.since_start(sample, at(2), true);
+        assert_eq!(quantile_us(&recent, 990), 2_000);
+        sample.buckets[13] = 2;
+        let recent = reports.since_start(sample, at(3), true);
+        assert_eq!(quantile_us(&recent, 990), 1_000_000);
     }
 
     #[test]
