@@ -37,6 +37,8 @@ pub(crate) struct Overview {
 pub(crate) struct CallCounts {
     answered: usize,
     ringing: usize,
+    /// The callers in queues, also while a target rings for them. They are among `answered`
+    queued: usize,
     /// The number of CDRs ever written plus live calls; its increase between two requests is the number of new calls
     placed: Option<u64>,
 }
@@ -115,6 +117,7 @@ pub(crate) async fn overview(
             calls: CallCounts {
                 answered,
                 ringing,
+                queued: queued_callers(state, view.as_ref()),
                 placed,
             },
             busiest: busiest(state, &client),
@@ -139,6 +142,14 @@ pub(crate) async fn overview(
             alerts,
         }
     }))
+}
+
+/// The number of callers in the queues that the client may see.
+fn queued_callers(state: &Replicated, view: Option<&TenantView>) -> usize {
+    let callers = state.queued().into_iter();
+    callers
+        .filter(|(call, queued)| view.is_none_or(|view| view.has_trunk(*call, &queued.queue.trunk)))
+        .count()
 }
 
 /// The alerts that the client may see.

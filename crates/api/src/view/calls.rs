@@ -114,7 +114,8 @@ impl TenantView {
         self.owners.of_trunk(call, trunk).as_ref() == Some(&self.id)
     }
 
-    /// The numbers of its ringing and of its answered calls. It finds those of other owners by its channels, without a scan of all.
+    /// The numbers of its ringing and of its answered calls. It finds those of other owners by its channels and in the
+    /// queues, without a scan of all.
     pub(crate) fn call_counts(&self, state: &cluster::State, trunks: &[Name]) -> [usize; 2] {
         let name = self.id.name();
         let mut counts = state
@@ -129,6 +130,12 @@ impl TenantView {
         let mut holders = std::collections::BTreeSet::new();
         for trunk in trunks {
             holders.extend(state.holders(&Scope::Trunk(trunk.clone())));
+        }
+        // A caller in a queue holds no channel.
+        for (call, queued) in state.queued() {
+            if self.has_trunk(call, &queued.queue.trunk) {
+                holders.insert(call);
+            }
         }
         for call in holders.into_iter().filter_map(|id| state.live_call(id)) {
             if matches!(self.part_in(call), Some(Part::Called(_))) {

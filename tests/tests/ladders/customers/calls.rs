@@ -280,6 +280,28 @@ fn a_tenant_that_another_only_tries_to_reach_has_a_missed_call_and_no_control() 
 }
 
 #[test]
+fn a_caller_in_a_queue_is_in_the_overview_of_the_queues_tenant() {
+    let ladder = traced_cluster(LATEST);
+    let [shop, bank] = clients(&ladder);
+    let [shop_pbx, _, _] = peers(&ladder);
+    ladder.set("trunk bank-pbx", "limits.concurrent = 0");
+    ladder.add(&format!(
+        "flow = [{{ name = 'line', tenant = 'bank', steps = [{{ queue = {{ targets = ['sip:{BANK_PBX}'] }} }}] }}]"
+    ));
+    ladder.set(&format!("number {BANK}"), "delivery = ['flow:line']");
+    shop_pbx.calls(BANK).receives(200).sends("ACK");
+    ladder.wait(Duration::from_secs(1));
+    let counts = |client: &Client<'_>| {
+        let overview = client.get("/v1/overview");
+        ["answered", "queued"].map(|key| overview["calls"][key].as_u64())
+    };
+    assert_eq!(counts(&bank), [Some(1), Some(1)]);
+    assert_eq!(counts(&ladder.api()), [Some(1), Some(1)]);
+    // The caller's tenant learns nothing of the other's queue.
+    assert_eq!(counts(&shop), [Some(1), Some(0)]);
+}
+
+#[test]
 fn a_tenants_queue_keeps_no_channel_of_another_tenant_free() {
     let ladder = traced_cluster(LATEST);
     let [_, bank_pbx, carrier] = peers(&ladder);
