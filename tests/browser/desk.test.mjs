@@ -42,7 +42,7 @@ async function importAgents(owner) {
 async function addSignIn(owner) {
   await owner.menu("Users");
   await owner.click("Add an agent's sign-in");
-  await owner.fill({ Agent: "shop.agent-7", Name: "shop:seven" });
+  await owner.fill({ Agent: "shop.agent-7", Name: "shop:seven", Password: "generated" });
   await examine(owner, "an agent's new sign-in");
   await owner.click("Add");
   const password = await owner.page.locator("dialog pre").textContent();

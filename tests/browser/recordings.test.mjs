@@ -68,7 +68,7 @@ test("a supervisor gets the rights, and finds, plays, verifies, downloads and de
   await examine(staff, "tokens with rights");
   await staff.menu("Users");
   await staff.click("Add a user");
-  await staff.fill({ Name: "supervisor", Customer: "bakery" });
+  await staff.fill({ Name: "supervisor", Customer: "bakery", Password: "generated" });
   await (await staff.field("May play recordings")).check();
   await examine(staff, "rights of a new user");
   await staff.click("Add");

@@ -28,7 +28,7 @@ test("an administrator manages what the provider allows, and a colleague signs i
   await owner.click("Add");
   await owner.sees("bakery:NAME");
   await examine(owner, "a customer's new user");
-  await owner.fill({ Name: "bakery:anna" });
+  await owner.fill({ Name: "bakery:anna", Password: "generated" });
   await owner.click("Add");
   const annasPassword = await owner.page.locator("dialog pre").textContent();
   await owner.click("Done");

@@ -161,6 +161,10 @@ async fn an_agents_sign_in_reaches_only_its_desk_and_ends_with_the_agent() {
             continue;
         }
         for method in methods.as_object().unwrap().keys() {
+            // The brand is public.
+            if method == "get" && path.starts_with("/v1/brand") {
+                continue;
+            }
             let path = path
                 .replace("{name}", "house.anna-de-vries")
                 .replace(['{', '}'], "");
