@@ -18,8 +18,8 @@ const REFERENCES = { tenant: "tenants", trunk: "trunks", tariff: "tariffs", regi
 
 /** @type {Record<string, string>} The settings that are lists of targets, and their help. */
 export const TARGET_LISTS = {
-  forward: "Tried first, for as long as the number is forwarded.",
-  delivery: "Tried in order. Without any, calls go where those of its trunk go.",
+  forward: "Tried first. For opening hours, put the target for the closed hours here, as outside the schedule.",
+  delivery: "Tried in order. Without any, calls go where those of its trunk go. For opening hours, leave it so, and use Hours in the list of numbers.",
   "delivery.targets": "Tried in order. A device is a telephone or PBX that registers with an account of the trunk. A group shares the calls among several, by its strategy.",
   "delivery.failover": "Tried when the trunk is unreachable, has a fault or is full.",
 };

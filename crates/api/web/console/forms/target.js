@@ -136,14 +136,14 @@ export function memberTargetControl(value, catalogue, set) {
 
 /**
  * One target as an input of a dialog.
- * @type {(key: string, label: string, catalogue: Catalogue, options?: {help?: string, hasWhen?: boolean, kind?: TargetKind}) => import("../parts/input.js").Input}
+ * @type {(key: string, label: string, catalogue: Catalogue, options?: {help?: string, hasWhen?: boolean, kind?: TargetKind, value?: string, isNeeded?: () => boolean}) => import("../parts/input.js").Input}
  */
-export function targetInput(key, label, catalogue, { help, hasWhen = false, kind } = {}) {
-  const target = targetPart("", catalogue, { hasWhen, kind });
+export function targetInput(key, label, catalogue, { help, hasWhen = false, kind, value = "", isNeeded = () => true } = {}) {
+  const target = targetPart(value, catalogue, { hasWhen, kind });
   target.node.role = "group";
   const read = () => {
     const chosen = target.read(key);
-    if (!chosen) throw new Error(`${key}: Choose a target.`);
+    if (!chosen && isNeeded()) throw new Error(`${key}: Choose a target.`);
     return chosen;
   };
   return { key, label, help, custom: { node: target.node, read } };

@@ -41,8 +41,9 @@ export default async function view({ params: { kind, name }, query }) {
     if (amends) return send("PATCH", path`tariffs/${name}/rates`, { body, query: { dry_run } });
     /** @type {Record<string, string>} */
     const headers = name ? { "If-Match": etag } : { "If-None-Match": "*" };
+    const hint = kind === "numbers" ? " If it is in stock, use Assign in its row of Numbers." : "";
     return send("PUT", path`${kind}/${name ?? nameOf(now) ?? "-"}`, { body, headers, query: { dry_run } }).catch((error) =>
-      Promise.reject(error.status === 412 && !name ? new Error(`There is ${article} ${title} called ${nameOf(now)} already.`) : error),
+      Promise.reject(error.status === 412 && !name ? new Error(`There is ${article} ${title} called ${nameOf(now)} already.${hint}`) : error),
     );
   }
   /** @param {Resource} now Of a tariff, only the keys that were changed are sent, so that others' changes stay. */

@@ -3,9 +3,9 @@
 import { isProvider, providerMay, send } from "../lib/api.js";
 import { badge, button, el, heading, link, queryString, redraw, toast } from "../lib/dom.js";
 import { figure } from "../lib/format.js";
-import { describeTarget } from "../lib/targets.js";
+import { assignButton } from "../parts/assign.js";
 import { ask } from "../parts/dialog.js";
-import { describeDelivery, forwardButton } from "../parts/forward.js";
+import { describeDestination, forwardButton, hoursButton } from "../parts/forward.js";
 import { filters, list } from "../parts/list.js";
 import { addButton, customerFilter, editable, loadPage, named } from "../parts/resources.js";
 
@@ -36,17 +36,11 @@ export default function view(page) {
         ["Number", (it) => [editable("numbers", it.e164), it.last && el("span", { class: "quiet last" }, ` to ${it.last}`)]],
         ["Trunk", (number) => named("trunks", number.trunk) ?? badge("In stock"), "wide"],
         ["Label", (number) => number.display_name, "text wide"],
-        ["Calls go to", destination, "text"],
-        ["", forwardButton],
+        ["Calls go to", (number) => (number.trunk ? describeDestination(number) : "nobody"), "text"],
+        ["", (number) => [assignButton(number), hoursButton(number), forwardButton(number)]],
       ],
     }),
   ];
-}
-
-/** @param {import("../lib/api.js").Resource} number */
-function destination(number) {
-  if (!number.trunk) return "nobody";
-  return number.forward ? [badge("Forwarded", "note"), " ", number.forward.map(describeTarget).join(", ")] : describeDelivery(number);
 }
 
 /** @param {Query} body */
