@@ -28,7 +28,7 @@ declare namespace Api {
     id: number; name: Maybe<string>; state: string; role: string; drained: boolean; witness: boolean; calls: number; room: Maybe<number>; lag: Maybe<number>;
     commit_p99_ms: Maybe<number>; version: Maybe<string>; zone: Maybe<string>; up_s: Maybe<number>; url: Maybe<string>; homes: number;
   }
-  interface Status { quorum: boolean; message: string; node: Maybe<number>; nodes: ClusterNode[] }
+  interface Status { quorum: boolean; message: string; node: Maybe<number>; voters: number; voters_seen: number; nodes: ClusterNode[] }
   interface Home {
     name: string; kind: string; address: Maybe<string>; holder: Maybe<number>; calls: number;
     hook: Maybe<{ summary: string }>;
@@ -38,7 +38,7 @@ declare namespace Api {
     calls_continued: number; calls_lost: number; away_since: string; away_ms: Maybe<number>; accuracy: Maybe<string>;
   }
   interface Overview {
-    calls: { answered: number; ringing: number }; trunks: number; gateways: number; numbers: number; status: Status;
+    calls: { answered: number; ringing: number; queued?: number }; trunks: number; gateways: number; numbers: number; status: Status;
     alerts: Alert[]; busiest: { kind: string; name: string; used: number; limit: Maybe<number> }[];
     quality: { gateway: string; demoted: Maybe<string> }[];
   }
@@ -138,6 +138,7 @@ declare namespace Api {
   }
   interface Refusal { source: string; rule: string; count: number; last_at: string; number: string; advice: string }
   interface Finding { check: string; result: string; found: string; advice: Maybe<string> }
+  interface Diagnosis { findings: Finding[] }
   interface Way {
     trunk: string; called: string; refused: Maybe<{ status: number; reason: string }>;
     price: Maybe<{ amount: Maybe<string>; currency: string; tariff: string; destination: Maybe<string>; band?: string }>;

@@ -1,11 +1,16 @@
 // The control for each kind of setting. An empty control means that the setting has its default.
 
 import { el } from "../lib/dom.js";
+import { compactNumber } from "../lib/targets.js";
 import { select } from "../parts/input.js";
-import { compactSpan, shown } from "./values.js";
+import { compactSpan, decimalPoint, shown } from "./values.js";
 
 /** Lists whose items may have commas. */
 const BY_LINE = ["targets", "hours", "holidays", "servers", "siprec"];
+/** Settings that take ISO codes, which are in capitals. */
+const CODES = ["country", "allow_countries", "currency"];
+/** Settings that take the user part of a URI, which is mostly a telephone number. */
+const USERS = ["default_caller_id", "caller_ids", "fallout"];
 /** The flags whose omission is neither true nor false. */
 const UNDECIDED = ["inherit_incoming"];
 
@@ -73,6 +78,16 @@ function toText(input, value) {
 }
 
 /**
+ * A text as the API takes it, from another usual spelling.
+ * @type {(key: string, text: string) => string}
+ */
+function spelled(key, text) {
+  if (CODES.includes(key)) return text.toUpperCase();
+  // Without spaces it is a valid user part, and may be meant as it is.
+  return USERS.includes(key) && /[\s\p{Cf}]/u.test(text) ? compactNumber(text) : text;
+}
+
+/**
  * Text that is not of the setting's type is sent as it is, so that the API says what is wrong with it.
  * @type {(field: Api.Field, text: string) => unknown}
  */
@@ -82,9 +97,11 @@ function fromText({ input, key, takes }, text) {
   if (!text) return undefined;
   if (input === "texts" && text === "none") return [];
   if (takes === "time span") return compactSpan(text);
+  if (takes === "amount" || takes === "percentage") return decimalPoint(text.replace(/\s*%$/, takes === "percentage" ? "" : "$&"));
+  if (input === "text") return spelled(key, text);
   if (input === "integer") return integer(text);
   if (input === "integers") return parts(/[\s,/]/).map(integer);
-  if (input === "texts") return parts(BY_LINE.includes(key) ? /\n/ : /[\n,]/);
+  if (input === "texts") return parts(BY_LINE.includes(key) ? /\n/ : /[\n,]/).map((item) => spelled(key, item));
   const entries = parts(/\n/).map((it) => it.split(/\s*=\s*(.*)/)).map(([name, it]) => [name, it ?? ""]);
   if (input === "map") return Object.fromEntries(entries);
   const item = takes.endsWith("numbers") ? integer : String;

@@ -57,8 +57,11 @@ export function located(message, paths) {
   const [, line, text] = /^body\.json:(\d+):\d+: (?:warning: )?(.*)/s.exec(message) ?? [];
   if (!text) {
     // A message about the stored resources begins with the resource and the field.
-    const [, field = "", rest = message] = /^\w+ \S+: ((?:steps|delivery|forward|fallout_via|tenant)\S*): (.*)/s.exec(message) ?? [];
+    const [, field = "", rest = message] = /^\w+ \S+(?:, step \d+)?: ((?:steps|delivery|forward|fallout_via|tenant)\S*): (.*)/s.exec(message) ?? [];
     return { path: field.replace(/\[(\d+)\]/g, ".$1"), text: rest };
+  }
+  if (text.includes("is not a valid SIP user part")) {
+    return { path: paths[Number(line) - 1], text: text.replace(/is not a valid SIP user part.*/s, "is neither a telephone number nor a name without spaces") };
   }
   const missing = /needs `(\w+)`/.exec(text)?.[1];
   return { path: [paths[Number(line) - 1], missing].filter(Boolean).join("."), text };
@@ -72,6 +75,12 @@ export function compactSpan(typed) {
   const text = typed.trim().toLowerCase().replace(/^\d+$/, "$&s").replace(/milliseconds?/, "ms");
   return text.replace(/(sec(ond)?|min(ute)?|h(ou)?r|day)s?/g, (unit) => unit[0]).replace(/\s*([a-z]+)\s*/g, "$1");
 }
+
+/**
+ * An amount with a decimal point, from one such as `0,03`. `1,000` stays, to be refused: it may be one or a thousand.
+ * @param {string} typed
+ */
+export const decimalPoint = (typed) => (/^-?[1-9]\d{0,2},\d{3}$/.test(typed) ? typed : typed.replace(/^(-?\d+),(\d+)$/, "$1.$2"));
 
 /**
  * A value for people, without its passwords.

@@ -3,6 +3,7 @@
 import { get, manages, may, providerMay, send } from "../lib/api.js";
 import { badge, button, el, link, path, queryString, toast } from "../lib/dom.js";
 import { ZONE, duration, figure } from "../lib/format.js";
+import { describeTarget } from "../lib/targets.js";
 import { reasonText } from "./agent-day.js";
 import { reportDone } from "./dialog.js";
 import { PAGE_ROWS } from "./list.js";
@@ -29,7 +30,7 @@ export const memberColumns = () => [
   ["Time", timeOf, "wide"],
   ["Calls", callsOf, "wide"],
   ["Groups", ({ groups }) => (groups.length ? groups.map((group, at) => [at > 0 && ", ", named("groups", group)]) : null), "text wide"],
-  ["Target", (member) => member.target, "wide"],
+  ["Target", (member) => describeTarget(member.target), "wide"],
   may("operate") && ["", presenceButtons],
 ];
 

@@ -2,7 +2,7 @@
 
 import { overview } from "../app/status.js";
 import { get, may, now, send } from "../lib/api.js";
-import { badge, card, el, facts, heading, notice, path } from "../lib/dom.js";
+import { badge, card, el, facts, heading, notice, path, prose } from "../lib/dom.js";
 import { duration, figure } from "../lib/format.js";
 import { action } from "../parts/dialog.js";
 import { periodLinks, periodOf } from "../parts/periods.js";
@@ -21,12 +21,34 @@ export default function view(page) {
     slideHomes();
     const unheld = homes.filter((it) => it.kind === "floating" && !node(it.holder));
     return [
-      el("div", { class: "consensus" }, notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", `Consensus: ${status.message}.`)),
+      el("div", { class: "consensus" }, notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", prose(majority(status)))),
       unheld.length > 0 && card("Without a node", unheld.map(home)),
       el("div", { class: "nodes" }, status.nodes.map((it) => box(it, homes.filter(({ holder }) => holder === it.id)))),
     ];
   }
   return [heading("Nodes", "Each floating address has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), history(page)];
+}
+
+/** @param {Api.Status} status */
+function majority({ quorum, voters, voters_seen: seen, message }) {
+  const count = `${seen} of ${voters} voting nodes ${seen === 1 ? "answers" : "answer"}`;
+  const advice = "Start each missing node, or check its network.";
+  if (!quorum) {
+    const cause = seen * 2 > voters ? "The nodes have no leader yet" : `Only ${count}, and ${Math.floor(voters / 2) + 1} are needed`;
+    return `${cause}. No new call is taken and no change is stored meanwhile. ${advice}`;
+  }
+  if (seen < voters) return `${count}, which is enough to carry calls. ${advice} If one is lost for good, remove it with \`banyan node remove ID --force\`.`;
+  if (message.includes("rejoining")) return "This node was taken for dead, and is joining the others again.";
+  return voters === 1 ? "The only voting node answers." : `All ${voters} voting nodes answer.`;
+}
+
+/**
+ * The API gives the upper bound of a histogram's bucket, and its last bucket has all that is slower than 100 ms.
+ * @param {Maybe<number>} ms
+ */
+function commitTime(ms) {
+  if (ms === null) return "–";
+  return ms > 100 ? `over ${figure(100, "ms")}` : `under ${figure(Math.ceil(ms), "ms")}`;
 }
 
 /** @param {Page} page */
@@ -68,7 +90,7 @@ function box(node, homes) {
   const level = node.state === "ready" ? "good" : ["dead", "silent", "not ready"].includes(node.state) ? "bad" : "note";
   /** @type {[string, Child][]} */
   const load = node.witness ? [] : [["Calls", figure(node.calls)], ["Room for", figure(node.room, "more") ?? "–"]];
-  const details = facts([...load, ["Role", node.witness ? `witness, ${node.role}` : node.role], ["Zone", node.zone], ["Up for", duration(node.up_s) ?? "–"], ["Commit p99", figure(node.commit_p99_ms, "ms") ?? "–"], ["Version", node.version ?? "–"]]);
+  const details = facts([...load, ["Role", node.witness ? `witness, ${node.role}` : node.role], ["Zone", node.zone], ["Up for", duration(node.up_s) ?? "–"], ["Commit p99", commitTime(node.commit_p99_ms)], ["Version", node.version ?? "–"]]);
   const [verb, order, text] = node.drained ? ["Resume", "resume", "It takes addresses and calls again."] : ["Drain", "drain", "Its addresses and calls move to the other nodes."];
   const drain = may("operate") && node.state !== "dead" && (!node.witness || node.drained) && action(verb, () => ({
     title: `${verb} ${nameOf(node)}?`,
