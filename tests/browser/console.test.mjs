@@ -243,6 +243,9 @@ step("every open view shows a node's death, and sessions and history outlive it"
   const other = (holder % 3) + 1;
   assert.equal(await staff.page.getByRole("alert").getByRole("link", { name: `node-${other}` }).getAttribute("href"), `${cluster.url(other)}/`);
   await pages[1].getByRole("link", { name: "Overview" }).click();
+  await pages[1].locator(".recent-takeovers").getByText(new RegExp(`node-${holder} (crashed|stopped answering)`)).first().waitFor();
+  await examine({ page: pages[1] }, "overview after a takeover");
+  await pages[0].getByText("2 of 3 voting nodes answer, which is enough").waitFor();
   // The second call costs 0.05 for each minute that the steps during it have taken.
   const revenue = (await cluster.banyan("get", "cdrs")).reduce((sum, record) => sum + Number(record.amount ?? 0), 0);
   assert.ok(revenue >= 0.1, String(revenue));

@@ -1,6 +1,8 @@
 // The period of a queue's figures, and its division into bars.
 
 import { now } from "../lib/api.js";
+import { queryString } from "../lib/dom.js";
+import { isoMinute } from "../lib/format.js";
 
 const HOUR_MS = 3_600_000;
 const LENGTHS_MS = { quarter: HOUR_MS / 4, hour: HOUR_MS, day: 24 * HOUR_MS };
@@ -8,11 +10,13 @@ const DAYS_MAX = 31;
 
 /** @typedef {{since: Date, until: Date, by: keyof typeof LENGTHS_MS, count: number, lengthMs: number}} Period */
 
-export const PERIODS = { shift: "8 hours", day: "24 hours", today: "Today", yesterday: "Yesterday", week: "7 days", dates: "Dates" };
+export const PERIODS = { hour: "Last hour", shift: "8 hours", day: "24 hours", today: "Today", yesterday: "Yesterday", week: "7 days", dates: "Dates" };
 
 /** @type {(query: Page["query"]) => Period} */
 export function periodOf({ period, from, to }) {
   const present = new Date(now());
+  // The current quarter has only begun.
+  if (period === "hour") return latest(present, "quarter", 5);
   if (period === "shift") return latest(present, "quarter", 32);
   if (period === "week") return latest(present, "day", 7);
   if (period === "today") return days(present, present);
@@ -23,6 +27,12 @@ export function periodOf({ period, from, to }) {
   if (last >= midnight(first, DAYS_MAX)) throw new Error(`Choose at most ${DAYS_MAX} days.`);
   return days(first, last);
 }
+
+/**
+ * The address of the list of callers who hung up while they waited.
+ * @type {(period: Period, query: Query) => string}
+ */
+export const abandonedAddress = ({ since, until }, query) => `abandoned${queryString({ ...query, since: isoMinute(since), until: isoMinute(until) })}`;
 
 /** @type {(day: Date, daysLater: number) => Date} */
 const midnight = (day, daysLater) => new Date(day.getFullYear(), day.getMonth(), day.getDate() + daysLater);

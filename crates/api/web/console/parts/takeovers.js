@@ -1,13 +1,14 @@
 // The history of takeovers: a timeline with a lane for each node, and the events in words.
 
 import { now } from "../lib/api.js";
-import { badge, el, link, path } from "../lib/dom.js";
+import { badge, el, link, notice, path } from "../lib/dom.js";
 import { figure, time } from "../lib/format.js";
 import { empty } from "./section.js";
 
 /** @typedef {(id: number) => string} Names */
 
 const EVENTS_SHOWN = 50;
+const RECENT_SHOWN = 3;
 /** A node's homes that leave it within this time, for one cause, are one event. */
 const TOGETHER_MS = 5000;
 const PERIOD_MS = { hour: 3_600_000, day: 86_400_000, month: 30 * 86_400_000 };
@@ -29,10 +30,26 @@ const began = (/** @type {Api.Takeover} */ entry) => Date.parse(entry.away_since
 const ended = (/** @type {Api.Takeover} */ entry) => (entry.away_ms === null && entry.kind === "fixed" ? now() : began(entry) + (entry.away_ms ?? 0));
 const calls = (/** @type {number} */ count) => `${figure(count)} call${count === 1 ? "" : "s"}`;
 
+/** @type {(nodes: Api.ClusterNode[]) => Names} */
+const namesOf = (nodes) => (id) => nodes.find((node) => node.id === id)?.name ?? `node ${id}`;
+
+/**
+ * A notice of the last day's failures. Planned moves count only if they have cost calls.
+ * @type {(all: Api.Takeover[], nodes: Api.ClusterNode[]) => Child}
+ */
+export function recentTakeovers(all, nodes) {
+  const recent = eventsOf(all.filter((entry) => Date.parse(entry.at) >= now() - PERIOD_MS.day));
+  const events = recent.filter((event) => event.some((entry) => !entry.planned || entry.calls_lost > 0)).reverse();
+  if (!events.length) return null;
+  const title = el("b", {}, `${figure(events.length)} takeover${events.length === 1 ? "" : "s"} in the last 24 hours`);
+  const box = notice("note", el("div", {}, title, link("Timeline", "nodes")), events.slice(0, RECENT_SHOWN).map((event) => headline(event, namesOf(nodes))));
+  box.classList.add("recent-takeovers");
+  return box;
+}
+
 /** @type {(all: Api.Takeover[], nodes: Api.ClusterNode[], period: import("./periods.js").Period) => Child} */
 export function takeovers(all, nodes, period) {
-  /** @type {Names} */
-  const name = (id) => nodes.find((node) => node.id === id)?.name ?? `node ${id}`;
+  const name = namesOf(nodes);
   const earliest = now() - PERIOD_MS[period];
   // The own address of a removed node never returns.
   const entries = all.filter((entry) => (nodes.some((node) => node.id === entry.from) ? ended(entry) : began(entry)) >= earliest);
@@ -104,13 +121,18 @@ function eventsOf(entries) {
 }
 
 /** @type {(event: Api.Takeover[], name: Names) => HTMLElement} */
-function describe(event, name) {
-  const [{ from, cause, planned, away_since }] = event;
+function headline(event, name) {
+  const [{ from, cause, away_since }] = event;
   const continued = event.reduce((sum, entry) => sum + entry.calls_continued, 0);
   const lost = event.reduce((sum, entry) => sum + entry.calls_lost, 0);
   const counts = [continued > 0 && badge(`${calls(continued)} went on`, "good"), lost > 0 && badge(`${calls(lost)} lost`, "bad"), continued + lost === 0 && badge("No calls")];
-  const head = el("div", {}, time(away_since), el("b", {}, `${name(from)} ${CAUSES[cause] ?? cause}`), counts);
-  return el("li", { class: planned ? "planned" : "failed" }, head, event.map((entry) => el("p", { class: "quiet" }, outcome(entry, name), callLinks(entry))));
+  return el("div", {}, time(away_since), el("b", {}, `${name(from)} ${CAUSES[cause] ?? cause}`), counts);
+}
+
+/** @type {(event: Api.Takeover[], name: Names) => HTMLElement} */
+function describe(event, name) {
+  const homes = event.map((entry) => el("p", { class: "quiet" }, outcome(entry, name), callLinks(entry)));
+  return el("li", { class: event[0].planned ? "planned" : "failed" }, headline(event, name), homes);
 }
 
 /** @param {Api.Takeover} entry */

@@ -3,11 +3,11 @@
 import { find, get } from "../lib/api.js";
 import { card, el, heading, link, path, queryString } from "../lib/dom.js";
 import { csv, save, workButton } from "../lib/files.js";
-import { duration, figure, isoDate, isoMinute } from "../lib/format.js";
+import { duration, figure, isoDate } from "../lib/format.js";
 import { chart } from "../parts/chart.js";
 import { filters } from "../parts/list.js";
 import { ACTIVITIES, memberBoard } from "../parts/members.js";
-import { PERIODS, periodOf } from "../parts/queue-period.js";
+import { PERIODS, abandonedAddress, periodOf } from "../parts/queue-period.js";
 import { named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
@@ -73,19 +73,13 @@ function figures(page, { period, report, chosen }) {
   const kept = "Figures are kept for eight days.";
   if (!chosen) return empty(`No call that waited in a queue has ended in this period. ${kept}`);
   const about = el("p", { class: "quiet" }, `A caller counts once its call has ended. ${kept}`);
-  const gaveUp = link("Who gave up", abandoned(period, { trunk: page.query.trunk }), "button");
+  const gaveUp = link("Who gave up", abandonedAddress(period, { trunk: page.query.trunk }), "button");
   return [
     card("All queues", [totals(page, report, period), about], gaveUp, workButton("Export CSV", () => exportFigures(page, period))),
     el("h2", {}, `${queueLabel(chosen)}, of ${chosen.trunk}`),
     charts(report, chosen, period),
   ];
 }
-
-/**
- * The address of the list of callers who hung up while they waited.
- * @type {(period: Period, query: Query) => string}
- */
-const abandoned = ({ since, until }, query) => `records${queryString({ outcome: "abandoned", ...query, since: isoMinute(since), until: isoMinute(until) })}`;
 
 /**
  * Saves a row for each queue and interval.
@@ -110,7 +104,7 @@ function totals(page, report, period) {
     ["Trunk", (queue) => named("trunks", queue.trunk), "wide"],
     ["Offered", (queue) => figure(queue.offered), "number"],
     ["Answered", (queue) => figure(queue.answered), "number wide"],
-    ["Abandoned", (queue) => link(figure(queue.abandoned), abandoned(period, { trunk: queue.trunk, queue: queue.name ?? queue.flow })), "number wide"],
+    ["Abandoned", (queue) => link(figure(queue.abandoned), abandonedAddress(period, { trunk: queue.trunk, queue: queue.name ?? queue.flow })), "number wide"],
     ["Overflowed", (queue) => figure(queue.overflowed), "number wide"],
     ["Ended", (queue) => figure(queue.ended), "number wide"],
     ["Mean wait", (queue) => wait(queue.mean_wait_ms), "number wide"],

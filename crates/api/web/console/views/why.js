@@ -1,15 +1,13 @@
 // Where a call would go and why, and what keeps a trunk from working. No call is placed.
 
 import { get, isProvider } from "../lib/api.js";
-import { badge, card, el, facts, heading, notice, path, prose } from "../lib/dom.js";
-import { label, money } from "../lib/format.js";
+import { badge, card, facts, heading, notice, path, prose } from "../lib/dom.js";
+import { money } from "../lib/format.js";
 import { compactNumber } from "../lib/targets.js";
+import { findingList } from "../parts/findings.js";
 import { filters } from "../parts/list.js";
 import { empty, section } from "../parts/section.js";
 import { table } from "../parts/table.js";
-
-/** @type {Record<string, [label: string, level: string]>} */
-const RESULTS = { ok: ["OK", "good"], failed: ["Failed", "bad"], unknown: ["Unknown", ""], todo: ["To do", "note"] };
 
 /** @param {Page} page */
 export default function view(page) {
@@ -29,7 +27,7 @@ export default function view(page) {
   /** @type {() => Promise<Api.Way>} */
   const plan = async () => get(path`way/${trunk || gateway}/${compactNumber(number ?? "")}`, { from, gateway: gateway && "true", at: at && new Date(at).toISOString() });
   /** @type {(title: string, name: string) => HTMLElement} */
-  const doctor = (title, name) => card(title, section(page, () => get(path`doctor/${name}`), findings));
+  const doctor = (title, name) => card(title, section(page, () => get(path`doctor/${name}`), ({ findings }) => findingList(findings)));
   if (!trunk) return [top, section(page, plan, (found) => [card("The call", way(found)), !!found.trunk && doctor(`The called trunk, ${found.trunk}`, found.trunk)])];
   return [top, provider && !!number && card("The call", section(page, plan, way)), doctor("The trunk", trunk)];
 }
@@ -56,11 +54,4 @@ function way({ called, refused, price, targets, portability, schedules }) {
         ["Request-URI", (it) => it.uri, "wide"],
       ]),
   ];
-}
-
-/** @param {{findings: Api.Finding[]}} diagnosis */
-function findings({ findings }) {
-  const step = (/** @type {Api.Finding} */ it) =>
-    el("li", {}, badge(...RESULTS[it.result]), el("span", {}, el("b", {}, label(it.check.replace("-", " "))), ": ", prose(it.found), it.advice && el("p", { class: "quiet" }, prose(it.advice))));
-  return el("ul", { class: "steps" }, findings.map(step));
 }
