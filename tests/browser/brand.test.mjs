@@ -4,12 +4,15 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 
-import { accents } from "../../crates/api/web/console/lib/colours.js";
-import { brand, branded } from "../../crates/api/web/console/lib/wording.js";
 import { Window, launch } from "./browser.mjs";
 import { Cluster, NET, TOKEN, until } from "./cluster.mjs";
 import { Phone } from "./phone.mjs";
 import { addresses, examine } from "./views.mjs";
+
+const source = (path) => readFileSync(new URL(`../../crates/api/web/console/${path}`, import.meta.url), "utf8");
+// Node.js before 20.19 takes a .js file for CommonJS.
+const load = (path) => import(`data:text/javascript,${encodeURIComponent(source(path))}`);
+const [{ accents }, { brand, branded }] = await Promise.all([load("lib/colours.js"), load("lib/wording.js")]);
 
 const [NAME, NUMBER] = ["Noord <Telecom>", "+31205550100"];
 const cluster = new Cluster();
@@ -141,8 +144,7 @@ test("any colour leaves links and buttons readable, as axe-core measures it", as
   const samples = colours.map(accents).flatMap(({ accent, fill }) =>
     [fill, "var(--page)", "var(--surface)", "var(--raised)"].map((behind) => `<p style="color: ${accent}; background: ${behind}">A link</p>`)
       .concat(`<p style="color: var(--on-accent); background: ${accent}">A button</p>`));
-  const sheet = readFileSync(new URL("../../crates/api/web/console/style/base.css", import.meta.url), "utf8");
-  await window.page.setContent(`<html lang="en"><title>Colours</title><style>${sheet}</style><main>${samples.join("")}</main>`);
+  await window.page.setContent(`<html lang="en"><title>Colours</title><style>${source("style/base.css")}</style><main>${samples.join("")}</main>`);
   // One is light, and one is dark.
   await examine(window, "colours");
   await examine(window, "colours");

@@ -29,19 +29,19 @@ const CLOSED: [(&str, &str); 2] = [
 async fn with_closed_statements() -> TestApi {
     let api = TestApi::shared().await;
     for (json, _) in CLOSED {
-        let statement: Statement = serde_json::from_str(json).unwrap();
-        let (_number, members) = json.split_once(',').unwrap();
+        let statement: Statement = serde_json::from_str(json).expect("a statement");
+        let (_number, members) = json.split_once(',').expect("several members");
         let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
-        write!(encoder, "{{{members}").unwrap();
+        write!(encoder, "{{{members}").expect("a Vec takes any write");
         let closed = ClosedStatement {
             number: 0,
-            tenant: TenantId::parse(&statement.tenant_id).unwrap(),
+            tenant: TenantId::parse(&statement.tenant_id).expect("an id"),
             month: statement.month,
             zone: statement.zone,
-            provider: statement.provider.unwrap(),
+            provider: statement.provider.expect("it is closed"),
             closed_at: WallTime(0),
             totals: Vec::new(),
-            document: encoder.finish().unwrap().into(),
+            document: encoder.finish().expect("a Vec takes any write").into(),
         };
         let stored = api.node.cluster().close_statements(vec![(closed, 0)]).await;
         assert!(stored.is_some());
@@ -51,7 +51,7 @@ async fn with_closed_statements() -> TestApi {
 
 /// One field of each item of a list.
 fn column(list: &Value, key: &str) -> Value {
-    let items = list.as_array().unwrap().iter();
+    let items = list.as_array().expect("a list").iter();
     items.map(|item| item[key].clone()).collect()
 }
 
