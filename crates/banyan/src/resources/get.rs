@@ -4,6 +4,7 @@ use api::response::{Named, Page, RefusalList, TomlText};
 use clap::Args;
 use serde_json::Value;
 
+use crate::billing::sums::round_balance;
 use crate::calls::cdrs::records;
 use crate::cli::Format;
 use crate::client::{Client, escape, typed};
@@ -130,7 +131,10 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
                 eprintln!("node {node} does not answer: its entries are missing from this list");
             }
         }
-        let Page { items, .. } = typed(&list)?;
+        let Page { mut items, .. } = typed(&list)?;
+        for item in &mut items {
+            round_sums(kind, item, args.output);
+        }
         return output::list(kind.name, &items, args.output, kind.columns);
     };
     if kind.name == "tariffs" && args.output == Format::Csv {
@@ -139,7 +143,8 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return Ok(());
     }
     match find(client, kind, name)? {
-        Some(found) => {
+        Some(mut found) => {
+            round_sums(kind, &mut found, args.output);
             output::item(kind.name, &found, args.output, kind.columns)
         }
         None if kind.name == "tariffs" && tariff_terms(client, name).is_some() => {
@@ -149,6 +154,18 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
             "no {} is called {name}; `banyan get {}` lists them",
             kind.singular, kind.name
         ))),
+    }
+}
+
+/// Gives a balance the decimals of its currency, unless a program reads it.
+fn round_sums(kind: &Kind, item: &mut Value, format: Format) {
+    let balance = match kind.name {
+        "balances" => Some(item),
+        "tenants" => item.get_mut("balance"),
+        _ => None,
+    };
+    if let (Some(balance), Format::Table) = (balance, format) {
+        round_balance(balance);
     }
 }
 
@@ -304,12 +321,13 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
         )));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
-        Some(found) => {
+        Some(mut found) => {
             let format = if report.is_json() {
                 Format::Json
             } else {
                 Format::Table
             };
+            round_sums(kind, &mut found, format);
             output::item(kind.name, &found, format, &[])
         }
         None => Err(Failure::General(format!(

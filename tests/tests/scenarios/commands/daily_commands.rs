@@ -120,6 +120,14 @@ fn a_call_between_two_customers_has_one_record_that_both_see() {
         json(&node, "describe tenant bakery")["balance"]["balance"],
         "-0.6"
     );
+    for line in [
+        "describe tenant bakery",
+        "get balances",
+        "get balance bakery",
+    ] {
+        let shown = text(&node, line);
+        assert!(shown.contains(" -0.60"), "{line}: {shown}");
+    }
 }
 
 #[test]
