@@ -53,6 +53,38 @@ fn an_invite_that_is_cancelled_before_the_next_lease_never_leaves() {
     });
 }
 
+#[test]
+fn a_caller_whose_200_waits_for_a_lease_pays_only_if_it_joins_the_call() {
+    for has_joined in [false, true] {
+        let ladder = cluster(1);
+        let [pbx, carrier] = ["192.0.2.1", "198.51.100.1"].map(|at| ladder.udp(at));
+        let caller = pbx.to((node_sip(ladder.idle_node()), 5060)).calls(NUMBER);
+        let callee = carrier.is_called().responds(180);
+        caller.receives(180);
+        ladder.set_round_trip(Duration::from_millis(140));
+        ladder.wait(Duration::from_millis(500));
+        callee.responds(200);
+        caller.receives_nothing(2);
+        callee.sends_audio(vec![vec![0xd5; 160]; 10]);
+        if has_joined {
+            ladder.set_round_trip(Duration::from_millis(1));
+            caller.receives(200).sends("ACK");
+            ladder.wait(Duration::from_secs(1));
+        }
+        let api = ladder.api();
+        let path = format!("/v1/calls/{}", api.only_call());
+        api.request("DELETE", &path, "");
+        ladder.wait(Duration::from_secs(2));
+        let record = ladder.record();
+        let duration = record["duration_ms"].as_u64().unwrap();
+        if has_joined {
+            assert!(duration >= 3_000, "{record}");
+        } else {
+            assert_eq!(duration, 0, "{record}");
+        }
+    }
+}
+
 /// At some of these moments its boot is committed, and it learns of that together with its eviction.
 #[test]
 fn a_node_that_is_cut_off_while_it_starts_serves_afterwards() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use call::NodeId;
 use node::{NodeConfig, Spread};
 use serde_json::json;
-use tests::ladder::{HOME, Ladder, Leg, Peer, node_media};
+use tests::ladder::{HOME, Ladder, Leg, Peer, node_media, node_sip};
 
 const OWN: &str = "+31201234567";
 const FAR: &str = "+493012345678";
@@ -252,6 +252,43 @@ fn a_second_invite_continues_the_call_only_once_the_first_connection_is_gone() {
     a.second_invite().send();
     let other = carrier.is_called();
     assert_ne!(other.first().header("Call-ID"), b.first().header("Call-ID"));
+}
+
+#[test]
+fn a_second_invite_waits_for_the_admission_of_the_first() {
+    let ladder = cluster();
+    ladder.set("trunk pbx", "access.networks = ['192.0.2.0/24']");
+    ladder.set_round_trip(Duration::from_millis(60));
+    let [pbx, carrier] = [ladder.tcp("192.0.2.1"), ladder.udp("198.51.100.1")];
+    let a = pbx.calls(FAR);
+    ladder.wait(Duration::from_millis(20));
+    pbx.disconnects();
+    a.second_invite().send();
+    carrier.answers(a).hangs_up_on(a);
+    carrier.is_not_called();
+    assert_eq!(ladder.record()["sip_status"], 200);
+}
+
+/// RFC 3261 §17.2.1: a retransmitted INVITE gets the same response.
+#[test]
+fn the_copy_of_a_refused_invite_gets_the_same_tag_from_any_node() {
+    let ladder = cluster();
+    ladder.set(
+        "trunk pbx",
+        "access.networks = ['192.0.2.0/24']\nlimits.concurrent = 1",
+    );
+    let [pbx, carrier] = [ladder.udp("192.0.2.1"), ladder.udp("198.51.100.1")];
+    ringing(pbx, carrier);
+    // One peer would ignore the second response as a retransmission, so a proxy at two addresses sends the copies.
+    let refused = [1, 2].map(|node| {
+        let proxy = ladder.udp(&format!("192.0.2.1{node}"));
+        let copy = proxy.to((node_sip(node), 5060)).forked_invite(FAR, "full");
+        let copy = copy.with("Via: SIP/2.0/UDP 192.0.2.1:5060;branch=z9hG4bKfull");
+        let response = copy.send().next().expect("it is refused");
+        (response.status(), response.header("To").to_owned())
+    });
+    assert_eq!(refused[0], refused[1]);
+    assert_eq!(ladder.records().len(), 1);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use machine::museum::planted;
 use machine::{Instant, WallTime};
 use record::{CdrEvent, Connection, End, Flow, HangupBy, Outcome, Side};
 use sip::{Message, OwnedMessage};
@@ -30,7 +31,7 @@ pub(super) struct ConnectionChecks {
     has_source_moved: bool,
     /// The peers that are checked before the answer.
     ringing: Sides<Option<RingingCheck>>,
-    /// Present from the loss of a ringing caller's connection until its ACK.
+    /// Present from the loss of a ringing caller's connection, or from a 200 that could not leave, until its ACK.
     lost_caller: Option<LostCaller>,
 }
 
@@ -266,7 +267,18 @@ impl Call {
         }
     }
 
-    /// Ends a call at its answer, if such a caller has sent no ACK, no BYE and no media since.
+    /// Without a lease, the caller's 200 waits in this node, perhaps until the call has ended.
+    pub(super) fn note_missing_lease(&mut self) {
+        if self.cx.context().status.has_lease() || planted("unsent-answer-billed") {
+            return;
+        }
+        let checks = self.connection_checks.get_or_insert_default();
+        checks
+            .lost_caller
+            .get_or_insert(LostCaller::Answered(self.cx.wall()));
+    }
+
+    /// Ends a call at its answer, if a lost caller has sent no ACK, no BYE and no media since.
     pub(super) fn backdate_for_lost_caller(&self, end: &mut End) {
         let checks = self.connection_checks.as_ref();
         let Some(LostCaller::Answered(at)) = checks.and_then(|checks| checks.lost_caller) else {

@@ -1,5 +1,6 @@
 //! The state machine of one call: its parts, its beginning, and what its actor may ask of it.
 
+mod admitted;
 mod closing;
 mod connections;
 mod control;

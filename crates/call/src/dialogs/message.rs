@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dialog::{DialogState, InDialog, InviteSent, LocalCseq};
 use machine::Instant;
-use record::{Flow, Side};
+use record::{CallId, Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage, Writer, push_number, response_to};
 use trunk::settings::{Settings, TransferMode};
 use trunk::{Party, Quirk, Target, Transport};
@@ -37,14 +37,15 @@ impl CallProfile {
         out.into()
     }
 
-    /// A final response to the caller that makes no dialog.
+    /// A final response to the caller that makes no dialog, with the tag of a call.
     pub fn final_response(
         &self,
+        call: CallId,
         invite: &Message<'_>,
         flow: Flow,
         failure: &FailureResponse,
     ) -> Bytes {
-        let tag = self.ingress_tag(&[b"final"]);
+        let tag = route::tag(self.secret(), call, Side::Ingress, &[b"final"]);
         match failure {
             FailureResponse::Local(refusal) => {
                 let refusal = self.disclosed(Side::Ingress, refusal.clone());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dialog::DialogState;
 use machine::{Instant, Machine};
-use record::{CallRecord, Connection, Flow, Side};
+use record::{CallId, CallRecord, Connection, Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
 use transaction::{Answer2xx, InviteServer, Output as Tx, ServerInput};
 
@@ -13,6 +13,7 @@ use crate::base::call_context::{CallContext, UnacknowledgedOk, Waiting};
 use crate::base::profile::CallProfile;
 use crate::dialogs::attempt::failure_response::FailureResponse;
 use crate::dialogs::in_dialog::exchange::{pump_ok, repeat_until_ack};
+use crate::wire::reject::LocalResponse;
 
 /// How a caller takes provisional responses (RFC 3262).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -166,9 +167,16 @@ impl Invitation {
             && !self.server.is_final()
         {
             let status = failure.status();
-            let message = cx.final_response(&self.invite.view(), self.flow, failure);
+            let message = cx.final_response(cx.id(), &self.invite.view(), self.flow, failure);
             self.respond(cx, status, message);
         }
+    }
+
+    /// Sends once the refusal that another call has decided for this INVITE.
+    pub fn refuse_as(&self, cx: &mut CallContext, call: CallId, refusal: LocalResponse) {
+        let failure = FailureResponse::Local(refusal);
+        let message = cx.final_response(call, &self.invite.view(), self.flow, &failure);
+        cx.send(self.response_flow(cx), message);
     }
 
     /// The failure response, unless the caller has acknowledged it.
@@ -176,7 +184,7 @@ impl Invitation {
         let State::Refusing(failure) = &self.state else {
             return None;
         };
-        Some(cx.final_response(&self.invite.view(), self.flow, failure))
+        Some(cx.final_response(cx.id(), &self.invite.view(), self.flow, failure))
     }
 
     /// Whether the transaction of a failure response is over.

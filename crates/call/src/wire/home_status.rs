@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
-use record::{CallId, Connection, HomeId, NodeId};
+use record::{CallId, Connection, HomeId, InviteKey, NodeId};
 use trunk::{Features, Name, PartyResource, Scope, TenantId, Transport};
 
 use crate::wire::context::Context;
@@ -72,6 +72,9 @@ pub trait HomeStatus: Debug + Send + Sync {
 pub trait LiveCalls: Debug + Send + Sync {
     /// The trunks to which a call from this number is up.
     fn callees_of(&self, caller: &str) -> Vec<Name>;
+
+    /// The call that was admitted or refused for an INVITE, until 32 s after its end.
+    fn decided_call(&self, key: &InviteKey) -> Option<CallId>;
 
     /// Whether a trunk has made an emergency call so recently that the service may call back.
     fn awaits_callback(&self, trunk: &Name) -> bool;
@@ -157,6 +160,10 @@ impl HomeStatus for Standalone {
 impl LiveCalls for Standalone {
     fn callees_of(&self, _: &str) -> Vec<Name> {
         Vec::new()
+    }
+
+    fn decided_call(&self, _: &InviteKey) -> Option<CallId> {
+        None
     }
 
     fn awaits_callback(&self, _: &Name) -> bool {

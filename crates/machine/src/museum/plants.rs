@@ -497,6 +497,13 @@ pub static PLANTS: &[Plant] = &[
     plant("second-invite-takes-open-call", "a second INVITE takes the place of one that still has its connection", "I-8")
         .by_test("a_second_invite_is_a_new_call_while_the_first_has_its_connection"),
     plant("half-open-caller-doubled", "a second INVITE is a new call if the first one's connection is half-open", "I-12"),
+    plant("second-invite-overtakes-handed", "a second INVITE is a new call until the first, spread one is admitted", "I-13")
+        .by_test("a_second_invite_waits_for_the_admission_of_the_first"),
+    plant("refusal-with-two-tags", "the copy of a refused INVITE is refused under another tag", "I-13")
+        .by_test("the_copy_of_a_refused_invite_gets_the_same_tag_from_any_node"),
+    plant("unsent-answer-billed", "a caller pays for a call whose 200 never left the node", "I-71")
+        .by_test("a_caller_whose_200_waits_for_a_lease_pays_only_if_it_joins_the_call"),
+    plant("stale-answer-moves-call", "a linked call keeps the media address of a dead node", "I-70"),
     plant("held-sends-dropped", "a message for a connection is dropped while the node has no lease", "I-8")
         .by_test("held_messages_are_sent_once_and_in_order"),
     plant(

@@ -85,6 +85,9 @@ impl Switch {
         if let Some((flow, cancel)) = &handed.cancel {
             self.with_request(*flow, cancel, |cancel| self.cancel(cancel));
         }
+        for (flow, bytes) in &handed.later {
+            self.with_request(*flow, bytes, |invite| self.invites.receive(invite));
+        }
     }
 
     /// Passes a kept request to `route`, unless its home has left or its caller has closed the connection.

@@ -158,7 +158,9 @@ impl Invites {
             {
                 return self.refuse(incoming, &key, why);
             }
-            if !pass.is_declined && self.pass_to_first(incoming, admission) {
+            if !pass.is_declined
+                && (self.keep_behind_handed(incoming) || self.pass_to_first(incoming, admission))
+            {
                 return;
             }
             pass.shed = shed_reason.filter(|_| !self.is_exempt(incoming, &key, admission));

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use call::{CallId, Flow, InviteKey, NodeId, PartyAssertion, Proof, route};
+use call::{CallId, Flow, InviteKey, NodeId, PartyAssertion, Proof, SecondInvite, route};
+use machine::museum::planted;
 use sip::{Message, Method};
 use transport::SourceStatus;
 
@@ -108,6 +109,7 @@ impl Invites {
             flow: incoming.flow,
             unanswered: Some(Unanswered { invite, frame }),
             cancel: None,
+            later: Vec::new(),
             repeat_at: now + times.t1,
             expires: now + times.give_up(),
         };
@@ -137,6 +139,29 @@ impl Invites {
         handed.cancel = Some((incoming.flow, bytes));
         self.forwarding.forward_to(handed.node, incoming);
         true
+    }
+
+    /// Keeps a caller's second INVITE until the handed INVITE before it is decided. Only then can the
+    /// state name the call that the second may continue.
+    pub(super) fn keep_behind_handed(&self, incoming: &Incoming<'_>) -> bool {
+        let mut all = lock(&self.handed);
+        if all.is_empty() || planted("second-invite-overtakes-handed") {
+            return false;
+        }
+        for key in SecondInvite::first_keys(&self.site.secret, &incoming.message, incoming.flow) {
+            let [first, last] = [0, u64::MAX].map(|branch| InviteKey { branch, ..key });
+            for (_, handed) in all.range_mut(first..=last) {
+                // The forks of a proxy share a connection, and need not wait for each other.
+                if handed.flow.connection != incoming.flow.connection
+                    && handed.later.len() < LATER_MAX
+                {
+                    let bytes = Bytes::copy_from_slice(incoming.message.bytes());
+                    handed.later.push((incoming.flow, bytes));
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Notes a response that another node sends through this one.
@@ -309,3 +334,5 @@ impl Invites {
 
 /// After this many homes, the entry carries the call itself or refuses it.
 const TRIES_MAX: u8 = 2;
+/// The INVITEs that wait behind a handed one. A further one becomes a call of its own.
+const LATER_MAX: usize = 4;

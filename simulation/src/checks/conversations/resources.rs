@@ -14,7 +14,7 @@ use crate::world::services::Services;
 pub(super) struct Delivery<'a> {
     hosts: &'a Hosts,
     pub number: Number,
-    features: &'a Features,
+    pub features: &'a Features,
 }
 
 impl<'a> Delivery<'a> {

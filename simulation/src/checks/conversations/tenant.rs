@@ -282,8 +282,12 @@ impl Tenant {
 
     /// I-91: an agent is busy exactly while it is the customer's partner.
     fn expected_agents(&self, tick: &Tick<'_>) -> Option<Expectation> {
-        Delivery::all(&self.shared.hosts).find_map(|delivery| {
-            let name = delivery.agent()?;
+        let deliveries = || Delivery::all(&self.shared.hosts);
+        // A member that is the whole PBX takes the calls that an agent's telephone forwards there.
+        let has_pbx_member = deliveries().any(|delivery| delivery.pbx_member().is_some());
+        deliveries().find_map(|delivery| {
+            let is_passed_on = has_pbx_member && delivery.features.has(Feature::Redirect);
+            let name = delivery.agent().filter(|_| !is_passed_on)?;
             let mut all = self.conversations.iter();
             let owner = all.find(|owner| owner.id() == delivery.number.conversation)?;
             let expected = u32::from(conversation::is_partner(

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{Call, Ports, Ranges, TakePorts};
+use call::{Call, Phase, Ports, Ranges, TakePorts};
 use env::Clock as _;
 use machine::Instant;
 use node::{CallObserver, CommittedCall};
@@ -68,6 +68,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
     (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
+    (Rule::While("caller-retried"), ".dialer.invite"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),
     (Rule::While("state: Answered"), ".provisional.received"),
@@ -107,7 +108,11 @@ impl CallObserver for RestoredCalls {
     fn committed(&self, committed: &CommittedCall<'_>) {
         let (call, record, now) = (committed.call, committed.record, committed.now);
         let context = call.context().clone();
-        if record.home != context.home || record.reinvite.is_some() {
+        // The INVITE to a trunk that has just been deleted would be written again without that trunk's settings.
+        let has_lost_party = !context.calls.deleted_parties(record.id).is_empty();
+        let is_dialling = matches!(record.phase, Phase::Ringing { .. });
+        if record.home != context.home || record.reinvite.is_some() || has_lost_party && is_dialling
+        {
             return;
         }
         let (wall, time) = (committed.wall, committed.time);

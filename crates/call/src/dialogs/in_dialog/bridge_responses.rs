@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use dialog::{Answered, ReliableOrder};
 use machine::Machine;
+use machine::museum::planted;
 use record::reason::{DIALOG_GONE, NO_ACK, REQUEST_UNANSWERED};
 use record::{Flow, Side};
 use sip::{Message, Method, Name, OwnedMessage};
@@ -287,13 +288,17 @@ impl Dialogs {
             Step::Open => {}
             Step::Refusing(refusal) => self.respond_now(cx, index, &refusal.reply()),
             Step::Refreshed => {
+                let answer = exchange.answer.clone();
                 self.respond_ok(cx, index, None);
                 let internal = near.filter(|side| cx.is_internal(*side));
                 if internal.is_some() || (self.legs.has_application() && !is_early) {
                     self.relay_answered(cx, media);
                 }
-                // The other call has moved, and the response has this one's address.
-                if let Some(side) = internal {
+                // The other call has moved, and the response has this one's address. But our SDP may have changed during
+                // the commit, as when the leg's offer was written at another home. Then our re-INVITE is still needed.
+                if let Some(side) = internal
+                    && (answer == media.ours(side) || planted("stale-answer-moves-call"))
+                {
                     self.peer_moved(cx, media, side);
                 }
             }

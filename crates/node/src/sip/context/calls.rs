@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use call::{CallId, LiveCalls};
+use call::{CallId, InviteKey, LiveCalls};
 use cluster::Cluster;
 use trunk::Name;
 
@@ -14,6 +14,10 @@ pub(crate) struct ClusterCalls {
 impl LiveCalls for ClusterCalls {
     fn callees_of(&self, caller: &str) -> Vec<Name> {
         self.cluster.read(|state| state.callees_of(caller))
+    }
+
+    fn decided_call(&self, key: &InviteKey) -> Option<CallId> {
+        self.cluster.read(|state| state.decided_call(key))
     }
 
     fn awaits_callback(&self, trunk: &Name) -> bool {

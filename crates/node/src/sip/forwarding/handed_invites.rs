@@ -29,6 +29,8 @@ pub(crate) struct HandedInvite {
     pub(crate) unanswered: Option<Unanswered>,
     /// Its CANCEL, until the response to that passes.
     pub(crate) cancel: Option<(Flow, Bytes)>,
+    /// The INVITEs with its Call-ID and From tag that have come over other connections, in their order.
+    pub(crate) later: Vec<(Flow, Bytes)>,
     pub(crate) repeat_at: Instant,
     pub(crate) expires: Instant,
 }
