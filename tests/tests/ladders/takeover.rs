@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tests::ladder::Ladder;
+use tests::ladder::{Ladder, node_media, node_sip};
 
 use super::{NUMBER, cluster, peers};
 
@@ -100,4 +100,35 @@ fn a_recording_on_a_survivor_has_no_gap_when_the_leader_dies() {
         a.hangs_up_on(b);
         assert_eq!(ladder.record()["events"], serde_json::json!(["recorded"]));
     }
+}
+
+/// The NAT drops the first re-INVITE, which comes from the address of the adopting node.
+#[test]
+fn a_peer_that_has_missed_its_new_media_address_gets_it_from_the_next_owner() {
+    let ladder = cluster(1);
+    let first = ladder.idle_node();
+    ladder.set(
+        "trunk pbx",
+        "account = [{ username = 'office', password = 'a long secret' }]",
+    );
+    let pbx = ladder.udp("192.0.2.1").behind_nat();
+    let pbx = pbx.account("office", "a long secret");
+    let pbx = pbx.to((node_sip(first), 5060)).registered();
+    let carrier = ladder.udp("198.51.100.1");
+    let caller = pbx.calls(NUMBER);
+    let callee = carrier.answers(caller);
+    ladder.wait(Duration::from_secs(1));
+    ladder.kill(first);
+    callee.within(5).receives("INVITE");
+    let media = callee.last().media().ip();
+    callee.responds(200).receives("ACK");
+    let adopter = (1..=3).find(|node| node_media(*node) == media).unwrap();
+    ladder.restart(first);
+    ladder.wait(Duration::from_secs(2));
+    ladder.kill(adopter);
+    ladder.restart(adopter);
+    caller.within(10).receives("INVITE");
+    assert_eq!(caller.last().media().ip(), media);
+    caller.responds(200).receives("ACK");
+    caller.talks_with(callee);
 }

@@ -59,9 +59,9 @@ impl Dialogs {
             let needs_rehoming =
                 has_new_ports || has_moved || leg.is_offer_owed || !media.is_described(cx, side);
             if needs_rehoming {
-                // Once the new SDP is committed, nothing else tells a successor at this home that the peer lacks it.
-                leg.is_offer_owed = !has_moved
-                    && !leg.flow.is_internal()
+                // Once the new SDP is committed, nothing else tells a successor that the peer lacks it. A leg that has
+                // moved is no exception, since a successor may find its former address held again.
+                leg.is_offer_owed = !leg.flow.is_internal()
                     && cx.may_reinvite(side)
                     && cx.context().features().records_reinvite_details;
                 media.redescribe(cx, side);
