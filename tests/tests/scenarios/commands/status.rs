@@ -46,7 +46,7 @@ fn the_status_follows_a_cluster_from_health_to_the_loss_of_its_majority() {
     let made = json_of(cluster.node(asked), "token create own --tenant house");
     let secret = made["secret"].as_str().expect("its secret");
     let of_tenant = format!("status --token {secret}");
-    let _calls = held_office_calls(cluster.home(1), cluster.pbx(), 2);
+    let calls = held_office_calls(cluster.home(1), cluster.pbx(), 2);
 
     let node = cluster.node(asked);
     let text = await_status(node, "status", 0, "2 answered, 0 ringing");
@@ -93,6 +93,8 @@ fn the_status_follows_a_cluster_from_health_to_the_loss_of_its_majority() {
     let status = json_of(node, &of_tenant);
     let seen = ["verdict", "nodes", "virtual_ips", "takeovers"].map(|key| &status[key]);
     assert_eq!(json!(seen), json!(["well", [], [], []]));
+
+    assert!(calls.hang_up().is_good());
 
     let (code, text) = run(cluster.node(holder), "status");
     assert_eq!(code, 3, "{text}");
