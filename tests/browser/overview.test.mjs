@@ -101,6 +101,46 @@ async function setOpeningHours(customer) {
   await expectCall(pbx, "new");
 }
 
+/** "Hours" and "Forward" share one list, in which the first entry that applies gets the call. */
+async function combineHoursAndForward(customer) {
+  const [night, away] = [`number:${MOBILE} outside office`, "number:+31612340002"];
+  const begin = async (forward) => {
+    await cluster.apply(`number = [{ e164 = "${SHOP}", trunk = "bakery", forward = ${JSON.stringify(forward)} }]`);
+    await customer.visit("numbers");
+  };
+  const finish = async (verb) => {
+    await customer.click(verb);
+    await customer.page.locator("dialog[open]").waitFor({ state: "detached" });
+    return (await cluster.banyan("get", "number", SHOP)).forward;
+  };
+  for (const forward of [[night, away], [away, night]]) {
+    await begin(forward);
+    await press(customer, SHOP, "Hours");
+    await customer.sees(forward[0] === away ? "also comes first while it is closed" : "calls go to +31612340002, or else its trunk");
+    assert.deepEqual(await finish("Save"), forward);
+  }
+
+  await begin([away]);
+  await press(customer, SHOP, "Hours");
+  await customer.fill({ Schedule: "office", Number: MOBILE });
+  assert.deepEqual(await finish("Save"), [night, away]);
+  await expectCall(carrier, MOBILE);
+
+  await begin([night]);
+  await press(customer, SHOP, "Forward");
+  const when = await customer.field("When");
+  await when.waitFor();
+  assert.deepEqual(await when.locator("option").allInnerTexts(), ["Always", "During office"]);
+  await customer.fill({ "Kind of target": "text", "As text": `${away} outside office` });
+  await customer.click("Forward");
+  await customer.sees("Set the target for closed hours with Hours");
+  await customer.fill({ "As text": away, When: "during office" });
+  assert.deepEqual(await finish("Forward"), [`${away} during office`, night]);
+  await press(customer, SHOP, "Switch back");
+  await customer.sees("Its opening hours stay.");
+  assert.deepEqual(await finish("Switch back"), [night]);
+}
+
 /** Of three callers, one is served and two give up. */
 async function watchQueue(customer) {
   await cluster.apply(`number = [{ e164 = "${QUEUE}", trunk = "bakery", delivery = ["flow:support"] }]`);
@@ -182,6 +222,7 @@ test("stock is sold, opening hours follow the trunk, and the overview agrees wit
   await sell(staff);
   const customer = await signIn((await cluster.banyan("token", "create", "owner", "--role", "admin", "--tenant", "bakery")).secret);
   await setOpeningHours(customer);
+  await combineHoursAndForward(customer);
   await watchQueue(customer);
   await typeAsPeopleDo(staff);
   await askDoctor(staff);

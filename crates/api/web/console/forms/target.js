@@ -10,6 +10,7 @@ import { announce, part, partList } from "./part.js";
  * @typedef {import("../lib/targets.js").TargetKind} TargetKind
  * @typedef {import("./catalogue.js").Catalogue} Catalogue
  * @typedef {import("./catalogue.js").Choice} Choice
+ * @typedef {keyof typeof CONDITIONS} Condition
  */
 
 /** @type {Record<TargetKind, [label: string, example?: string]>} */
@@ -25,25 +26,29 @@ const KINDS = {
   text: ["As text", "trunk:NAME:USER"],
 };
 
+const CONDITIONS = { during: "During", outside: "Outside" };
+
 /**
  * @param {string} text
  * @param {Catalogue} catalogue
- * @param {{hasWhen?: boolean, kind?: TargetKind, only?: string[]}} options `kind` is that of an empty target, and `only` limits the kinds.
+ * @param {{conditions?: Condition[], kind?: TargetKind, only?: string[]}} options `conditions` are offered for each schedule, `kind` is that of an empty target, and `only` limits the kinds.
  * @returns {import("./part.js").Part<string>}
  */
-export function targetPart(text, catalogue, { hasWhen = true, kind: emptyKind = "number", only = Object.keys(KINDS) } = {}) {
+export function targetPart(text, catalogue, { conditions = ["during", "outside"], kind: emptyKind = "number", only = Object.keys(KINDS) } = {}) {
   const first = text ? parseTarget(text) : { kind: emptyKind, value: "", when: "" };
   const kinds = select(Object.entries(KINDS).filter(([word]) => only.includes(word)).map(([word, [label]]) => [word, label]), first.kind);
   const kind = () => /** @type {TargetKind} */ (kinds.value);
   let value = valueControl(first.kind, first.value, catalogue);
   const controls = () => [value, kind() === "group" && groupButton(value, catalogue)];
   const holder = el("div", { class: "value" }, controls());
+  /** @type {(schedule: string) => Choice[]} */
+  const timesOf = (schedule) => conditions.map((word) => [`${word} ${schedule}`, `${CONDITIONS[word]} ${schedule}`]);
   /** @returns {Choice[]} */
-  const times = () => [["", "Always"], ...catalogue.schedules.flatMap(conditions)];
+  const times = () => [["", "Always"], ...catalogue.schedules.flatMap(timesOf)];
   const when = catalogue.select(times, first.when);
   kinds.ariaLabel = "Kind of target";
   when.ariaLabel = "When";
-  const showWhen = () => (when.hidden = !hasWhen || when.options.length < 2);
+  const showWhen = () => (when.hidden = !conditions.length || when.options.length < 2);
   showWhen();
   catalogue.addEventListener("change", showWhen);
   kinds.addEventListener("input", () => {
@@ -55,9 +60,6 @@ export function targetPart(text, catalogue, { hasWhen = true, kind: emptyKind = 
   const untouched = print();
   return part("target", [kinds, holder, when], () => (text && print() === untouched ? text : print()));
 }
-
-/** @type {(schedule: string) => Choice[]} */
-const conditions = (schedule) => [[`during ${schedule}`, `During ${schedule}`], [`outside ${schedule}`, `Outside ${schedule}`]];
 
 /** @type {(kind: TargetKind, value: string, catalogue: Catalogue) => HTMLInputElement | HTMLSelectElement} */
 function valueControl(kind, value, catalogue) {
@@ -128,7 +130,7 @@ export function targetsControl(path, value, usual, catalogue, set) {
  * @type {(value: string, catalogue: Catalogue, set: (value: unknown) => void) => HTMLElement}
  */
 export function memberTargetControl(value, catalogue, set) {
-  const target = targetPart(value, catalogue, { hasWhen: false, only: ["device", "address", "number"] });
+  const target = targetPart(value, catalogue, { conditions: [], only: ["device", "address", "number"] });
   target.node.role = "group";
   target.node.addEventListener("input", () => set(target.read("target")));
   return target.node;
@@ -136,10 +138,10 @@ export function memberTargetControl(value, catalogue, set) {
 
 /**
  * One target as an input of a dialog.
- * @type {(key: string, label: string, catalogue: Catalogue, options?: {help?: string, hasWhen?: boolean, kind?: TargetKind, value?: string, isNeeded?: () => boolean}) => import("../parts/input.js").Input}
+ * @type {(key: string, label: string, catalogue: Catalogue, options?: {help?: string, conditions?: Condition[], kind?: TargetKind, value?: string, isNeeded?: () => boolean}) => import("../parts/input.js").Input}
  */
-export function targetInput(key, label, catalogue, { help, hasWhen = false, kind, value = "", isNeeded = () => true } = {}) {
-  const target = targetPart(value, catalogue, { hasWhen, kind });
+export function targetInput(key, label, catalogue, { help, conditions = [], kind, value = "", isNeeded = () => true } = {}) {
+  const target = targetPart(value, catalogue, { conditions, kind });
   target.node.role = "group";
   const read = () => {
     const chosen = target.read(key);
