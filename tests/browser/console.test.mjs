@@ -250,4 +250,9 @@ step("every open view shows a node's death, and sessions and history outlive it"
   const revenue = (await cluster.banyan("get", "cdrs")).reduce((sum, record) => sum + Number(record.amount ?? 0), 0);
   assert.ok(revenue >= 0.1, String(revenue));
   await pages[1].locator(".chart", { hasText: "Revenue" }).getByText(`${revenue.toFixed(2)} EUR`, { exact: true }).waitFor();
+
+  cluster.kill((other % 3) + 1);
+  const banner = pages[1].locator(".alerts");
+  await banner.getByText("Only 1 of 3 voting nodes answers, and 2 are needed").waitFor();
+  assert.doesNotMatch(await banner.innerText(), /quorum/);
 });

@@ -4,6 +4,7 @@ import { client, isProvider } from "../lib/api.js";
 import { badge, button, el, fill, link, notice } from "../lib/dom.js";
 import { workButton } from "../lib/files.js";
 import { withStepNumbers } from "../lib/format.js";
+import { describeMajority } from "../lib/majority.js";
 import { branded } from "../lib/wording.js";
 import { brandMark, supportLink } from "./brand.js";
 import { otherNodes } from "./other-nodes.js";
@@ -47,14 +48,17 @@ function problems({ overview, error }) {
     const isSilent = error?.status === 0;
     return [isSilent ? "The server of this page does not answer. What you see may be out of date, and what you typed is kept. Trying again." : `The status is unknown: ${branded(error?.message ?? "")}`];
   }
-  const bad = overview.alerts.filter((it) => it.level === "bad").map(alertText);
-  return isProvider() || overview.status.quorum ? bad : ["The service is disrupted: new calls and changes may fail.", ...bad];
+  const { alerts, status } = overview;
+  // The API's alert about a lost majority repeats the message of the status.
+  const bad = alerts.filter((it) => it.level === "bad" && it.what !== status.message).map(alertText);
+  if (status.quorum) return bad;
+  return [isProvider() ? describeMajority(status) : "The service is disrupted: new calls and changes may fail.", ...bad];
 }
 
 /** @param {Api.Alert} alert */
 export function alertText({ kind, name, what }) {
   if (kind === "node") return `Node ${name} is ${what}`;
-  const subject = { gateway: "Carrier", tenant: "Customer", sink: "Sink", flow: "Flow", group: "Group", member: "Member" }[kind] ?? "Cluster";
+  const subject = { gateway: "Carrier", tenant: "Customer", trunk: "Trunk", sink: "Sink", flow: "Flow", group: "Group", member: "Member" }[kind] ?? "Cluster";
   return withStepNumbers(`${subject}${name ? " " + name : ""}: ${branded(what)}`);
 }
 

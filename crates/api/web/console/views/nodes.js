@@ -4,6 +4,7 @@ import { overview } from "../app/status.js";
 import { get, may, now, send } from "../lib/api.js";
 import { badge, card, el, facts, heading, notice, path, prose } from "../lib/dom.js";
 import { duration, figure } from "../lib/format.js";
+import { describeMajority } from "../lib/majority.js";
 import { action } from "../parts/dialog.js";
 import { periodLinks, periodOf } from "../parts/periods.js";
 import { section } from "../parts/section.js";
@@ -21,25 +22,12 @@ export default function view(page) {
     slideHomes();
     const unheld = homes.filter((it) => it.kind === "floating" && !node(it.holder));
     return [
-      el("div", { class: "consensus" }, notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", prose(majority(status)))),
+      el("div", { class: "consensus" }, notice(!status.quorum ? "bad" : status.nodes.every((it) => it.state === "ready") ? "good" : "note", prose(describeMajority(status)))),
       unheld.length > 0 && card("Without a node", unheld.map(home)),
       el("div", { class: "nodes" }, status.nodes.map((it) => box(it, homes.filter(({ holder }) => holder === it.id)))),
     ];
   }
   return [heading("Nodes", "Each floating address has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), history(page)];
-}
-
-/** @param {Api.Status} status */
-function majority({ quorum, voters, voters_seen: seen, message }) {
-  const count = `${seen} of ${voters} voting nodes ${seen === 1 ? "answers" : "answer"}`;
-  const advice = "Start each missing node, or check its network.";
-  if (!quorum) {
-    const cause = seen * 2 > voters ? "The nodes have no leader yet" : `Only ${count}, and ${Math.floor(voters / 2) + 1} are needed`;
-    return `${cause}. No new call is taken and no change is stored meanwhile. ${advice}`;
-  }
-  if (seen < voters) return `${count}, which is enough to carry calls. ${advice} If one is lost for good, remove it with \`banyan node remove ID --force\`.`;
-  if (message.includes("rejoining")) return "This node was taken for dead, and is joining the others again.";
-  return voters === 1 ? "The only voting node answers." : `All ${voters} voting nodes answer.`;
 }
 
 /**
