@@ -19,8 +19,9 @@ pub struct SecondFactor {
     pub secret: Vec<u8>,
     /// When it was set up, which tells it from the user's earlier ones.
     pub made_at: WallTime,
-    /// The time step of the last code that was accepted.
-    pub last_step: u64,
+    /// The highest time steps whose codes were accepted, in ascending order. The last alone would not do: after a sign-in
+    /// under a date that was ahead, it would refuse all codes until that date.
+    pub used_steps: Vec<u64>,
     /// SHA-256 of each unused recovery code. The codes are drawn at random and too long to be guessed.
     pub recovery_codes: Vec<[u8; 32]>,
     /// The number of wrong codes since the last right one.
@@ -37,9 +38,14 @@ impl SecondFactor {
     const FIRST_WAIT_MS: i64 = 60_000;
     /// The longest wait is 17 hours.
     const DOUBLINGS_MAX: u32 = 10;
+    const USED_STEPS_MAX: usize = 32;
+    /// The codes of three consecutive steps are valid at the same time.
+    const STEPS_APART_MAX: u64 = 2;
 
     /// Accepts a code once, or counts it as wrong.
     pub(crate) fn check(&mut self, now: WallTime, code: Code) -> Result<(), CodeError> {
+        // If the date has been set back since, the wait begins now, and is not longer by that much.
+        self.failed_at = self.failed_at.min(now);
         // A right code is refused too, or guessing could go on during the wait.
         if let Some(end) = self.locked_until()
             && end > now
@@ -49,8 +55,8 @@ impl SecondFactor {
         }
         match code {
             // RFC 6238 §5.2.
-            Code::Step(step) if step <= self.last_step => return Err(CodeError::Used),
-            Code::Step(step) => self.last_step = step,
+            Code::Step(step) if self.is_used(step) => return Err(CodeError::Used),
+            Code::Step(step) => self.mark_used(step),
             Code::Recovery(digest) if self.recovery_codes.contains(&digest) => {
                 self.recovery_codes.retain(|other| *other != digest);
             }
@@ -62,6 +68,22 @@ impl SecondFactor {
         }
         self.failures = 0;
         Ok(())
+    }
+
+    /// Whether this step's code was accepted, or a later one that was valid together with it.
+    fn is_used(&self, step: u64) -> bool {
+        let may_be_forgotten = self.used_steps.len() >= Self::USED_STEPS_MAX
+            && self.used_steps.first().is_some_and(|first| step < *first);
+        let together = step..=step.saturating_add(Self::STEPS_APART_MAX);
+        may_be_forgotten || self.used_steps.iter().any(|used| together.contains(used))
+    }
+
+    fn mark_used(&mut self, step: u64) {
+        self.used_steps.push(step);
+        self.used_steps.sort_unstable();
+        if self.used_steps.len() > Self::USED_STEPS_MAX {
+            self.used_steps.remove(0);
+        }
     }
 
     /// Each further wrong code doubles the wait (RFC 4226 §7.3).

@@ -331,6 +331,11 @@ impl Restore {
         self.usage.as_mut()
     }
 
+    /// The second factors of its users.
+    pub const fn second_factors(&self) -> &SecondFactors {
+        &self.second_factors
+    }
+
     /// The tokens of its API.
     pub fn tokens(&self) -> &[Token] {
         &self.tokens

@@ -31,6 +31,11 @@ impl SecondFactors {
         self.rows.clone().into_iter()
     }
 
+    /// Whether any user has one, or some users must.
+    pub fn are_in_use(&self) -> bool {
+        !self.rows.is_empty() || self.required_of != RequiredOf::Nobody
+    }
+
     /// Who must have one.
     pub const fn required_of(&self) -> RequiredOf {
         self.required_of
@@ -73,14 +78,6 @@ impl SecondFactors {
         let result = factor.check(attempt.at, code);
         self.put(attempt.user.clone(), Arc::new(factor));
         Ok(result?)
-    }
-
-    /// Ends the wait after wrong codes.
-    pub(super) fn forget_failures(&mut self, user: &str) {
-        if let Some(mut factor) = self.remove(user) {
-            Arc::make_mut(&mut factor).failures = 0;
-            self.put(user.to_owned(), factor);
-        }
     }
 
     pub(super) fn reencrypt(&mut self, Reencrypted { user, old, new }: &Reencrypted) {

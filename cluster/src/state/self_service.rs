@@ -46,13 +46,15 @@ impl Administrator<'_> {
                 check_user_share(self.state, self.tenant)
             }
             AccountChange::Withdraw(name) => self.own_token(name).map(drop),
+            AccountChange::User(UserOrder::Delete(name) | UserOrder::SetRole(name, _)) => {
+                self.own_user(name).map(drop)
+            }
+            // Each of these could let the author sign in as that user.
             AccountChange::User(
-                UserOrder::Delete(name)
-                | UserOrder::SetRole(name, _)
+                UserOrder::SetPassword(name, ..)
+                | UserOrder::Invite(name, _)
                 | UserOrder::ResetSecondFactor(name),
-            ) => self.own_user(name).map(drop),
-            // The author could sign in with that password, or choose one by that invitation.
-            AccountChange::User(UserOrder::SetPassword(name, ..) | UserOrder::Invite(name, _)) => {
+            ) => {
                 let user = self.own_user(name)?;
                 for right in Right::ALL {
                     if self.state.has_right(&user, right) {

@@ -333,10 +333,7 @@ impl Users {
         kept: Option<[u8; 32]>,
     ) -> Result<(), Refused> {
         self.remove_invitation(name);
-        // Whoever has guessed codes knew the old password. A session must not be able to end the wait for itself.
-        if kept.is_none() {
-            self.second_factors.forget_failures(name);
-        }
+        // The wait after wrong codes stays, or an administrator's session could end its own by a password or an invitation.
         self.change(name, |row| {
             row.user.password.clone_from(password);
             row.sessions.retain(|session| Some(session.digest) == kept);

@@ -1,14 +1,15 @@
 //! Second factors, invitations and the brand in the replicated state.
 
 use cluster::{
-    APPLY_VERSION, AccessOrder, Brand, Code, CodeAttempt, CodeError, CodePurpose, Command,
-    Invitation, Outcome, PasswordHash, Reencrypted, Refused, RequiredOf, Restore, Role,
-    SecondFactor, Session, State, User, UserOrder,
+    APPLY_VERSION, AccessOrder, AccountChange, Brand, Code, CodeAttempt, CodeError, CodePurpose,
+    Command, Invitation, Outcome, PasswordHash, Reencrypted, Refused, RequiredOf, Restore, Right,
+    Role, SecondFactor, Session, State, User, UserOrder,
 };
 use machine::WallTime;
+use trunk::{Resource, Tenant};
 
 use crate::nodes::Nodes;
-use crate::support::{pause, virtually};
+use crate::support::{name, pause, virtually};
 use crate::test_cluster::TestCluster;
 
 const MADE_AT: WallTime = WallTime(7);
@@ -59,7 +60,7 @@ fn enrol() -> UserOrder {
     let factor = SecondFactor {
         secret: b"old".to_vec(),
         made_at: MADE_AT,
-        last_step: 10,
+        used_steps: vec![10],
         recovery_codes: vec![[1; 32]],
         failures: 0,
         failed_at: MADE_AT,
@@ -128,6 +129,61 @@ fn wrong_codes_at_all_nodes_add_up_and_each_further_one_doubles_the_wait() {
     }
 }
 
+/// Two nodes, and `anna` after five wrong codes at that time.
+fn locked_at(at_s: i64) -> TestCluster {
+    let mut cluster = enrolled();
+    for _ in 0..5 {
+        order(&mut cluster, 1, sign_in(at_s, Code::Wrong)).unwrap_err();
+    }
+    cluster
+}
+
+#[test]
+fn a_wait_that_began_under_a_later_date_keeps_its_length() {
+    let mut cluster = locked_at(365 * 86_400);
+    let locked = |wait_s| Err(CodeError::Locked { wait_s }.into());
+    for (at_s, expected) in [(100, locked(60)), (159, locked(1)), (160, Ok(()))] {
+        assert_eq!(order(&mut cluster, 1, sign_in(at_s, RECOVERY)), expected);
+    }
+}
+
+#[test]
+fn no_new_password_ends_the_wait() {
+    let mut cluster = locked_at(0);
+    for step in [
+        UserOrder::SetPassword("anna".to_owned(), password(), None),
+        UserOrder::Invite("anna".to_owned(), LINK),
+        UserOrder::AcceptInvitation(LINK.digest, WallTime(0), password()),
+    ] {
+        order(&mut cluster, 1, step).unwrap();
+    }
+    assert_eq!(
+        order(&mut cluster, 1, sign_in(1, RECOVERY)),
+        Err(CodeError::Locked { wait_s: 59 }.into())
+    );
+}
+
+#[test]
+fn a_code_of_a_later_date_stops_no_present_one_and_none_works_twice() {
+    let mut cluster = enrolled();
+    let mut accepts = |step| match order(&mut cluster, 1, sign_in(1, Code::Step(step))) {
+        Ok(()) => true,
+        Err(why) => {
+            assert_eq!(why, CodeError::Used.into());
+            false
+        }
+    };
+    assert_eq!(
+        [1_000, 10, 20, 20, 18, 21].map(&mut accepts),
+        [true, false, true, false, false, true]
+    );
+    // These are more than the cluster remembers one by one.
+    assert!((30..100).all(&mut accepts));
+    let mut used = [10, 20, 21, 1_000].into_iter().chain(30..100);
+    assert!(!used.any(&mut accepts));
+    assert!(accepts(1_001));
+}
+
 #[test]
 fn a_node_that_lags_behind_admits_nobody_without_the_present_second_factor() {
     let mut cluster = enrolled();
@@ -150,6 +206,39 @@ fn a_node_that_lags_behind_admits_nobody_without_the_present_second_factor() {
         ),
     ] {
         assert_eq!(order(&mut cluster, 2, late), Err(refusal));
+    }
+}
+
+#[test]
+fn a_tenant_resets_no_second_factor_of_a_user_with_more_rights() {
+    let mut cluster = TestCluster::empty(1, &[]);
+    let mut shop = Tenant {
+        name: name("shop"),
+        ..Tenant::default()
+    };
+    shop.self_service.users = 5;
+    let shop = Resource::Tenant(Box::new(shop));
+    cluster.propose(1, Command::PutResources(vec![shop]));
+    let [anna, ben] = ["anna", "ben"].map(|who| User {
+        name: who.to_owned(),
+        password: password(),
+        role: Role::Admin,
+        tenant: Some(name("shop")),
+        made_at: WallTime(0),
+    });
+    for user in [&anna, &ben] {
+        order(&mut cluster, 1, UserOrder::Create(user.clone())).unwrap();
+    }
+    let reset = AccountChange::User(UserOrder::ResetSecondFactor("anna".to_owned()));
+    let reset = AccessOrder::ByTenant((&ben).into(), Box::new(reset));
+    for (has_right, expected) in [
+        (true, Outcome::Refused(Refused::LacksRight)),
+        (false, Outcome::Done),
+    ] {
+        let right = AccessOrder::SetRight((&anna).into(), Right::PlayRecordings, has_right);
+        cluster.propose(1, Command::Access(Box::new(right)));
+        let outcome = cluster.propose(1, Command::Access(Box::new(reset.clone())));
+        assert_eq!(outcome, expected);
     }
 }
 

@@ -112,6 +112,15 @@ impl TestApi {
         per_minute: u32,
         directory: tempfile::TempDir,
     ) -> TestApi {
+        TestApi::at_version(cluster::APPLY_VERSION, token, per_minute, directory).await
+    }
+
+    async fn at_version(
+        supports: u32,
+        token: Option<&'static str>,
+        per_minute: u32,
+        directory: tempfile::TempDir,
+    ) -> TestApi {
         let clock = Arc::new(SystemClock::start());
         let disk = FileDisk::open(directory.path()).expect("the directory is ours");
         let relay = SocketRelay::start(1, clock.clone()).expect("a thread");
@@ -138,6 +147,7 @@ impl TestApi {
                 trace_bytes: 1 << 20,
                 tenant_networks,
                 prompts,
+                supports,
                 ..NodeConfig::new(NodeId(1), "a", listen)
             },
         )
@@ -176,11 +186,15 @@ impl TestApi {
     }
 
     async fn raw(&self, request: &str) -> Response {
+        self.raw_bytes(request.as_bytes()).await
+    }
+
+    async fn raw_bytes(&self, request: &[u8]) -> Response {
         let mut stream = TcpStream::connect(self.at).await.expect("it listens");
-        stream.write_all(request.as_bytes()).await.expect("sent");
+        stream.write_all(request).await.expect("sent");
         let mut bytes = Vec::new();
         stream.read_to_end(&mut bytes).await.expect("a response");
-        if request.starts_with("GET /v1/backup") {
+        if request.starts_with(b"GET /v1/backup") {
             // A backup is not text. Its chunks keep their lengths.
             for byte in &mut bytes {
                 *byte &= 0x7f;

@@ -113,18 +113,48 @@ pub(crate) fn check_password_change(
     client: &Client,
     user: &Principal,
 ) -> Result<(), Problem> {
-    let own = Rights::of(node, client);
-    let theirs = node.cluster().read(|state| Rights::stored(state, user));
-    match Right::ALL
-        .into_iter()
-        .find(|right| theirs.has(*right) && !own.has(*right))
-    {
+    match lacking_right(node, client, user) {
         None => check_playback_name(node, client, user),
         Some(right) => Err(Problem::forbidden(format!(
             "the user has the right `{}`, and {} has not: withdraw it before you set the password",
             key(right),
             client.who
         ))),
+    }
+}
+
+/// Fails if a user has a right that the client lacks, since the client may know the password that then suffices.
+pub(crate) fn check_second_factor_reset(
+    node: &NodeHandle,
+    client: &Client,
+    user: &Principal,
+) -> Result<(), Problem> {
+    match lacking_right(node, client, user) {
+        None => check_playback_name(node, client, user),
+        Some(right) => Err(Problem::forbidden(format!(
+            "the user has the right `{}`, and {} has not: withdraw it before you reset the second factor, or {}",
+            key(right),
+            client.who,
+            remedy(client)
+        ))),
+    }
+}
+
+/// A right that a user has, and the client has not.
+fn lacking_right(node: &NodeHandle, client: &Client, user: &Principal) -> Option<Right> {
+    let own = Rights::of(node, client);
+    let theirs = node.cluster().read(|state| Rights::stored(state, user));
+    Right::ALL
+        .into_iter()
+        .find(|right| theirs.has(*right) && !own.has(*right))
+}
+
+/// What a client can do that lacks a right. A tenant has no access to a node's files.
+const fn remedy(client: &Client) -> &'static str {
+    if client.tenant.is_some() {
+        "ask the provider"
+    } else {
+        "ask someone who has it, or use the token of http.token_file"
     }
 }
 
@@ -156,15 +186,10 @@ impl RightsChange {
                 continue;
             }
             if !has_it && !own.has(right) {
-                // A tenant has no access to a node's files.
-                let remedy = if client.tenant.is_some() {
-                    "ask the provider"
-                } else {
-                    "ask someone who has it, or use the token of http.token_file"
-                };
                 return Err(Problem::forbidden(format!(
-                    "`{}`: only a user or token with this right can grant it; {remedy}",
-                    key(right)
+                    "`{}`: only a user or token with this right can grant it; {}",
+                    key(right),
+                    remedy(client)
                 )));
             }
             if !has_it && outlasts_client {

@@ -69,7 +69,7 @@ impl Enrolment {
                 "enrolment.secret: send that of POST /v1/session/second-factor",
             )
         })?;
-        let last_step = step_of(&totp, &normalize(&self.code), now).ok_or_else(|| {
+        let step = step_of(&totp, &normalize(&self.code), now).ok_or_else(|| {
             Problem::field(
                 "enrolment.code",
                 "the code is wrong: enter the one that the app shows now, and check the clock of its device",
@@ -79,7 +79,7 @@ impl Enrolment {
         let factor = SecondFactor {
             secret: node.seal(SecondFactor::SEAL_OWNER, user, &self.secret),
             made_at: now,
-            last_step,
+            used_steps: vec![step],
             recovery_codes: codes
                 .iter()
                 .map(|code| digest(normalize(code).as_bytes()))

@@ -49,7 +49,7 @@ pub struct UserChange {
     /// Generate a password, which is shown once
     #[serde(default)]
     pub reset_password: bool,
-    /// Remove the second factor, and end the user's sessions
+    /// Remove the second factor of another user, and end that user's sessions
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reset_second_factor: bool,
     /// Whether the user may list, play and download recordings
@@ -278,7 +278,7 @@ pub(crate) async fn change(
         require_no_expiry(&node, &client)?;
     }
     if body.reset_second_factor {
-        second_factor::require_version(&node).await?;
+        check_reset(&node, &client, &principal).await?;
     }
     let generated =
         (body.reset_password && body.password.is_none()).then(|| passwords::generate(&node));
@@ -326,6 +326,19 @@ pub(crate) async fn change(
             .await;
     }
     Ok(Json(row(&node, &find(&node, &client, &name)?, generated)))
+}
+
+/// Refuses a client that may not reset this user's second factor.
+async fn check_reset(node: &NodeHandle, client: &Client, user: &Principal) -> Result<(), Problem> {
+    if accounts::principal(node, client).as_ref() == Some(user) {
+        return Err(Problem::forbidden(
+            "you can't reset your own second factor: replace or remove it under Account, with your password and a \
+             code, or ask another administrator",
+        ));
+    }
+    require_no_expiry(node, client)?;
+    rights::check_second_factor_reset(node, client, user)?;
+    second_factor::require_version(node).await
 }
 
 /// DELETE /v1/users/{name}.

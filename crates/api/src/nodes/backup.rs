@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};
-use cluster::{Restore, SavedDeed, SeqGap, Sequence, SnapshotError};
+use cluster::{Restore, SavedDeed, SecondFactor, SeqGap, Sequence, SnapshotError};
 use machine::museum::planted;
 use node::NodeHandle;
 use serde::{Deserialize, Serialize};
@@ -50,6 +50,9 @@ pub struct Restored {
     pub registrations: usize,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unreadable_passwords: Vec<String>,
+    /// The users whose authenticator apps don't work under this cluster's key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable_second_factors: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_domain: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,6 +124,7 @@ pub(crate) async fn restore(
             "a node runs an older program, which can't keep {tenant} apart from the first tenant of its name: upgrade all nodes first"
         )));
     }
+    check_second_factors(&node, &backup)?;
     check_statements(&node, &backup)?;
     if let Some(usage) = backup.usage_mut() {
         saved_usage::prepare_restore(&node, &queries, usage).await?;
@@ -134,6 +138,7 @@ pub(crate) async fn restore(
         resources,
         registrations: backup.registrations(),
         unreadable_passwords: node.check_passwords(backup.resources()).unreadable,
+        unreadable_second_factors: unreadable_second_factors(&node, &backup),
         ..Restored::default()
     };
     if let Some(domain) = backup.domain().filter(|domain| *domain != node.domain()) {
@@ -233,6 +238,27 @@ async fn continue_numbers(
         gap.now.to_rfc3339(),
         SeqGap::ASSUMED_DAYS
     ))
+}
+
+/// Refuses a backup if this cluster would leave out its users who have or need a second factor.
+fn check_second_factors(node: &NodeHandle, backup: &Restore) -> Result<(), Problem> {
+    let version = node.cluster().read(cluster::State::version);
+    if backup.second_factors().are_in_use() && !version.has_second_factors() {
+        return Err(Problem::upgrade_needed(
+            "a node runs an older program, which can't store or require the backup's second factors: upgrade all nodes first",
+        ));
+    }
+    Ok(())
+}
+
+/// The number of second factors that this node can't decrypt, if there are any.
+fn unreadable_second_factors(node: &NodeHandle, backup: &Restore) -> Option<usize> {
+    let factors = backup.second_factors().iter();
+    let unreadable = factors.filter(|(user, factor)| {
+        node.unseal(SecondFactor::SEAL_OWNER, user, &factor.secret)
+            .is_none()
+    });
+    Some(unreadable.count()).filter(|count| *count > 0)
 }
 
 /// Refuses a backup whose statements or former rates this cluster can't take unchanged.

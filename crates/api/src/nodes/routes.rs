@@ -93,6 +93,7 @@ fn restored() -> Value {
         "type": "object",
         "properties": {
             "unreadable_passwords": {"type": "array", "items": {"type": "string"}},
+            "unreadable_second_factors": {"type": "integer"},
             "backup_domain": {"type": "string"},
             "skipped_seq": {"type": "array", "items": backup::SkippedRow::schema()},
             "seq_warning": {"type": "string"},

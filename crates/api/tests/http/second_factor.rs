@@ -9,6 +9,7 @@ const ANNA: &str = "anna@example.net";
 /// The secret of RFC 6238 appendix B, and the same in base 32.
 const SECRET: &[u8] = b"12345678901234567890";
 const BASE32: &str = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ";
+const UPGRADE_NEEDED: &str = "409 upgrade_needed";
 
 /// RFC 4226 §5.3, independent of the product's library.
 fn code_at(step: i64) -> String {
@@ -75,6 +76,29 @@ impl TestApi {
         let body = json!({"secret": secret, "password": password});
         let response = self.browser("POST /v1/session/invitation", "", body).await;
         response.status
+    }
+
+    /// An empty cluster with the format of release 0.6.
+    async fn at_version_17() -> TestApi {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        TestApi::at_version(17, Some("secret"), 1_000, directory).await
+    }
+
+    async fn add_staff(&self) {
+        let user = json!({"name": ANNA, "role": "admin", "password": PASSWORD});
+        assert_eq!(self.json("POST", "/v1/users", user).await.status, 200);
+    }
+
+    async fn restore_from(&self, old: &TestApi) -> Response {
+        let chunks = old.node.cluster().read(cluster::State::backup);
+        let backup: Vec<u8> = chunks.flatten().collect();
+        let head = format!(
+            "POST /v1/restore HTTP/1.1\r\nHost: {}\r\nAuthorization: Bearer secret\r\n\
+             Content-Type: application/octet-stream\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+            self.at,
+            backup.len()
+        );
+        self.raw_bytes(&[head.as_bytes(), &backup].concat()).await
     }
 
     /// Who has done what, the latest last.
@@ -280,15 +304,101 @@ async fn an_administrator_invites_and_resets_only_users_whose_password_it_may_se
     };
     let reset = async |token: &str| {
         let body = r#"{"reset_second_factor": true}"#;
-        api.as_bearer(token, "PATCH", path, kind, body).await.status
+        api.as_bearer(token, "PATCH", path, kind, body).await
     };
+    let both = async |token: &str| [invite(token).await, reset(token).await.status];
     let own = api.token("own", "admin", Some("shop")).await;
     let other = api.token("other", "admin", Some("barn")).await;
-    assert_eq!([invite(&own).await, reset(&own).await], [200, 200]);
-    assert_eq!([invite(&other).await, reset(&other).await], [404, 404]);
+    assert_eq!(both(&own).await, [200, 200]);
+    assert_eq!(both(&other).await, [404, 404]);
+    let brief = json!({"name": "brief", "role": "admin", "tenant": "shop", "expires": "1d"});
+    let brief = api.json("POST", "/v1/tokens", brief).await.json();
+    assert_eq!(both(brief["secret"].as_str().unwrap()).await, [403, 403]);
 
     api.json("PATCH", path, json!({"play_recordings": true}))
         .await;
     let staff = api.token("staff", "admin", None).await;
-    assert_eq!([invite(&own).await, invite(&staff).await], [403, 403]);
+    for (token, remedy) in [(&own, "ask the provider"), (&staff, "http.token_file")] {
+        assert_eq!(both(token).await, [403, 403]);
+        let refusal = reset(token).await.body;
+        assert!(refusal.contains(remedy), "{refusal}");
+    }
+
+    // Both ways that the refusal names work.
+    assert_eq!(reset("secret").await.status, 200);
+    let withdraw = r#"{"play_recordings": false}"#;
+    api.as_bearer(&staff, "PATCH", path, kind, withdraw).await;
+    assert_eq!(reset(&staff).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_session_does_not_reset_its_own_second_factor() {
+    let api = TestApi::start(Some("secret"), 1_000).await;
+    api.add_staff().await;
+    let anna = api.enrol().await;
+    let body = json!({"reset_second_factor": true, "reset_password": true});
+    let reset = api.browser("PATCH /v1/users/ANNA@example.net", &anna.headers, body);
+    let refusal = reset.await;
+    assert_eq!(refusal.status, 403);
+    assert!(refusal.body.contains("your own"), "{}", refusal.body);
+    let alone = api.sign_in(PASSWORD, "").await;
+    assert_eq!(outcome(&alone), "401 code_required");
+}
+
+#[tokio::test]
+async fn a_restore_under_another_key_counts_the_second_factors_that_stop_working() {
+    let old = TestApi::start(Some("secret"), 1_000).await;
+    old.add_staff().await;
+    let anna = old.enrol().await;
+    let new = TestApi::start(Some("secret"), 1_000).await;
+    for (api, expected) in [(&new, json!(1)), (&old, Value::Null)] {
+        let done = api.restore_from(&old).await;
+        assert_eq!(done.status, 200, "{}", done.body);
+        assert_eq!(done.json()["unreadable_second_factors"], expected);
+    }
+    assert_eq!(new.sign_in_with(&code_at(anna.step + 1)).await.status, 409);
+    assert_eq!(new.sign_in_with(&anna.recovery_codes[0]).await.status, 200);
+}
+
+#[tokio::test]
+async fn version_17_refuses_a_backup_only_if_it_has_or_requires_second_factors() {
+    let old = TestApi::start(Some("secret"), 1_000).await;
+    let new = TestApi::at_version_17().await;
+    let require = async |who: &str| {
+        let body = json!({"required_of": who});
+        old.json("PATCH", "/v1/second-factor", body).await
+    };
+    old.add_staff().await;
+    require("staff").await;
+    assert_eq!(outcome(&new.restore_from(&old).await), UPGRADE_NEEDED);
+    require("nobody").await;
+    old.enrol().await;
+    assert_eq!(outcome(&new.restore_from(&old).await), UPGRADE_NEEDED);
+
+    let reset = json!({"reset_second_factor": true});
+    old.json("PATCH", "/v1/users/anna@example.net", reset).await;
+    assert_eq!(new.restore_from(&old).await.status, 200);
+    assert_eq!(new.sign_in(PASSWORD, "").await.status, 200);
+}
+
+#[tokio::test]
+async fn at_version_17_second_factors_invitations_and_the_brand_need_an_upgrade() {
+    let api = TestApi::at_version_17().await;
+    api.add_staff().await;
+    let user = "/v1/users/anna@example.net";
+    let first_factor = json!({"name": ANNA, "password": PASSWORD});
+    let policy = json!({"required_of": "staff"});
+    for (method, path, body) in [
+        ("POST", "/v1/session/second-factor", first_factor),
+        ("PATCH", "/v1/second-factor", policy),
+        ("PATCH", user, json!({"reset_second_factor": true})),
+        ("POST", &format!("{user}/invitation"), json!({})),
+        ("PUT", "/v1/brand", json!({"name": "Acme"})),
+    ] {
+        let response = api.json(method, path, body).await;
+        assert_eq!(outcome(&response), UPGRADE_NEEDED, "{path}");
+    }
+    let enrolment = api.try_enrol(&code_at(api.step()), None).await;
+    assert_eq!(outcome(&enrolment), UPGRADE_NEEDED);
+    assert_eq!(api.sign_in(PASSWORD, "").await.status, 200);
 }

@@ -147,6 +147,12 @@ pub fn restore(client: &Client, args: &RestoreArgs) -> Result {
              node has another. Set sip.domain = \"{domain}\" and restart the nodes, or apply these trunks again, with their passwords"
         );
     }
+    if let Some(count) = done.unreadable_second_factors {
+        eprintln!(
+            "warning: {count} user(s) can sign in only with recovery codes: their second factors are encrypted under another \
+             key. Name that key in cluster.secondary_secret_file, or run `banyan user set NAME --reset-second-factor`"
+        );
+    }
     for resource in done.unreadable_passwords {
         eprintln!(
             "warning: {resource}: its password is encrypted under another key; apply it again, with the password"
