@@ -264,7 +264,7 @@ groups:
         expr: banyan_secrets_unreadable > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}: it can't decrypt stored passwords: `banyan node status` names them"
+          summary: "{{ $labels.instance }}: it can't decrypt stored passwords or second factors: `banyan node status` names them"
       - alert: BanyanSecretsDiffer
         expr: banyan_secrets_differing > 0
         for: 1m

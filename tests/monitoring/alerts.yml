@@ -176,7 +176,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations:
-              summary: "a: it can't decrypt stored passwords: `banyan node status` names them"
+              summary: "a: it can't decrypt stored passwords or second factors: `banyan node status` names them"
 
   # Prometheus' clock begins at 0: this certificate ends after seven days and ten minutes. Three orders for its successor fail.
   - interval: 1m

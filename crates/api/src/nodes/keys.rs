@@ -12,7 +12,7 @@ pub struct KeyRow {
     pub secret: Option<String>,
     /// The fingerprint of `cluster.secondary_secret_file`
     pub secondary_secret: Option<String>,
-    /// The gateways, sinks and ACME keys that are encrypted under the secondary secret
+    /// The gateways, sinks, ACME keys and users' second factors that are encrypted under the secondary secret
     pub under_secondary: usize,
     /// When the file of each setting expires
     pub certificates: Vec<ExpiryRow>,

@@ -13,9 +13,9 @@ pub struct KeyReport {
     pub secret: Option<SecretReport>,
     /// The number of other nodes whose secret does not fit its own.
     pub mismatches: usize,
-    /// The number of gateways, sinks and ACME keys that need its secondary secret.
+    /// The number of gateways, sinks, ACME keys and users' second factors that need its secondary secret.
     pub under_secondary: usize,
-    /// The number of gateways, sinks and ACME keys whose secrets it can't decrypt.
+    /// The number of gateways, sinks, ACME keys and users' second factors whose secrets it can't decrypt.
     pub unreadable: usize,
 }
 

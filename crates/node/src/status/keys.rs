@@ -56,7 +56,7 @@ impl KeyReports {
             family.sample(&[("setting", &setting)], expires.0 / 1_000);
         }
         encode! { out;
-            /// gateways, sinks and ACME keys whose secrets this node can't decrypt
+            /// gateways, sinks, ACME keys and users' second factors whose secrets this node can't decrypt
             gauge secrets_unreadable = report.unreadable;
             /// nodes whose cluster secret does not fit this one's
             gauge secrets_differing = report.mismatches;
