@@ -605,7 +605,7 @@ async fn live_state_is_served() {
     let overview = api.get("/v1/overview").await.json();
     assert_eq!(
         overview["calls"],
-        json!({"answered": 0, "ringing": 0, "placed": 0})
+        json!({"answered": 0, "ringing": 0, "queued": 0, "placed": 0})
     );
     assert_eq!(
         (&overview["status"]["quorum"], &overview["alerts"]),
