@@ -269,6 +269,19 @@ fn a_second_invite_waits_for_the_admission_of_the_first() {
     assert_eq!(ladder.record()["sip_status"], 200);
 }
 
+#[test]
+fn a_second_invite_that_waits_for_the_first_can_be_cancelled() {
+    let ladder = cluster();
+    ladder.set("trunk pbx", "access.networks = ['192.0.2.0/24']");
+    ladder.set_round_trip(Duration::from_millis(60));
+    let pbx = ladder.tcp("192.0.2.1");
+    let a = pbx.calls(FAR);
+    ladder.wait(Duration::from_millis(20));
+    pbx.disconnects();
+    a.second_invite().send().sends("CANCEL");
+    a.receives(200).receives(487);
+}
+
 /// RFC 3261 §17.2.1: a retransmitted INVITE gets the same response.
 #[test]
 fn the_copy_of_a_refused_invite_gets_the_same_tag_from_any_node() {

@@ -1,7 +1,7 @@
 //! Routes what other nodes forward: messages for the calls of this node, and those to be sent from its addresses.
 
 use bytes::Bytes;
-use call::{Connection, Flow, Input, NodeId, SecondInvite, route};
+use call::{Connection, Flow, Input, InviteKey, NodeId, SecondInvite, route};
 use sip::{Framing, Message, Method};
 use transport::SourceStatus;
 
@@ -85,8 +85,19 @@ impl Switch {
         if let Some((flow, cancel)) = &handed.cancel {
             self.with_request(*flow, cancel, |cancel| self.cancel(cancel));
         }
-        for (flow, bytes) in &handed.later {
-            self.with_request(*flow, bytes, |invite| self.invites.receive(invite));
+        for later in &handed.later {
+            self.with_request(later.flow, &later.bytes, |invite| {
+                self.invites.receive(invite)
+            });
+        }
+    }
+
+    /// Makes a call of an INVITE that waits behind a handed one, so that its CANCEL finds that call.
+    pub(super) fn release_later_invite(&self, key: &InviteKey) {
+        if let Some(later) = self.invites.take_later(key) {
+            self.with_request(later.flow, &later.bytes, |invite| {
+                self.invites.receive_declined(invite);
+            });
         }
     }
 

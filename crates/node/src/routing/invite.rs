@@ -159,7 +159,8 @@ impl Invites {
                 return self.refuse(incoming, &key, why);
             }
             if !pass.is_declined
-                && (self.keep_behind_handed(incoming) || self.pass_to_first(incoming, admission))
+                && (self.keep_behind_handed(incoming, key)
+                    || self.pass_to_first(incoming, admission))
             {
                 return;
             }

@@ -17,7 +17,7 @@ use crate::messages::forwarded::{Forwarded, HandedCall};
 use crate::observe::metrics::add;
 use crate::routing::forwarded::parse;
 use crate::routing::invite::{Caller, Invites, Pass};
-use crate::sip::forwarding::handed_invites::{HandedInvite, Step, Unanswered};
+use crate::sip::forwarding::handed_invites::{HandedInvite, LaterInvite, Step, Unanswered};
 use crate::sip::incoming::Incoming;
 use crate::site::home::Home;
 
@@ -143,25 +143,39 @@ impl Invites {
 
     /// Keeps a caller's second INVITE until the handed INVITE before it is decided. Only then can the
     /// state name the call that the second may continue.
-    pub(super) fn keep_behind_handed(&self, incoming: &Incoming<'_>) -> bool {
+    pub(super) fn keep_behind_handed(&self, incoming: &Incoming<'_>, key: InviteKey) -> bool {
         let mut all = lock(&self.handed);
         if all.is_empty() || planted("second-invite-overtakes-handed") {
             return false;
         }
-        for key in SecondInvite::first_keys(&self.site.secret, &incoming.message, incoming.flow) {
-            let [first, last] = [0, u64::MAX].map(|branch| InviteKey { branch, ..key });
+        for earlier in SecondInvite::first_keys(&self.site.secret, &incoming.message, incoming.flow)
+        {
+            let [first, last] = [0, u64::MAX].map(|branch| InviteKey { branch, ..earlier });
             for (_, handed) in all.range_mut(first..=last) {
                 // The forks of a proxy share a connection, and need not wait for each other.
                 if handed.flow.connection != incoming.flow.connection
                     && handed.later.len() < LATER_MAX
                 {
-                    let bytes = Bytes::copy_from_slice(incoming.message.bytes());
-                    handed.later.push((incoming.flow, bytes));
+                    handed.later.push(LaterInvite {
+                        key,
+                        flow: incoming.flow,
+                        bytes: Bytes::copy_from_slice(incoming.message.bytes()),
+                    });
                     return true;
                 }
             }
         }
         false
+    }
+
+    /// Lets go of such an INVITE before that.
+    pub(super) fn take_later(&self, key: &InviteKey) -> Option<LaterInvite> {
+        for handed in lock(&self.handed).values_mut() {
+            if let Some(index) = handed.later.iter().position(|later| later.key == *key) {
+                return Some(handed.later.remove(index));
+            }
+        }
+        None
     }
 
     /// Notes a response that another node sends through this one.
@@ -300,7 +314,13 @@ impl Invites {
                     finished.push(handed);
                     continue;
                 }
-                Step::Expired => continue,
+                // Its caller has given up, but may still wait for a later INVITE.
+                Step::Expired => {
+                    handed.unanswered = None;
+                    handed.cancel = None;
+                    finished.push(handed);
+                    continue;
+                }
             }
             lock(&self.handed).insert(key, handed);
         }

@@ -374,6 +374,11 @@ impl Switch {
 
     pub(super) fn cancel(&self, incoming: &Incoming<'_>) {
         let key = route::invite_key(&incoming.context.secret, &incoming.message);
+        if let Some(key) = &key
+            && incoming.flow.is_reliable()
+        {
+            self.release_later_invite(key);
+        }
         match key.and_then(|key| self.calls.by_key(&key)) {
             Some(call) => incoming.deliver(&self.calls, call),
             None if self.responder.replay(incoming) == SourceStatus::Known => {}

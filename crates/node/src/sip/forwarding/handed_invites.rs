@@ -30,7 +30,7 @@ pub(crate) struct HandedInvite {
     /// Its CANCEL, until the response to that passes.
     pub(crate) cancel: Option<(Flow, Bytes)>,
     /// The INVITEs with its Call-ID and From tag that have come over other connections, in their order.
-    pub(crate) later: Vec<(Flow, Bytes)>,
+    pub(crate) later: Vec<LaterInvite>,
     pub(crate) repeat_at: Instant,
     pub(crate) expires: Instant,
 }
@@ -39,6 +39,13 @@ pub(crate) struct HandedInvite {
 pub(crate) struct Unanswered {
     pub(crate) invite: Bytes,
     pub(crate) frame: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(crate) struct LaterInvite {
+    pub(crate) key: InviteKey,
+    pub(crate) flow: Flow,
+    pub(crate) bytes: Bytes,
 }
 
 /// What to do with a handed INVITE.
