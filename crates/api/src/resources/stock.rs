@@ -40,7 +40,11 @@ pub(crate) async fn assign(
         let set = ResourceSet::of(entries.into_iter().map(Resource::Number).collect());
         // Otherwise two requests could sell the same number.
         let condition = Condition::of_version(resources.version);
-        let outcome = put_all(&node, &client, set, false, &condition).await;
+        let mut outcome = put_all(&node, &client, set, false, &condition).await;
+        if let Ok(Json(Applications { warnings, .. })) = &mut outcome {
+            // A block's first number replaces the block, but the rest is stored with it.
+            warnings.retain(|warning| !warning.contains("so the rest of its block"));
+        }
         let version = node.cluster().read(|state| state.resources().version);
         if outcome.is_ok() || version == resources.version {
             return outcome;

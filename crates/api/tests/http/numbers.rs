@@ -273,6 +273,7 @@ async fn any_number_of_a_block_in_stock_is_assigned_alone() {
     ] {
         let response = api.assign(json!({"number": number, "trunk": trunk})).await;
         assert_eq!(response.status, 200, "{}", response.body);
+        assert!(!response.body.contains("is removed"), "{}", response.body);
         assert_eq!(api.entries().await, expected);
     }
     for (number, label) in [("0100", Value::Null), ("0102", json!("Stock"))] {
