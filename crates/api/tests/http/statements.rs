@@ -104,6 +104,24 @@ async fn rounded_lines_add_up_to_the_billed_total() {
 }
 
 #[tokio::test]
+async fn the_first_statement_has_the_brands_name_by_default() {
+    let api = TestApi::start(None, 0).await;
+    api.agreed().await;
+    api.applied("[[tenant]]\nname = 'house'").await;
+    let order = json!({"month": "2020-01", "tenant": "house", "incomplete": true}).to_string();
+    let close = async || {
+        api.request("POST", "/v1/statements", "application/json", &order)
+            .await
+    };
+    assert!(close().await.body.contains("--provider"));
+    api.brand().await;
+    let closed = close().await;
+    assert_eq!(closed.status, 200, "{}", closed.body);
+    let statement = api.get("/v1/statements/house?month=2020-01").await;
+    assert_eq!(statement.json()["provider"], "Noord <b>", "{}", closed.body);
+}
+
+#[tokio::test]
 async fn the_page_of_an_open_statement_has_the_brand_and_rounded_sums() {
     let api = TestApi::start(None, 0).await;
     api.agreed().await;

@@ -67,7 +67,7 @@ pub struct CloseArgs {
     /// The time zone in which the month begins and ends [default: that of the last statement, else UTC]
     #[arg(long, visible_aliases = ["time-zone", "tz"], alias = "timezone", value_name = "ZONE")]
     zone: Option<String>,
-    /// Your company's name on the statements [default: that of the last statement]
+    /// Your company's name on the statements [default: that of the last statement, else the brand's]
     #[arg(long, value_name = "NAME")]
     provider: Option<String>,
     /// List each call on its statement

@@ -37,7 +37,7 @@ pub struct CloseMonth {
     pub tenant: Option<String>,
     /// The IANA time zone in which the month begins and ends; left out: that of the last statement, else UTC
     pub zone: Option<String>,
-    /// The provider's name on the statements; left out: that of the last statement
+    /// The provider's name on the statements; left out: that of the last statement, else the brand's
     pub provider: Option<String>,
     /// Whether each statement lists its calls
     #[serde(default)]
@@ -158,7 +158,8 @@ pub(crate) async fn close(
         .await?
         .ok_or_else(fenced)?;
     let statements = node.cluster().read(|state| state.statements().clone());
-    let terms = Arc::new(Terms::read(&order, &statements, now)?);
+    let brand = node.cluster().read(|state| state.brand().name.clone());
+    let terms = Arc::new(Terms::read(&order, &statements, brand.as_deref(), now)?);
     let mut result = MonthClosed {
         preview: order.dry_run.then(Rows::default),
         ..MonthClosed::default()
@@ -404,7 +405,12 @@ struct Drafts {
 }
 
 impl Terms {
-    fn read(order: &CloseMonth, statements: &Statements, now: WallTime) -> Result<Terms, Problem> {
+    fn read(
+        order: &CloseMonth,
+        statements: &Statements,
+        brand: Option<&str>,
+        now: WallTime,
+    ) -> Result<Terms, Problem> {
         let last = statements.iter().next_back();
         let zone = order
             .zone
@@ -430,7 +436,8 @@ impl Terms {
             .provider
             .as_deref()
             .map(str::trim)
-            .or(last.map(|last| last.provider.as_str()));
+            .or(last.map(|last| last.provider.as_str()))
+            .or(brand);
         // A preview does not show the name.
         let Some(provider) = provider.or(order.dry_run.then_some("-")) else {
             return Err(Problem::field(
