@@ -46,6 +46,12 @@ test("a month is closed for one customer, and then for all", async () => {
   await staff.menu("Statements");
   await staff.sees("No month is closed yet.");
 
+  await staff.visit(`usage?by=destination&tenant=bakery&since=${MONTH}-01`);
+  await staff.sees("Rounding");
+  // 1.004 and 0.231 are shown as 1.00 and 0.23, and are 1.235 together.
+  assert.deepEqual(await amounts(staff), ["0.01 EUR", "0.23 EUR", "1.00 EUR", "1.24 EUR"]);
+  await examine(staff, "usage with its total");
+
   await staff.visit(`statements/bakery?month=${MONTH}`);
   await staff.click("Close this month");
   await staff.sees("Close the month of bakery");

@@ -52,6 +52,23 @@ export function roundedDifference(amount, less, currency) {
   return rounded(shown(amount) - shown(less), currency);
 }
 
+/**
+ * The rounded total of some amounts, and what it has more than the rounded amounts together. Both are exact.
+ * @type {(amounts: string[], currency: string) => {total: string, rounding: string}}
+ */
+export function roundedTotal(amounts, currency) {
+  const unit = 10n ** BigInt(9 - decimalsOf(currency));
+  const exact = amounts.map((amount) => {
+    const [whole, fraction = ""] = amount.split(".");
+    return BigInt(whole + fraction.padEnd(9, "0").slice(0, 9));
+  });
+  const round = (/** @type {bigint} */ nanos) => (nanos + (nanos < 0n ? -unit : unit) / 2n) / unit;
+  const sum = (/** @type {bigint[]} */ values) => values.reduce((all, value) => all + value, 0n);
+  const text = (/** @type {bigint} */ minor) => `${minor}e-${decimalsOf(currency)}`;
+  const total = round(sum(exact));
+  return { total: text(total), rounding: text(total - sum(exact.map(round))) };
+}
+
 /** @param {number | null | undefined} seconds */
 export function duration(seconds) {
   if (seconds === null || seconds === undefined) return null;

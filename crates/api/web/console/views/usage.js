@@ -1,9 +1,9 @@
 // Sums of calls and money, by a group of the reader's choice.
 
 import { get, isProvider, now } from "../lib/api.js";
-import { heading } from "../lib/dom.js";
+import { el, heading } from "../lib/dom.js";
 import { csv, save, workButton } from "../lib/files.js";
-import { ZONE, duration, figure, isoDate, rounded, roundedDifference } from "../lib/format.js";
+import { ZONE, duration, figure, isoDate, rounded, roundedDifference, roundedTotal } from "../lib/format.js";
 import { filters } from "../parts/list.js";
 import { customerFilter, named } from "../parts/resources.js";
 import { empty, section } from "../parts/section.js";
@@ -23,8 +23,9 @@ export default function view(page) {
     if (!items.length) return empty("No call has ended in this period.");
     if (by === "day" || by === "month") items.sort((a, b) => String(a[by]).localeCompare(String(b[by])));
     const name = (/** @type {Api.Usage} */ it) => /** @type {Maybe<string>} */ (it[by]);
-    const sums = table("Usage", items, [
-      [groups[by] ?? by, (it) => (["tenant", "gateway", "trunk"].includes(by) ? named(`${by}s`, name(it)) : name(it)) ?? "none"],
+    const group = (/** @type {Api.Usage} */ it) => (["tenant", "gateway", "trunk"].includes(by) ? named(`${by}s`, name(it)) : name(it)) ?? "Other";
+    const sums = table("Usage", [...items, ...totals(items)], [
+      [groups[by] ?? by, (it) => (it.summary ? el("b", {}, String(it.summary)) : group(it))],
       ["Calls", (it) => figure(it.calls), "number"],
       ["ASR", (it) => figure(it.asr, "%", 1), "number wide"],
       ["ACD", (it) => duration(it.acd_s), "number wide"],
@@ -46,4 +47,25 @@ export default function view(page) {
     ], "Show"),
     section(page, () => get("usage", { ...wanted, limit: ROWS_MAX }), draw),
   ];
+}
+
+/**
+ * The last rows: for each currency its total, and before that what the rounded rows lack of it.
+ * @param {Api.Usage[]} items
+ */
+function totals(items) {
+  const currencies = new Set(items.flatMap((it) => [it.currency, it.cost_currency]).filter((it) => typeof it === "string"));
+  return [...currencies].flatMap((currency) => {
+    /** @type {(key: "amount" | "cost", unit: "currency" | "cost_currency") => Maybe<ReturnType<typeof roundedTotal>>} */
+    function sum(key, unit) {
+      const amounts = items.flatMap((it) => (it[unit] === currency && it[key]) || []);
+      return amounts.length ? roundedTotal(amounts, currency) : null;
+    }
+    const [amount, cost] = [sum("amount", "currency"), sum("cost", "cost_currency")];
+    const hasMargin = items.every((it) => it.margin || (it.currency !== currency && it.cost_currency !== currency));
+    /** @type {(summary: string, key: "total" | "rounding") => Api.Usage} */
+    const row = (summary, key) => /** @type {any} */ ({ summary, currency, cost_currency: currency, amount: amount?.[key], cost: cost?.[key], margin: hasMargin || null });
+    const total = row(items.length < ROWS_MAX ? "Total" : "Total of these rows", "total");
+    return Number(amount?.rounding) || Number(cost?.rounding) ? [row("Rounding", "rounding"), total] : [total];
+  });
 }
