@@ -45,6 +45,7 @@ async function enterPassword(window, Name) {
 /** Completes the open dialog of a set-up. */
 async function enrol(window) {
   await window.page.getByRole("img", { name: "QR code" }).waitFor();
+  assert.ok(await (await window.field("Code")).evaluate((input) => input === document.activeElement));
   await examine(window, "set-up of a second factor");
   await window.page.getByText("I can't scan it").click();
   const uri = await window.page.getByRole("link", { name: "Open the app on this device" }).getAttribute("href");
@@ -142,6 +143,14 @@ test("an invited user sets up a second factor, and each code signs in once at an
   await enterPassword(bob, BOB);
   await enterCode(bob, next, "the code has been used");
   await enterCode(bob, recoveryCodes[0], "Sign out");
+
+  await elsewhere.page.evaluate(async (body) => {
+    const { attempt } = await import("/console/lib/api.js");
+    for (let count = 0; count < 5; count += 1) await attempt("POST", "session", { body }).catch(() => null);
+  }, { name: BOB, password: PASSWORD, code: totp(key, step + 9) });
+  await staff.page.reload();
+  await row(BOB).getByRole("cell", { name: /^Locked/ }).waitFor();
+  await examine(staff, "a user who is locked out");
 });
 
 test("the first administrator gains the right to play recordings only with the node's token", async () => {

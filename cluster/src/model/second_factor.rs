@@ -86,8 +86,8 @@ impl SecondFactor {
         }
     }
 
-    /// Each further wrong code doubles the wait (RFC 4226 §7.3).
-    fn locked_until(&self) -> Option<WallTime> {
+    /// The end of the wait after wrong codes, which may have passed. Each further one doubles it (RFC 4226 §7.3).
+    pub fn locked_until(&self) -> Option<WallTime> {
         let doublings = self.failures.checked_sub(Self::FAILURES_MAX)?;
         let wait_ms = Self::FIRST_WAIT_MS << doublings.min(Self::DOUBLINGS_MAX);
         Some(WallTime(self.failed_at.0.saturating_add(wait_ms)))

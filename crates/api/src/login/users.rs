@@ -87,6 +87,9 @@ pub struct UserRow {
     /// When its second factor was set up, if it has one
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_factor_at: Option<String>,
+    /// Until when it can't sign in, after too many wrong codes
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub locked_until: Option<String>,
     /// When its unused invitation expires, or has expired
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invitation_expires_at: Option<String>,
@@ -443,6 +446,11 @@ fn row(node: &NodeHandle, user: &User, password: Option<String>) -> UserRow {
         second_factor_at: node.cluster().read(|state| {
             let factor = state.users().second_factors().get(&user.name)?;
             Some(factor.made_at.to_rfc3339())
+        }),
+        locked_until: node.cluster().read(|state| {
+            let factor = state.users().second_factors().get(&user.name)?;
+            let end = factor.locked_until()?;
+            (end > node.wall()).then(|| end.to_rfc3339())
         }),
         invitation_expires_at: node.cluster().read(|state| {
             let invitation = state.users().invitation_of(&user.name)?;

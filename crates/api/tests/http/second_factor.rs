@@ -168,9 +168,12 @@ async fn a_code_and_a_recovery_code_each_work_once() {
 async fn five_wrong_codes_stop_a_right_one_until_an_administrator_resets_the_second_factor() {
     let api = TestApi::with_user("read").await;
     let anna = api.enrol().await;
+    let row = async || api.get("/v1/users/anna@example.net").await.json();
     for _ in 0..5 {
+        assert_eq!(row().await.get("locked_until"), None);
         assert_eq!(api.sign_in_with("12345").await.status, 403);
     }
+    assert!(row().await["locked_until"].is_string());
     let locked = api.sign_in_with(&code_at(anna.step + 1)).await;
     assert_eq!(outcome(&locked), "429 sign_in_throttled");
     assert!(locked.head.contains("retry-after: "), "{}", locked.head);

@@ -178,4 +178,6 @@ pub const COLUMNS: &[Column] = &[
     column("MADE", "made_at"),
     column("PLAY", "play_recordings"),
     column("DELETE", "delete_recordings"),
+    column("SECOND FACTOR", "second_factor_at"),
+    column("LOCKED UNTIL", "locked_until"),
 ];

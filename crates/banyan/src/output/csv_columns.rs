@@ -34,7 +34,12 @@ pub fn full_header(output: &str, first: Option<&Value>, shown: &[Column]) -> Vec
     let sparse: &[&str] = match output {
         "cdrs" => &["band", "cost_band", "member_trunk", "transferred_at"],
         "presence" => &["reason"],
-        "users" => &["member"],
+        "users" => &[
+            "member",
+            "second_factor_at",
+            "locked_until",
+            "invitation_expires_at",
+        ],
         "tariffs" => &[
             "country_increments",
             "minimum",

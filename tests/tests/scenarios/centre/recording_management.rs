@@ -286,7 +286,7 @@ fn rights_are_granted_by_those_who_have_them_and_survive_a_restore() {
     assert!(
         run(&restored, "user list -o csv")
             .1
-            .ends_with(",false,true,\n")
+            .ends_with(",false,true,,,,\n")
     );
 
     assert_eq!(run(&restored, "token revoke admin").0, 0);

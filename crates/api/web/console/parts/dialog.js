@@ -33,6 +33,8 @@ export function ask({ title, text, inputs = [], verb, isDangerous, mayCancel = t
   const dialog = el("dialog", { "aria-labelledby": id, "data-may-cancel": mayCancel }, form);
   document.body.append(dialog);
   dialog.showModal();
+  // The browser would choose a link or a fold in the text.
+  fields[0]?.control.focus({ preventScroll: true });
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
       if (!mayCancel && dialog.returnValue !== "done") return dialog.showModal();

@@ -37,7 +37,7 @@ export const codeInput = (label = "Code") => ({ key: "code", label, autocomplete
 const askCode = (credentials) =>
   ask({
     title: "Enter your code",
-    text: el("p", {}, `Your authenticator app lists it under ${brand.name}.`),
+    text: el("p", {}, "Your authenticator app lists it under your sign-in name."),
     verb: "Sign in",
     inputs: [codeInput()],
     submit: ({ code }) => openSession({ ...credentials, code }),

@@ -2,6 +2,7 @@
 
 import { client, get, isProvider, now, send } from "../lib/api.js";
 import { badge, button, el, heading, path, redraw } from "../lib/dom.js";
+import { time } from "../lib/format.js";
 import { accountColumns, rightsButton, roleInput, searchInput } from "../parts/accounts.js";
 import { action, ask } from "../parts/dialog.js";
 import { PAGE_ROWS, filters, list } from "../parts/list.js";
@@ -9,7 +10,7 @@ import { PASSWORD_CHOICE, addAgent, addUser, handOver, withLink } from "../parts
 import { withLimit } from "../parts/resources.js";
 import { section } from "../parts/section.js";
 
-/** @typedef {Api.Account & {second_factor_at?: string, invitation_expires_at?: string}} User */
+/** @typedef {Api.Account & {second_factor_at?: string, locked_until?: string, invitation_expires_at?: string}} User */
 
 /** @type {Record<string, string>} */
 const REQUIRED_OF = { nobody: "Nobody: each user decides", staff: "The provider's staff", everybody: "Everybody: staff, customers and agents" };
@@ -50,7 +51,8 @@ function policy({ required_of }) {
 }
 
 /** @param {User} user */
-function signInState({ second_factor_at, invitation_expires_at }) {
+function signInState({ second_factor_at, locked_until, invitation_expires_at }) {
+  if (locked_until) return [badge("Locked", "bad"), el("div", { class: "quiet" }, "Wrong codes; until ", time(locked_until))];
   if (invitation_expires_at) return Date.parse(invitation_expires_at) > now() ? badge("Invited", "note") : badge("Link expired", "bad");
   return second_factor_at ? badge("Second factor", "good") : badge("Password");
 }
