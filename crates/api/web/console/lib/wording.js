@@ -17,6 +17,12 @@ const COMMAND = "`banyan [^`]*`";
 const HINTS = [`\\s*\\([^()]*${COMMAND}[^()]*\\)`, `( with| for| by|, or use) ${COMMAND}`, `(^|[;:.] )[^;:.\\n]*${COMMAND}[^;.\\n]*`].map((it) => new RegExp(it, "g"));
 
 /**
+ * A call's reason. One about money is a whole sentence without the setting's key.
+ * @param {string} reason
+ */
+export const plainReason = (reason) => reason.replace(/^tenant\.(credit|cap_per_\w+): /, "");
+
+/**
  * A message or a help text. The customers of a provider with its own name have no use for hints at the command line.
  * @param {string} text
  */

@@ -2,6 +2,7 @@
 
 import { badge } from "../lib/dom.js";
 import { time } from "../lib/format.js";
+import { plainReason } from "../lib/wording.js";
 import { result } from "./call-parts.js";
 import { empty } from "./section.js";
 import { table } from "./table.js";
@@ -19,6 +20,6 @@ export function failures(rows = []) {
     ["Ended", (it) => time(it.ended_at)],
     ["To", (it) => it.to, "wide"],
     ["Result", (it) => result(it.sip_status)],
-    ["Reason", (it) => it.reason, "text"],
+    ["Reason", (it) => plainReason(it.reason), "text"],
   ]);
 }

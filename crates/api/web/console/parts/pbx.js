@@ -4,6 +4,7 @@ import { get, isProvider } from "../lib/api.js";
 import { badge, card, el, link, path, queryString } from "../lib/dom.js";
 import { copyable } from "../lib/files.js";
 import { time } from "../lib/format.js";
+import { plainReason } from "../lib/wording.js";
 import { section } from "./section.js";
 
 /** @type {(page: Page, trunk: string, password?: string) => Promise<HTMLElement>} */
@@ -63,7 +64,7 @@ function steps(trunk, pbx, { sources, calls, last, answered }) {
       registration,
       calls > 0 && step("Live", "good", link(`${calls} in progress`, "calls" + queryString({ trunk }))),
       first,
-      last && last.sip_status >= 300 && step("Failed", "bad", `The last call got ${last.sip_status} (${last.reason}): `, call(last)),
+      last && last.sip_status >= 300 && step("Failed", "bad", `The last call got ${last.sip_status} (${plainReason(last.reason)}): `, call(last)),
     ),
     el("p", { class: "quiet" }, "Nothing happens? ", link("Check the trunk", "why" + queryString({ trunk })), isProvider() && [", or look at the ", link("refused sources", "refused")], "."),
   ];

@@ -34,7 +34,7 @@ const calls = (/** @type {number} */ count) => `${figure(count)} call${count ===
 const namesOf = (nodes) => (id) => nodes.find((node) => node.id === id)?.name ?? `node ${id}`;
 
 /**
- * A notice of the last day's failures. Planned moves count only if they have cost calls.
+ * A notice of the last day's failures. Planned moves count only if they have cost calls. `banyan status` counts in the same way.
  * @type {(all: Api.Takeover[], nodes: Api.ClusterNode[]) => Child}
  */
 export function recentTakeovers(all, nodes) {
@@ -42,7 +42,7 @@ export function recentTakeovers(all, nodes) {
   const events = recent.filter((event) => event.some((entry) => !entry.planned || entry.calls_lost > 0)).reverse();
   if (!events.length) return null;
   const title = el("b", {}, `${figure(events.length)} takeover${events.length === 1 ? "" : "s"} in the last 24 hours`);
-  const box = notice("note", el("div", {}, title, link("Timeline", "nodes")), events.slice(0, RECENT_SHOWN).map((event) => headline(event, namesOf(nodes))));
+  const box = notice("note", el("div", {}, title, link("Timeline", "nodes")), events.slice(0, RECENT_SHOWN).map((event) => headline(event, namesOf(nodes), event[0].at)));
   box.classList.add("recent-takeovers");
   return box;
 }
@@ -120,19 +120,19 @@ function eventsOf(entries) {
   return events;
 }
 
-/** @type {(event: Api.Takeover[], name: Names) => HTMLElement} */
-function headline(event, name) {
-  const [{ from, cause, away_since }] = event;
+/** @type {(event: Api.Takeover[], name: Names, when: string) => HTMLElement} */
+function headline(event, name, when) {
+  const [{ from, cause }] = event;
   const continued = event.reduce((sum, entry) => sum + entry.calls_continued, 0);
   const lost = event.reduce((sum, entry) => sum + entry.calls_lost, 0);
   const counts = [continued > 0 && badge(`${calls(continued)} went on`, "good"), lost > 0 && badge(`${calls(lost)} lost`, "bad"), continued + lost === 0 && badge("No calls")];
-  return el("div", {}, time(away_since), el("b", {}, `${name(from)} ${CAUSES[cause] ?? cause}`), counts);
+  return el("div", {}, time(when), el("b", {}, `${name(from)} ${CAUSES[cause] ?? cause}`), counts);
 }
 
 /** @type {(event: Api.Takeover[], name: Names) => HTMLElement} */
 function describe(event, name) {
   const homes = event.map((entry) => el("p", { class: "quiet" }, outcome(entry, name), callLinks(entry)));
-  return el("li", { class: event[0].planned ? "planned" : "failed" }, headline(event, name), homes);
+  return el("li", { class: event[0].planned ? "planned" : "failed" }, headline(event, name, event[0].away_since), homes);
 }
 
 /** @param {Api.Takeover} entry */
@@ -157,5 +157,8 @@ function outcome({ home, kind, from, to, away_ms, accuracy }, name) {
 function span(ms) {
   if (ms < 1000) return figure(ms, "ms");
   if (ms < 120_000) return figure(ms / 1000, "s", ms < 10_000 ? 1 : 0);
-  return ms < 7_200_000 ? figure(ms / 60_000, "min") : figure(ms / 3_600_000, "h", 1);
+  if (ms < 7_200_000) return figure(ms / 60_000, "min");
+  if (ms < PERIOD_MS.day) return figure(ms / PERIOD_MS.hour, "h", 1);
+  const hours = Math.floor(ms / PERIOD_MS.hour) % 24;
+  return [figure(Math.floor(ms / PERIOD_MS.day), "d"), hours > 0 && figure(hours, "h")].filter(Boolean).join(" ");
 }

@@ -6,6 +6,7 @@ import { downloadButton } from "../lib/files.js";
 import { duration, figure, money, time } from "../lib/format.js";
 import { describeTarget } from "../lib/targets.js";
 import { brand } from "../lib/wording.js";
+import { plainReason } from "../lib/wording.js";
 import { audioCards, audioNotices } from "../parts/audio.js";
 import { DIRECTIONS, callButtons, outcomeBadge, recordingBadge, stageBadge } from "../parts/call-parts.js";
 import { timeline } from "../parts/call-steps.js";
@@ -127,7 +128,7 @@ function past(it, page) {
     ["Outcome", [outcomeBadge(it), it.answered_by && ` by ${describeTarget(it.answered_by)}`]],
     ["Waited", it.wait_ms ? duration(it.wait_ms / 1000) : null],
     ["SIP status", it.sip_status],
-    ["Reason", it.reason && (REASONS.get(it.reason) ?? it.reason)],
+    ["Reason", it.reason && (REASONS.get(it.reason) ?? plainReason(it.reason))],
     ["Started", time(it.started_at)],
     ["Duration", `${duration(it.duration_ms / 1000)}, ended by ${it.hangup_by === "system" ? brand.name : `the ${it.hangup_by}`}`],
     ["Trunk", named("trunks", it.trunk)],

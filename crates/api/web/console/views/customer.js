@@ -62,7 +62,7 @@ function trunks({ items, next }, own) {
 /** @param {Api.Balance} balance */
 function payments({ last_payments, currency }) {
   if (!last_payments.length) return empty("There is no payment yet.");
-  return table("Payments", last_payments, [["When", (it) => time(it.at)], ["Reference", (it) => it.id, "text"], ["Amount", (it) => money(it.amount, currency), "number"]]);
+  return table("Payments", last_payments, [["When", (it) => time(it.at), "wraps"], ["Reference", (it) => it.id, "name"], ["Amount", (it) => money(it.amount, currency), "number"]]);
 }
 
 /**
