@@ -21,7 +21,8 @@ pub fn with_groups(program: Command) -> Command {
         }
         groups.push(text);
     }
-    // Scripts read the list from `Commands:` to the first empty line, so the lines between groups have a space.
+    // As in Clap's own list, the commands are the lines that are indented by two spaces, from `Commands:` to the first
+    // empty line. Scripts can find them so, because a heading and the line between two groups have one space.
     let list = groups.join(" \n");
     program.help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}\n{list}\n\
@@ -115,6 +116,10 @@ mod tests {
             list.contains("\n Operate the cluster\n  status       Show "),
             "{help}"
         );
+        let indented = list.lines().filter_map(|line| line.strip_prefix("  "));
+        let listed: Vec<&str> = indented.filter_map(|line| line.split(' ').next()).collect();
+        let grouped = GROUPS.iter().flat_map(|group| group.commands);
+        assert_eq!(listed, grouped.copied().collect::<Vec<_>>());
         for line in list.lines() {
             assert!(line.len() <= 80, "shorten this summary: {line}");
         }
