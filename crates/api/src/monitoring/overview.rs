@@ -87,8 +87,7 @@ pub(crate) async fn overview(
     Extension(client): Extension<Client>,
 ) -> Json<Overview> {
     let mut status = status_of(&node);
-    let mut alerts = alerts(&node, &client, &status);
-    alerts.truncate(4 * ROWS_MAX);
+    let alerts = most_urgent(alerts(&node, &client, &status));
     if client.tenant.is_some() {
         status = status.for_tenants();
     }
@@ -142,6 +141,13 @@ pub(crate) async fn overview(
             alerts,
         }
     }))
+}
+
+/// The alerts that fit the response. The bad ones come first, because clients judge the cluster by this list.
+fn most_urgent(mut alerts: Vec<Alert>) -> Vec<Alert> {
+    alerts.sort_by_key(|alert| alert.level != "bad");
+    alerts.truncate(ALERTS_MAX);
+    alerts
 }
 
 /// The number of callers in the queues that the client may see.
@@ -358,3 +364,22 @@ fn alert(level: &str, kind: &'static str, name: Option<&str>, what: &str) -> Ale
 }
 
 const ROWS_MAX: usize = 25;
+const ALERTS_MAX: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_never_displace_a_bad_alert() {
+        let low_balance = |at| alert("note", "tenant", Some(&format!("t{at}")), "low balance");
+        let fraud = alert("bad", "tenant", Some("zoo"), "spends too fast");
+        let unpriced = alert("bad", "trunk", Some("bakery"), "a call has no price");
+        let mut all: Vec<Alert> = (0..100).map(low_balance).collect();
+        all.extend([fraud.clone(), unpriced.clone()]);
+
+        let mut expected = vec![fraud, unpriced];
+        expected.extend((0..98).map(low_balance));
+        assert_eq!(most_urgent(all), expected);
+    }
+}

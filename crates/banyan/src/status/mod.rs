@@ -68,7 +68,8 @@ pub fn status(client: &Client, report: Report) -> Result {
     }
 }
 
-/// `banyan get alerts`: those of `banyan status`, however many there are.
+/// `banyan get alerts`: also those that don't fit the screen of `banyan status`. The API sends at most 100, the
+/// problems first.
 pub fn list_alerts(client: &Client, format: Format, columns: &[Column]) -> Result {
     let alerts = alerts::of(&Snapshot::fetch(client)?);
     let items: Vec<_> = alerts.iter().map(|alert| json!(alert)).collect();
