@@ -123,10 +123,10 @@ impl From<CodeError> for Problem {
     fn from(error: CodeError) -> Problem {
         let detail = error.to_string();
         match error {
-            CodeError::Missing => Problem::new(Code::CodeRequired, detail),
+            CodeError::Missing => Problem::new(Code::FactorRequired, detail),
             CodeError::Required => Problem::new(Code::EnrolmentRequired, detail),
             CodeError::Wrong | CodeError::Used => {
-                Problem::new(Code::CodeRefused, detail).at("code")
+                Problem::new(Code::FactorRefused, detail).at("code")
             }
             CodeError::Locked { wait_s } => Problem::new(Code::SignInThrottled, detail)
                 .retry_after(u32::try_from(wait_s).unwrap_or(u32::MAX)),

@@ -52,11 +52,11 @@ codes! {
     /// The credentials are missing, wrong or expired.
     Unauthorized "unauthorized" UNAUTHORIZED,
     /// The password is right, and the user has a second factor: send `code` too.
-    CodeRequired "code_required" UNAUTHORIZED,
+    FactorRequired "code_required" UNAUTHORIZED,
     /// The password is right, and the user must set up a second factor: send `enrolment` too.
     EnrolmentRequired "enrolment_required" UNAUTHORIZED,
     /// The code of a second factor is wrong, or has been used.
-    CodeRefused "code_refused" FORBIDDEN,
+    FactorRefused "code_refused" FORBIDDEN,
     /// The client's role, tenant or rights do not allow this.
     Forbidden "forbidden" FORBIDDEN,
     /// There is no such thing, or the client may not see it.
