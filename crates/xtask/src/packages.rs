@@ -218,12 +218,14 @@ fn seaweedfs() -> Result<(), Failure> {
     tools::from_conda_forge("seaweedfs", "4.18", &home)
 }
 
-/// The programs that the bench compares us with.
+/// The programs that the bench compares us with, and those that count for it.
 pub fn bench() -> Result<(), Failure> {
     ensure(&[
         ("kamailio", "kamailio"),
         ("rtpengine", "rtpengine-daemon"),
         ("taskset", "util-linux"),
+        ("valgrind", "valgrind"),
+        ("perf", "linux-perf"),
     ])
 }
 

@@ -10,6 +10,10 @@ use crate::figures::Syncs;
 use crate::subject::Subject;
 use crate::system::{self, GENERATOR_CORE};
 
+/// The seconds of load after which a node is in its steady state: it reuses its media ports after 10 s, and forgets its
+/// first calls after 32 s.
+pub const WARM_UP_S: f64 = 35.0;
+
 /// A load to place.
 #[derive(Debug, Clone, Copy)]
 pub struct Load {

@@ -6,6 +6,7 @@
 
 mod capacity;
 mod centre;
+mod counts;
 mod figures;
 mod generator;
 mod load;
@@ -58,6 +59,16 @@ pub enum BenchError {
         "{0} calls have failed or lack one file of the right length; the first are named above"
     )]
     WrongCalls(usize),
+    /// Calls were lost in a run whose figures need all of them.
+    #[error(
+        "{lost} calls were lost at {rate}/s; use an optimised program on an idle machine, or a lower rate"
+    )]
+    LostCalls {
+        /// Their number.
+        lost: u64,
+        /// Calls a second.
+        rate: f64,
+    },
     /// The command line is invalid.
     #[error("{0}\n{USAGE}")]
     Usage(String),
@@ -94,6 +105,9 @@ fn main() -> ExitCode {
         ["centre", rest @ ..] => {
             centre::Options::parse(rest).and_then(|options| centre::run(&options))
         }
+        ["counts", rest @ ..] => {
+            counts::Options::parse(rest).and_then(|options| counts::run(&options))
+        }
         ["tables", rest @ ..] => tables::run(rest),
         ["anchored", rest @ ..] => {
             signalling::Settings::anchored(rest).and_then(|settings| signalling::run(&settings))
@@ -115,10 +129,12 @@ fn main() -> ExitCode {
 }
 
 const USAGE: &str = "usage: cargo xtask bench                measures everything
-       cargo xtask bench signalling [--rates 500,2000] [--seconds 8] [--rounds 3]
+       cargo xtask bench counts [--rate 500] [--warm-up 35] [--only direct|anchored] [--save FOLDER]
+       cargo xtask bench signalling [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
                                     [--parts cost,maximum,memory,overload] [--only banyan|kamailio]
-       cargo xtask bench anchored [--rates 500,2000] [--seconds 8] [--rounds 3]
-       cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--only cluster|kamailio]
+       cargo xtask bench anchored [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
+       cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
+                                 [--only cluster|kamailio]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
        cargo xtask bench capacity [--nodes 1,3,6] [--spread nodes|off] [--quota-us 1000] [--relay-percent 95]

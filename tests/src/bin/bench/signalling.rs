@@ -18,6 +18,7 @@ use crate::system;
 pub struct Settings {
     rates: Vec<f64>,
     seconds: f64,
+    warm_up: f64,
     rounds: usize,
     parts: Vec<String>,
     kinds: Vec<Kind>,
@@ -56,6 +57,7 @@ impl Settings {
         let mut settings = Self {
             rates: vec![500.0, 2_000.0],
             seconds: 8.0,
+            warm_up: load::WARM_UP_S,
             rounds: 3,
             parts: parts.iter().map(|part| (*part).to_owned()).collect(),
             kinds: kinds.into(),
@@ -72,6 +74,7 @@ impl Settings {
                     settings.rates = rates.collect::<Result<_, _>>()?;
                 }
                 "--seconds" => settings.seconds = value.parse().map_err(|_| invalid())?,
+                "--warm-up" => settings.warm_up = value.parse().map_err(|_| invalid())?,
                 "--rounds" => settings.rounds = value.parse().map_err(|_| invalid())?,
                 "--parts" => settings.parts = value.split(',').map(str::to_owned).collect(),
                 "--only" => settings.kinds.retain(|kind| kind.name() == *value),
@@ -124,8 +127,7 @@ fn cost(
         for round in 1..=settings.rounds {
             for kind in &settings.kinds {
                 let subject = Subject::start(*kind, real_time)?;
-                // The first calls fill allocators and caches.
-                load::measure(&subject, Load::of(*rate / 2.0, 1.0), real_time)?;
+                load::measure(&subject, Load::of(*rate, settings.warm_up), real_time)?;
                 let outcome =
                     load::measure(&subject, Load::of(*rate, settings.seconds), real_time)?;
                 println!(

@@ -196,19 +196,17 @@ pub fn start_banyan(threads: u32, launcher: &[String]) -> Result<Subject, BenchE
     start_node(threads, launcher, "direct")
 }
 
-fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject, BenchError> {
+/// The same with this `media.mode`.
+///
+/// # Errors
+/// When its data would be in memory.
+pub fn start_node(threads: u32, launcher: &[String], media: &str) -> Result<Subject, BenchError> {
     let mut node = Node::new();
     system::refuse_memory(node.dir())?;
     let quiet = format!("{}\n[log]\nfilter = \"warn\"\n", node.default_node_file());
-    // Ports are quarantined after their call, so a high rate needs many.
-    let ports = quiet
-        .lines()
-        .find(|line| line.starts_with("ports = "))
-        .unwrap_or("ports = ");
-    node.write_node_file(&with_threads(
-        &quiet.replace(ports, "ports = \"10000-59999\""),
-        threads,
-    ));
+    // The default range decides when the pool of sockets begins, and so what a call costs.
+    let lines = quiet.lines().filter(|line| !line.starts_with("ports = "));
+    node.write_node_file(&with_threads(&Vec::from_iter(lines).join("\n"), threads));
     node.spawn_by(launcher);
     node.wait_ready();
     let media = format!("\n[trunk.media]\nmode = \"{media}\"\n");
