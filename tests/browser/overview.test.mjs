@@ -1,11 +1,12 @@
 // A number is sold from stock and given opening hours. Its customer's overview then agrees with its queue.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 
 import { Window, launch } from "./browser.mjs";
-import { Cluster, NET, TOKEN, until } from "./cluster.mjs";
+import { BINARY, Cluster, NET, TOKEN, until } from "./cluster.mjs";
 import { Phone } from "./phone.mjs";
 import { examine } from "./views.mjs";
 
@@ -215,6 +216,35 @@ async function askDoctor(staff) {
   await staff.sees("The only voting node answers.");
 }
 
+async function loseService(customer) {
+  const secret = (await cluster.banyan("token", "create", "watch", "--tenant", "bakery")).secret;
+  const status = () => spawnSync(BINARY, ["--endpoint", cluster.url(1), "--token", secret, "status"], { encoding: "utf8" });
+  /** The banner and the command both have this problem, and no other. */
+  async function reported(words) {
+    await customer.sees(words);
+    await customer.sees("1 alert");
+    const { status: code, stdout } = status();
+    assert.ok(code === 1 && stdout.startsWith("Your service has 1 problem.") && stdout.includes(words), stdout);
+    assert.deepEqual((await cluster.banyan("get", "alerts")).filter(({ kind }) => kind === "tenant"), [], "the provider gets no alert");
+  }
+  await customer.menu("Overview");
+  await cluster.banyan("suspend", "tenant", "bakery");
+  await reported("account is suspended");
+  await examine(customer, "a suspended customer's overview");
+  await cluster.apply('tenant = [{ name = "bakery", credit = "0" }]');
+  await reported("balance is used up");
+  // It is shown as 0.00.
+  await cluster.banyan("pay", "bakery", "0.004", "EUR", "--id", "first");
+  await reported("balance is used up");
+  await cluster.banyan("pay", "bakery", "1200.005", "EUR", "--id", "invoice-2026-000123");
+  await customer.sees("No alerts");
+  assert.equal(status().status, 0);
+  await customer.menu("Balance");
+  await customer.page.setViewportSize({ width: 390, height: 900 });
+  assert.equal(await customer.page.getByRole("group", { name: "Payments" }).evaluate((table) => table.scrollWidth - table.clientWidth), 0);
+  await examine(customer, "a customer's balance");
+}
+
 test("stock is sold, opening hours follow the trunk, and the overview agrees with the queue and the doctor", async () => {
   await cluster.start(1);
   await cluster.apply(RESOURCES);
@@ -226,5 +256,6 @@ test("stock is sold, opening hours follow the trunk, and the overview agrees wit
   await watchQueue(customer);
   await typeAsPeopleDo(staff);
   await askDoctor(staff);
+  await loseService(customer);
   assert.deepEqual([...staff.errors, ...customer.errors], []);
 });

@@ -12,6 +12,7 @@ use trunk::{Name, Scope};
 use utoipa::ToSchema;
 
 use crate::access::Client;
+use crate::billing::statement::rounding::to_minor;
 use crate::nodes::status::{ShardRow, Status, status_of};
 use crate::resources::precedence;
 use crate::trunks::quality::{self, GatewayQuality};
@@ -30,6 +31,8 @@ pub(crate) struct Overview {
     numbers: usize,
     status: Status,
     alerts: Vec<Alert>,
+    /// What stops the calls of the client's tenant: suspension, or balance if that is used up
+    blocked_by: Vec<&'static str>,
 }
 
 /// Call counts.
@@ -139,8 +142,34 @@ pub(crate) async fn overview(
             },
             status,
             alerts,
+            blocked_by: match &client.tenant {
+                Some(tenant) => blocked_by(state, tenant),
+                None => Vec::new(),
+            },
         }
     }))
+}
+
+/// What stops a tenant's calls. These are not alerts, since the provider has intended them.
+fn blocked_by(state: &Replicated, name: &Name) -> Vec<&'static str> {
+    let mut causes = Vec::new();
+    let Some(tenant) = state.resources().tenants.get(name) else {
+        return causes;
+    };
+    if tenant.suspended {
+        causes.push("suspension");
+    }
+    if let Some(credit) = tenant.credit {
+        // What live calls have reserved may come back, so it counts as left.
+        let (money, currency) = match state.balance(name) {
+            Some(balance) => (i128::from(balance.money.0), balance.currency.as_str()),
+            None => (0, ""),
+        };
+        if to_minor(money + i128::from(credit.0), currency) <= 0 {
+            causes.push("balance");
+        }
+    }
+    causes
 }
 
 /// The alerts that fit the response. The bad ones come first, because clients judge the cluster by this list.

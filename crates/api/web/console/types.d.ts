@@ -39,7 +39,7 @@ declare namespace Api {
   }
   interface Overview {
     calls: { answered: number; ringing: number; queued?: number }; trunks: number; gateways: number; numbers: number; status: Status;
-    alerts: Alert[]; busiest: { kind: string; name: string; used: number; limit: Maybe<number> }[];
+    alerts: Alert[]; blocked_by?: string[]; busiest: { kind: string; name: string; used: number; limit: Maybe<number> }[];
     quality: { gateway: string; demoted: Maybe<string> }[];
   }
   interface Usage {

@@ -56,6 +56,8 @@ pub(super) fn of(snapshot: &Snapshot) -> Vec<Alert> {
     if !status.quorum {
         alerts.push(no_majority(status));
     }
+    let blocked_by = snapshot.overview.blocked_by.iter();
+    alerts.extend(blocked_by.map(|cause| blocked(cause)));
     alerts.extend(node_states(status));
     if status.quorum && !snapshot.is_of_tenant() {
         alerts.extend(whole_cluster(status));
@@ -87,6 +89,22 @@ fn no_majority(status: &Status) -> Alert {
     };
     let next_step = "start the missing nodes; if they run, check the network, and ask one of them with --endpoint";
     Alert::new(BAD, "cluster", what, next_step)
+}
+
+/// What stops a tenant's calls.
+fn blocked(cause: &str) -> Alert {
+    let (what, next_step) = match cause {
+        "suspension" => (
+            "your account is suspended, so its calls are refused",
+            "contact your provider",
+        ),
+        "balance" => (
+            "your balance is used up, so calls that cost money are refused",
+            "pay your provider",
+        ),
+        other => (other, "contact your provider"),
+    };
+    Alert::new(BAD, "tenant", what.to_owned(), next_step)
 }
 
 /// One alert for all nodes that are in the same state.

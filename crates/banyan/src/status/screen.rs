@@ -146,14 +146,18 @@ fn alert_lines(alerts: &[Alert]) -> Vec<String> {
 }
 
 fn takeovers(snapshot: &Snapshot) -> Vec<String> {
-    let all = &snapshot.takeovers;
-    if all.is_empty() {
+    if snapshot.takeovers.is_empty() {
         return vec!["none in the last 24 hours".to_owned()];
     }
+    let all = snapshot.failures();
+    if all.is_empty() {
+        let line = "only planned moves in the last 24 hours; `banyan get takeovers` lists them";
+        return vec![line.to_owned()];
+    }
     let mut lines = Vec::new();
-    for takeover in all.iter().take(TAKEOVERS_MAX) {
-        let age = roughly(snapshot.age_ms(&takeover.at).unwrap_or(0));
-        lines.push(format!("{age} ago, {}", takeover_line(takeover)));
+    for event in all.iter().take(TAKEOVERS_MAX) {
+        let age = roughly(snapshot.age_ms(&event[0].at).unwrap_or(0));
+        lines.push(format!("{age} ago, {}", failure_line(event)));
     }
     if all.len() > TAKEOVERS_MAX {
         let more = all.len() - TAKEOVERS_MAX;
@@ -164,7 +168,10 @@ fn takeovers(snapshot: &Snapshot) -> Vec<String> {
     lines
 }
 
-fn takeover_line(takeover: &Takeover) -> String {
+/// Names one address, if possible a virtual IP, and counts the calls of all.
+fn failure_line(event: &[&Takeover]) -> String {
+    let floating = event.iter().find(|takeover| takeover.address.is_some());
+    let takeover = floating.unwrap_or(&event[0]);
     let cause = match takeover.cause.as_str() {
         "unreachable" => "fell silent",
         "absent" => "did not return",
@@ -188,9 +195,13 @@ fn takeover_line(takeover: &Takeover) -> String {
         };
         line += &format!(" after {accuracy}{}", duration::of_ms(away_ms));
     }
-    if takeover.calls_continued > 0 || takeover.calls_lost > 0 {
-        let continued = count(takeover.calls_continued as usize, "call");
-        line += &format!("; {continued} continued, {} lost", takeover.calls_lost);
+    if event.len() > 1 {
+        line += &format!(" (one of {} addresses)", event.len());
+    }
+    let continued: usize = event.iter().map(|it| it.calls_continued as usize).sum();
+    let lost: usize = event.iter().map(|it| it.calls_lost as usize).sum();
+    if continued > 0 || lost > 0 {
+        line += &format!("; {} continued, {lost} lost", count(continued, "call"));
     }
     line
 }

@@ -24,6 +24,9 @@ pub(super) struct Overview {
     pub(super) calls: Calls,
     pub(super) status: Status,
     pub(super) alerts: Vec<ReportedAlert>,
+    /// What stops a tenant's calls. A node of release 0.6 does not report it.
+    #[serde(default)]
+    pub(super) blocked_by: Vec<String>,
 }
 
 /// The live calls.
@@ -48,15 +51,27 @@ pub(super) struct ReportedAlert {
 #[derive(Deserialize)]
 pub(super) struct Takeover {
     pub(super) at: String,
+    pub(super) home: String,
     /// The virtual IP; `None` for a node's own address.
     pub(super) address: Option<String>,
     pub(super) from: u64,
     pub(super) to: Option<u64>,
     pub(super) cause: String,
+    pub(super) planned: bool,
     pub(super) calls_continued: u32,
     pub(super) calls_lost: u32,
     pub(super) away_ms: Option<u64>,
     pub(super) accuracy: Option<String>,
+}
+
+impl Takeover {
+    /// Whether its home has left the node together with that of an earlier takeover.
+    fn accompanies(&self, earlier: &Takeover) -> bool {
+        let times = trunk::parse_time(&self.at).zip(trunk::parse_time(&earlier.at));
+        self.cause == earlier.cause
+            && self.home != earlier.home
+            && times.is_some_and(|(at, earlier)| at.0 - earlier.0 <= TOGETHER_MS)
+    }
 }
 
 impl Snapshot {
@@ -109,6 +124,24 @@ impl Snapshot {
         self.overview.status.node.is_none()
     }
 
+    /// The takeovers of each failure, newest first. Planned moves count only if they have cost calls. The console's
+    /// overview counts in the same way.
+    pub(super) fn failures(&self) -> Vec<Vec<&Takeover>> {
+        let mut events: Vec<Vec<&Takeover>> = Vec::new();
+        for takeover in self.takeovers.iter().rev() {
+            let last = events.iter_mut().rfind(|it| it[0].from == takeover.from);
+            match last {
+                Some(event) if event.iter().all(|it| takeover.accompanies(it)) => {
+                    event.push(takeover);
+                }
+                _ => events.push(vec![takeover]),
+            }
+        }
+        events.retain(|event| event.iter().any(|it| !it.planned || it.calls_lost > 0));
+        events.reverse();
+        events
+    }
+
     /// The time since `at`, which is 0 if this machine's clock is behind.
     pub(super) fn age_ms(&self, at: &str) -> Option<u64> {
         let at = trunk::parse_time(at)?;
@@ -120,4 +153,5 @@ fn rows<T: DeserializeOwned>(items: Vec<Value>) -> Result<Rows<T>> {
     typed(&Value::Array(items))
 }
 
+const TOGETHER_MS: i64 = 5_000;
 const RECENT_MS: u64 = 24 * 3_600_000;

@@ -84,6 +84,30 @@ fn only_the_takeovers_of_a_day_are_shown_and_are_no_problem() {
 }
 
 #[test]
+fn a_failure_counts_once_and_a_planned_move_only_if_it_cost_calls() {
+    let entry = |from: u64, home: &str, planned: bool, lost: u32| {
+        let mut entry = takeover("2027-01-08T11:00:00.000Z");
+        entry["from"] = json!(from);
+        entry["home"] = json!(home);
+        entry["planned"] = json!(planned);
+        entry["calls_lost"] = json!(lost);
+        entry
+    };
+    let text_of = |entries| status_of(&overview(&["ready"; 3]), vec![], entries).1;
+    let text = text_of(vec![
+        entry(1, "a", true, 0),
+        entry(2, "b", false, 0),
+        entry(2, "c", false, 1),
+        entry(3, "d", true, 1),
+    ]);
+    assert_eq!(text.matches(" ago, ").count(), 2, "{text}");
+    let both = "(one of 2 addresses); 2 calls continued, 1 lost";
+    assert_has(&text, &["ago, node 3", both]);
+    let planned = text_of(vec![entry(1, "a", true, 0)]);
+    assert_has(&planned, &["only planned moves"]);
+}
+
+#[test]
 fn planned_work_is_a_problem_only_if_it_leaves_no_reserve() {
     let check = |overview: &Value, expected: Verdict, part: &str| {
         let (verdict, text) = status_of(overview, vec![], vec![]);

@@ -43,7 +43,7 @@ pub(super) fn millionths(amount: &str) -> Option<i128> {
 }
 
 /// An amount in millionths, rounded half away from zero to the currency's minor unit.
-pub(super) fn to_minor(millionths: i128, currency: &str) -> i64 {
+pub(crate) fn to_minor(millionths: i128, currency: &str) -> i64 {
     let unit = 10_i128.pow(6 - decimals(currency));
     let rounded = (millionths.abs() + unit / 2) / unit * millionths.signum();
     rounded.clamp(i64::MIN.into(), i64::MAX.into()) as i64

@@ -13,6 +13,12 @@ import { signOut, switchUser } from "./sign-in.js";
 
 const ALERTS_SHOWN = 3;
 
+/** @type {Record<string, string>} What stops a customer's calls. */
+const BLOCKED_BY = {
+  suspension: "Your account is suspended, so its calls are refused. Contact your provider.",
+  balance: "Your balance is used up, so calls that cost money are refused. Pay your provider.",
+};
+
 export function drawShell() {
   const main = el("main", { tabindex: -1 });
   const [state, alerts] = [el("span", { role: "status" }), el("div", { class: "alerts", role: "alert" })];
@@ -48,9 +54,10 @@ function problems({ overview, error }) {
     const isSilent = error?.status === 0;
     return [isSilent ? "The server of this page does not answer. What you see may be out of date, and what you typed is kept. Trying again." : `The status is unknown: ${branded(error?.message ?? "")}`];
   }
-  const { alerts, status } = overview;
+  const { alerts, status, blocked_by = [] } = overview;
   // The API's alert about a lost majority repeats the message of the status.
-  const bad = alerts.filter((it) => it.level === "bad" && it.what !== status.message).map(alertText);
+  const reported = alerts.filter((it) => it.level === "bad" && it.what !== status.message).map(alertText);
+  const bad = [...blocked_by.map((cause) => BLOCKED_BY[cause] ?? cause), ...reported];
   if (status.quorum) return bad;
   return [isProvider() ? describeMajority(status) : "The service is disrupted: new calls and changes may fail.", ...bad];
 }

@@ -54,11 +54,11 @@ function doctor(page) {
 }
 
 /** @type {(state: Api.Overview, balance: Maybe<Api.Balance>) => Child} */
-function present({ calls, status, alerts, trunks, gateways, numbers }, balance) {
+function present({ calls, status, alerts, blocked_by = [], trunks, gateways, numbers }, balance) {
   const ready = status.nodes.filter((it) => it.state === "ready").length;
   const bad = alerts.filter((it) => it.level === "bad");
-  // The banner above every view has the first three.
-  const more = [...bad.slice(3), ...alerts.filter((it) => it.level !== "bad")];
+  // The banner above every view has the first three, which begin with what blocks a customer's calls.
+  const more = [...bad.slice(3 - blocked_by.length), ...alerts.filter((it) => it.level !== "bad")];
   return [
     more.map((it) => notice(it.level === "bad" ? "bad" : "note", alertText(it))),
     el(
