@@ -198,8 +198,11 @@ fn failure_line(event: &[&Takeover]) -> String {
     if event.len() > 1 {
         line += &format!(" (one of {} addresses)", event.len());
     }
-    let continued: usize = event.iter().map(|it| it.calls_continued as usize).sum();
-    let lost: usize = event.iter().map(|it| it.calls_lost as usize).sum();
+    let continued: usize = event
+        .iter()
+        .map(|moved| moved.calls_continued as usize)
+        .sum();
+    let lost: usize = event.iter().map(|moved| moved.calls_lost as usize).sum();
     if continued > 0 || lost > 0 {
         line += &format!("; {} continued, {lost} lost", count(continued, "call"));
     }

@@ -129,15 +129,21 @@ impl Snapshot {
     pub(super) fn failures(&self) -> Vec<Vec<&Takeover>> {
         let mut events: Vec<Vec<&Takeover>> = Vec::new();
         for takeover in self.takeovers.iter().rev() {
-            let last = events.iter_mut().rfind(|it| it[0].from == takeover.from);
+            let last = events
+                .iter_mut()
+                .rfind(|event| event[0].from == takeover.from);
             match last {
-                Some(event) if event.iter().all(|it| takeover.accompanies(it)) => {
+                Some(event) if event.iter().all(|other| takeover.accompanies(other)) => {
                     event.push(takeover);
                 }
                 _ => events.push(vec![takeover]),
             }
         }
-        events.retain(|event| event.iter().any(|it| !it.planned || it.calls_lost > 0));
+        events.retain(|event| {
+            event
+                .iter()
+                .any(|moved| !moved.planned || moved.calls_lost > 0)
+        });
         events.reverse();
         events
     }
