@@ -28,7 +28,8 @@ impl Call {
         };
         // The call of an earlier copy may have been refused, at this node or another.
         let first = match outcome {
-            Outcome::Limited(_) | Outcome::Refused(_) if !planted("refusal-with-two-tags") => {
+            _ if planted("refusal-with-two-tags") => None,
+            Outcome::Limited(_) | Outcome::Refused(_) => {
                 let decided = cx.context().calls.decided_call(&dialer.admit().key);
                 decided.filter(|call| *call != cx.id())
             }

@@ -269,7 +269,10 @@ impl Call {
 
     /// Without a lease, the caller's 200 waits in this node, perhaps until the call has ended.
     pub(super) fn note_missing_lease(&mut self) {
-        if self.cx.context().status.has_lease() || planted("unsent-answer-billed") {
+        if planted("unsent-answer-billed") {
+            return;
+        }
+        if self.cx.context().status.has_lease() {
             return;
         }
         let checks = self.connection_checks.get_or_insert_default();

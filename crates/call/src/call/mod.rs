@@ -9,7 +9,6 @@ mod ending;
 mod flow;
 mod hand_over;
 mod inbound;
-mod portability;
 mod restore;
 mod ringing;
 mod settle;

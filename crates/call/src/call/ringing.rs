@@ -9,17 +9,21 @@ use record::{AttemptEnd, CdrEvent, Change, Flow, HangupBy, Outcome, Side};
 use sip::{Message, OwnedMessage};
 use thiserror::Error;
 use transaction::ClientInput;
+use trunk::LookedUp;
 
 use crate::base::call_context::{CallContext, CallState, CallTimer, Waiting};
 use crate::base::hangup::Hangup;
 use crate::base::io::{Event, HostFailure};
 use crate::call::Call;
 use crate::dialogs::attempt::failure_response::FailureResponse;
+use crate::flow::portability::Deferred;
 use crate::media::Media;
 use crate::setup::admission::record_answer_tag;
 use crate::setup::dialer::former_source::Failure;
+use crate::setup::dialer::portability::DeferredStep;
 use crate::setup::dialer::{Dialer, DialerEvent};
 use crate::setup::early::with_tag;
+use crate::setup::portability;
 use crate::wire::reject;
 use crate::wire::reject::LocalResponse;
 
@@ -40,6 +44,49 @@ impl Call {
     pub(super) fn send_failure(&mut self) {
         if let Some(invitation) = &mut self.invitation {
             invitation.send_failure(&mut self.cx);
+        }
+    }
+
+    /// Takes the results of portability look-ups. A step for which they are not meant asks again.
+    pub(super) fn numbers_looked_up(&mut self, numbers: Vec<LookedUp>) {
+        if !self.cx.is_active() {
+            return;
+        }
+        portability::note_failures(&mut self.cx, &numbers);
+        self.continue_dialer(&numbers);
+        let deferred = self
+            .application
+            .as_mut()
+            .and_then(|application| application.take_deferred(numbers));
+        match deferred.map(|deferred| *deferred) {
+            None => {}
+            Some(Deferred::Action(action)) => self.run(|runner| runner.advance(action)),
+            Some(Deferred::Turn) => self.run(|runner| runner.turn()),
+            Some(Deferred::Order(order, events)) => {
+                self.control(&order);
+                for event in events {
+                    self.run(|runner| runner.catch_up(event));
+                }
+            }
+        }
+    }
+
+    fn continue_dialer(&mut self, numbers: &[LookedUp]) {
+        let has_step_ended = self
+            .application
+            .as_ref()
+            .is_some_and(|application| !application.is_connecting());
+        if has_step_ended || !self.is_dialling() {
+            return;
+        }
+        let dialer = self.dialer.as_mut().expect("it is dialling");
+        match dialer.take_deferred().map(|step| *step) {
+            None => {}
+            Some(DeferredStep::Routed(attempt, body)) => {
+                self.dial(|dialer, cx, _| dialer.routed(cx, attempt, Some(&body), numbers));
+            }
+            Some(DeferredStep::Member) => dialer.call_member(&mut self.cx, numbers),
+            Some(DeferredStep::Redirect(failure)) => self.continue_after(failure, numbers),
         }
     }
 

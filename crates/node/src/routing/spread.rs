@@ -144,8 +144,11 @@ impl Invites {
     /// Keeps a caller's second INVITE until the handed INVITE before it is decided. Only then can the
     /// state name the call that the second may continue.
     pub(super) fn keep_behind_handed(&self, incoming: &Incoming<'_>, key: InviteKey) -> bool {
+        if planted("second-invite-overtakes-handed") {
+            return false;
+        }
         let mut all = lock(&self.handed);
-        if all.is_empty() || planted("second-invite-overtakes-handed") {
+        if all.is_empty() {
             return false;
         }
         for earlier in SecondInvite::first_keys(&self.site.secret, &incoming.message, incoming.flow)

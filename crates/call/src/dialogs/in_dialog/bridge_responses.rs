@@ -288,16 +288,19 @@ impl Dialogs {
             Step::Open => {}
             Step::Refusing(refusal) => self.respond_now(cx, index, &refusal.reply()),
             Step::Refreshed => {
-                let answer = exchange.answer.clone();
+                let mut answer = exchange.answer.clone();
                 self.respond_ok(cx, index, None);
                 let internal = near.filter(|side| cx.is_internal(*side));
                 if internal.is_some() || (self.legs.has_application() && !is_early) {
                     self.relay_answered(cx, media);
                 }
+                if planted("stale-answer-moves-call") {
+                    answer = internal.map(|side| media.ours(side)).unwrap_or_default();
+                }
                 // The other call has moved, and the response has this one's address. But our SDP may have changed during
                 // the commit, as when the leg's offer was written at another home. Then our re-INVITE is still needed.
                 if let Some(side) = internal
-                    && (answer == media.ours(side) || planted("stale-answer-moves-call"))
+                    && answer == media.ours(side)
                 {
                     self.peer_moved(cx, media, side);
                 }
