@@ -237,7 +237,11 @@ async fn run_upkeep(shared: Weak<Shared>, seams: Seams) {
             cdrs_due = seams.clock.now().next_tick(CDRS_BESIDE_SHARDS);
             shared.projection.flush();
         }
-        let peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
+        let mut peers: Vec<u64> = shared.raft.peers().iter().map(|peer| peer.node).collect();
+        // A request to a dead node would wait for its timeout, while the missing lines may be on a single living disk.
+        if let Some(frames) = &seams.frames {
+            peers.sort_by_key(|peer| !frames.is_up(*peer));
+        }
         shared.request_missing_cdrs(&peers);
         shared.sync_audit_files(&peers);
         shared.log.retry();
