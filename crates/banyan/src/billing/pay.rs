@@ -34,10 +34,7 @@ pub fn pay(client: &Client, args: &PayArgs) -> Result {
         currency: args.currency.clone(),
     };
     let path = format!("/v1/balances/{}", escape(&args.tenant));
-    let mut balance = client.post_json(&path, &paid)?;
-    if args.output == Format::Table {
-        super::sums::round_balance(&mut balance);
-    }
+    let balance = client.post_json(&path, &paid)?;
     output::item("balances", &balance, args.output, &[])?;
     if typed::<BalanceRow>(&balance)?.credit.is_none() {
         eprintln!(

@@ -143,10 +143,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
         return Ok(());
     }
     match find(client, kind, name)? {
-        Some(mut found) => {
-            round_sums(kind, &mut found, args.output);
-            output::item(kind.name, &found, args.output, kind.columns)
-        }
+        Some(found) => output::item(kind.name, &found, args.output, kind.columns),
         None if kind.name == "tariffs" && tariff_terms(client, name).is_some() => {
             Err(hidden_definition(name))
         }
@@ -157,7 +154,7 @@ pub fn get(client: &Client, args: &GetArgs) -> Result {
     }
 }
 
-/// Gives a balance the decimals of its currency, unless a program reads it.
+/// Gives a balance in a list the decimals of its currency. A single one stays exact, since scripts read it by its key.
 fn round_sums(kind: &Kind, item: &mut Value, format: Format) {
     let balance = match kind.name {
         "balances" => Some(item),
@@ -321,13 +318,12 @@ pub fn describe(client: &Client, kind: &str, name: &str, report: Report) -> Resu
         )));
     }
     match client.find(&format!("/v1/{}/{}?describe=true", kind.name, escape(name)))? {
-        Some(mut found) => {
+        Some(found) => {
             let format = if report.is_json() {
                 Format::Json
             } else {
                 Format::Table
             };
-            round_sums(kind, &mut found, format);
             output::item(kind.name, &found, format, &[])
         }
         None => Err(Failure::General(format!(

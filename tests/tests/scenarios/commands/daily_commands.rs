@@ -120,13 +120,14 @@ fn a_call_between_two_customers_has_one_record_that_both_see() {
         json(&node, "describe tenant bakery")["balance"]["balance"],
         "-0.6"
     );
-    for line in [
-        "describe tenant bakery",
-        "get balances",
-        "get balance bakery",
+    for (line, balance) in [
+        ("get balances", "-0.60"),
+        ("describe tenant bakery", "-0.6"),
+        ("get balance bakery", "-0.6"),
     ] {
         let shown = text(&node, line);
-        assert!(shown.contains(" -0.60"), "{line}: {shown}");
+        let mut words = shown.split_whitespace();
+        assert!(words.any(|word| word == balance), "{line}: {shown}");
     }
 }
 
