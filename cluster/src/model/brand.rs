@@ -11,7 +11,7 @@ pub struct Brand {
     pub logo: Option<Logo>,
     /// Its colour.
     pub colour: Option<String>,
-    /// Where customers get help.
+    /// The provider's support address.
     pub support: Option<String>,
 }
 

@@ -126,7 +126,7 @@ pub struct CodeAttempt {
     pub purpose: CodePurpose,
 }
 
-/// What a user gives a code for.
+/// The action that an accepted code authorises.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CodePurpose {
     /// Adds a session.

@@ -150,7 +150,7 @@ pub(crate) async fn overview(
     }))
 }
 
-/// What stops a tenant's calls. These are not alerts, since the provider has intended them.
+/// The reasons why a tenant's calls are refused. These are not alerts, since the provider has intended them.
 fn blocked_by(state: &Replicated, name: &Name) -> Vec<&'static str> {
     let mut causes = Vec::new();
     let Some(tenant) = state.resources().tenants.get(name) else {

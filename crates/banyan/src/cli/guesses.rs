@@ -4,7 +4,7 @@
 
 use crate::resources::kinds::{Kind, command_for_list, find_kind};
 
-/// What to type instead of a command that does not exist, if it is a known guess.
+/// The right command for a known guess that is no command.
 pub fn for_unknown_command(arguments: &[String]) -> Option<String> {
     let words = command_words(arguments);
     let advice = match words[..] {

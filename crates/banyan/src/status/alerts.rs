@@ -91,7 +91,7 @@ fn no_majority(status: &Status) -> Alert {
     Alert::new(BAD, "cluster", what, next_step)
 }
 
-/// What stops a tenant's calls.
+/// The reasons why a tenant's calls are refused.
 fn blocked(cause: &str) -> Alert {
     let (what, next_step) = match cause {
         "suspension" => (

@@ -1,4 +1,4 @@
-//! What one node knows about the cluster now.
+//! The cluster's present state, as one node reports it.
 
 use api::response::{HomeRow, Rows, Status};
 use machine::WallTime;
@@ -24,7 +24,7 @@ pub(super) struct Overview {
     pub(super) calls: Calls,
     pub(super) status: Status,
     pub(super) alerts: Vec<ReportedAlert>,
-    /// What stops a tenant's calls. A node of release 0.6 does not report it.
+    /// The reasons why a tenant's calls are refused. A node of release 0.6 does not report it.
     #[serde(default)]
     pub(super) blocked_by: Vec<String>,
 }

@@ -15,7 +15,7 @@ use super::document::Statement;
 use super::rounding;
 use crate::brand::support;
 
-/// What differs between the pages of open and closed statements.
+/// The parts of a page that differ between open and closed statements.
 struct Look {
     /// Follows [`STYLE`].
     style: String,
