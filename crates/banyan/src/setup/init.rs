@@ -148,7 +148,7 @@ pub(super) fn init(args: &InitArgs) -> Result {
         host.write_node_file(&text.replace(&founding_line(at), ""))?;
     }
     eprintln!(
-        "Node {} runs at {}, with the virtual IP {}. Keep a copy of the cluster's key: a restore needs it.",
+        "Node {} runs at {}, with the virtual IP {}. Keep a copy of the cluster's secret: a restore needs it.",
         file.node.id,
         at.ip(),
         args.vip

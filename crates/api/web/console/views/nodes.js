@@ -27,7 +27,7 @@ export default function view(page) {
       el("div", { class: "nodes" }, status.nodes.map((it) => box(it, homes.filter(({ holder }) => holder === it.id)))),
     ];
   }
-  return [heading("Nodes", "Each floating address has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), history(page)];
+  return [heading("Nodes", "Each virtual IP has one holder. When that node dies, another takes the address and its calls."), section(page, load, draw, 1000), history(page)];
 }
 
 /**
