@@ -36,6 +36,10 @@ smart-punctuation = false
 # That page would have to know the path under which the site is served.
 input-404 = ""
 print.enable = false
+
+# Past releases would crowd out the pages that describe this one.
+[output.html.search.chapter]
+"CHANGELOG.md" = { enable = false }
 """
 
 
