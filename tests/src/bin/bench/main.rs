@@ -1,8 +1,7 @@
 //! The bench (`cargo xtask bench`): one node beside Debian's Kamailio, in one run, on the same two cores.
 //!
 //! The subject is pinned to core 0 and the generator to core 1, both under `chrt -f 10` where permitted. Every figure
-//! is the median of its rounds. The subjects' rounds alternate, so that a noisy neighbour affects both. This is not a
-//! test: no figure fails a build.
+//! is the median of its rounds. This is not a test: no figure fails a build.
 
 mod capacity;
 mod centre;
@@ -129,12 +128,12 @@ fn main() -> ExitCode {
 }
 
 const USAGE: &str = "usage: cargo xtask bench                measures everything
-       cargo xtask bench counts [--rate 500] [--warm-up 35] [--only direct|anchored] [--save FOLDER]
+       cargo xtask bench counts [--rate 500] [--warm-up 35] [--only direct|anchored] [--save FOLDER | --from FOLDER]
        cargo xtask bench signalling [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
-                                    [--parts cost,maximum,memory,overload] [--only banyan|kamailio]
-       cargo xtask bench anchored [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
+                                    [--parts cost,maximum,memory,overload] [--only banyan|kamailio] [--beside PROGRAM]
+       cargo xtask bench anchored [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35] [--beside PROGRAM]
        cargo xtask bench cluster [--rates 500,2000] [--seconds 8] [--rounds 3] [--warm-up 35]
-                                 [--only cluster|kamailio]
+                                 [--only cluster|kamailio] [--beside PROGRAM]
        cargo xtask bench scale [--parts nodes,cores,held] [--rates 300,1000] [--seconds 8] [--rounds 3]
                                [--held 100000] [--shard-size 3] [--beside PROGRAM]
        cargo xtask bench capacity [--nodes 1,3,6] [--spread nodes|off] [--quota-us 1000] [--relay-percent 95]

@@ -8,7 +8,7 @@ use tests::process::Process;
 use tests::wait;
 
 use crate::load::{self, Load};
-use crate::subject::{Kind, Subject};
+use crate::subject::{Candidate, Subject};
 use crate::system::{self, GENERATOR_CORE};
 use crate::{BenchError, report};
 
@@ -22,8 +22,8 @@ const SECONDS: f64 = 30.0;
 ///
 /// # Errors
 /// When the subject does not start or the generator fails.
-pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
-    let subject = Subject::start(kind, real_time)?;
+pub fn measure(candidate: &Candidate, real_time: bool) -> Result<f64, BenchError> {
+    let subject = Subject::start(candidate, real_time)?;
     load::measure(&subject, Load::of(ORDINARY, 2.0), real_time)?;
     let this = std::env::current_exe().map_err(|error| BenchError::System {
         what: "the bench's own path",
@@ -44,7 +44,7 @@ pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
         error,
     })?;
     let ended = flood.wait_within(Duration::from_secs_f64(SECONDS + 20.0));
-    println!("{:>8} flood: {}", kind.name(), flood.output().trim());
+    println!("{:>8} flood: {}", candidate.name(), flood.output().trim());
     // The log is a file of the bench's own making.
     let _ = std::fs::remove_file(log);
     if !ended.is_some_and(|status| status.success()) {
@@ -54,7 +54,7 @@ pub fn measure(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
     let outcome = load::measure(&subject, Load::of(ORDINARY, 5.0), real_time)?;
     println!(
         "{:>8} 2 s after the flood, {ORDINARY}/s: {}",
-        kind.name(),
+        candidate.name(),
         report::line(&outcome)
     );
     Ok(outcome.completed as f64 / outcome.placed.max(1) as f64)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::load::Outcome;
-use crate::subject::Kind;
+use crate::subject::{Candidate, Kind};
 
 /// Medians at one rate.
 #[derive(Debug, Clone, Default)]
@@ -96,13 +96,12 @@ pub fn line(outcome: &Outcome) -> String {
 }
 
 /// Prints the table and its warnings.
-pub fn print(columns: &BTreeMap<Kind, Column>) {
-    let kinds: Vec<_> = columns.keys().copied().collect();
-    let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
+pub fn print(columns: &BTreeMap<Candidate, Column>) {
+    let names: Vec<_> = columns.keys().map(Candidate::name).collect();
     println!(
         "\n| | {} |\n| --- |{}",
         names.join(" | "),
-        " --- |".repeat(kinds.len())
+        " --- |".repeat(names.len())
     );
     let row = |label: &str, cell: &dyn Fn(&Column) -> Option<String>| {
         let cells: Vec<_> = columns
@@ -122,6 +121,14 @@ pub fn print(columns: &BTreeMap<Kind, Column>) {
         let at = |column: &Column| column.rates.iter().find(|at| at.rate == rate).cloned();
         row(&format!("CPU s per 1,000 calls at {rate}/s"), &|column| {
             at(column).map(|at| format!("{:.3}", at.cpu_s_per_thousand))
+        });
+        let kamailio = columns
+            .iter()
+            .find(|(candidate, _)| candidate.kind.is_kamailio())
+            .and_then(|(_, column)| at(column));
+        row("the same, divided by Kamailio's", &|column| {
+            let ratio = at(column)?.cpu_s_per_thousand / kamailio.as_ref()?.cpu_s_per_thousand;
+            Some(format!("{ratio:.2}"))
         });
         row(
             &format!("post-dial delay at {rate}/s, p50 / p99, ms"),
@@ -162,9 +169,9 @@ pub fn print(columns: &BTreeMap<Kind, Column>) {
 }
 
 /// Kamailio well set up costs 0.12 to 0.25 CPU seconds per 1,000 calls on such machines; else it is no fair peer.
-fn warn(columns: &BTreeMap<Kind, Column>) {
+fn warn(columns: &BTreeMap<Candidate, Column>) {
     for at in columns
-        .get(&Kind::Kamailio)
+        .get(&Kind::Kamailio.into())
         .into_iter()
         .flat_map(|column| &column.rates)
     {

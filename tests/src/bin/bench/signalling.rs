@@ -10,7 +10,7 @@ use crate::figures::median;
 use crate::load::{self, Load, Outcome};
 use crate::overload;
 use crate::report::{self, Column};
-use crate::subject::{KAMAILIO, Kind, Subject};
+use crate::subject::{Candidate, KAMAILIO, Kind, Subject};
 use crate::system;
 
 /// Options of the signalling bench.
@@ -22,6 +22,8 @@ pub struct Settings {
     rounds: usize,
     parts: Vec<String>,
     kinds: Vec<Kind>,
+    /// Another build of the program, which is measured too.
+    beside: Option<String>,
 }
 
 impl Settings {
@@ -61,6 +63,7 @@ impl Settings {
             rounds: 3,
             parts: parts.iter().map(|part| (*part).to_owned()).collect(),
             kinds: kinds.into(),
+            beside: None,
         };
         let invalid = || BenchError::Usage(format!("invalid arguments: `{}`", words.join(" ")));
         let mut words = words.iter();
@@ -78,10 +81,33 @@ impl Settings {
                 "--rounds" => settings.rounds = value.parse().map_err(|_| invalid())?,
                 "--parts" => settings.parts = value.split(',').map(str::to_owned).collect(),
                 "--only" => settings.kinds.retain(|kind| kind.name() == *value),
+                "--beside" => {
+                    // A node runs in a directory of its own.
+                    let program =
+                        std::fs::canonicalize(value).map_err(|error| BenchError::System {
+                            what: "the program of --beside",
+                            error,
+                        })?;
+                    settings.beside = Some(program.to_string_lossy().into_owned());
+                }
                 _ => return Err(invalid()),
             }
         }
         Ok(settings)
+    }
+
+    fn candidates(&self) -> Vec<Candidate> {
+        let mut candidates = Vec::new();
+        for &kind in &self.kinds {
+            candidates.push(kind.into());
+            if self.beside.is_some() && !kind.is_kamailio() {
+                candidates.push(Candidate {
+                    kind,
+                    program: self.beside.clone(),
+                });
+            }
+        }
+        candidates
     }
 
     fn wants(&self, part: &str) -> bool {
@@ -96,49 +122,49 @@ impl Settings {
 pub fn run(settings: &Settings) -> Result<(), BenchError> {
     let real_time = system::real_time_permitted();
     report::conditions(real_time, KAMAILIO, &settings.kinds);
-    let mut columns: BTreeMap<Kind, Column> = BTreeMap::new();
+    let mut columns: BTreeMap<Candidate, Column> = BTreeMap::new();
     if settings.wants("cost") {
         cost(settings, real_time, &mut columns)?;
     }
-    for kind in &settings.kinds {
-        let column = columns.entry(*kind).or_default();
+    for candidate in &settings.candidates() {
+        let column = columns.entry(candidate.clone()).or_default();
         if settings.wants("maximum") {
-            column.maximum = Some(maximum(*kind, real_time)?);
+            column.maximum = Some(maximum(candidate, real_time)?);
         }
         if settings.wants("memory") {
-            column.memory = Some(memory(*kind, real_time)?);
+            column.memory = Some(memory(candidate, real_time)?);
         }
         if settings.wants("overload") {
-            column.overload = Some(overload::measure(*kind, real_time)?);
+            column.overload = Some(overload::measure(candidate, real_time)?);
         }
     }
     report::print(&columns);
     Ok(())
 }
 
-/// Cost and delay at fixed rates; the subjects take turns, so that both meet the same neighbours.
+/// Cost and delay at fixed rates. A subject's rounds follow its warm-up without a pause: while another subject had its
+/// turn, it would leave its steady state, and do deferred work uncounted.
 fn cost(
     settings: &Settings,
     real_time: bool,
-    columns: &mut BTreeMap<Kind, Column>,
+    columns: &mut BTreeMap<Candidate, Column>,
 ) -> Result<(), BenchError> {
     for rate in &settings.rates {
-        let mut rounds: BTreeMap<Kind, Vec<Outcome>> = BTreeMap::new();
-        for round in 1..=settings.rounds {
-            for kind in &settings.kinds {
-                let subject = Subject::start(*kind, real_time)?;
-                load::measure(&subject, Load::of(*rate, settings.warm_up), real_time)?;
+        for candidate in settings.candidates() {
+            let name = candidate.name();
+            let subject = Subject::start(&candidate, real_time)?;
+            println!("{name:>8} {rate}/s: warming up for {} s", settings.warm_up);
+            load::measure(&subject, Load::of(*rate, settings.warm_up), real_time)?;
+            let mut outcomes = Vec::new();
+            for round in 1..=settings.rounds {
                 let outcome =
                     load::measure(&subject, Load::of(*rate, settings.seconds), real_time)?;
                 println!(
-                    "{:>8} {rate}/s round {round}: {}",
-                    kind.name(),
+                    "{name:>8} {rate}/s round {round}: {}",
                     report::line(&outcome)
                 );
-                rounds.entry(*kind).or_default().push(outcome);
+                outcomes.push(outcome);
             }
-        }
-        for (kind, outcomes) in rounds {
             let of = |figure: fn(&Outcome) -> f64| median(outcomes.iter().map(figure).collect());
             let at = report::AtRate {
                 rate: *rate,
@@ -154,19 +180,23 @@ fn cost(
                 sync_p50_ms: of(|outcome| outcome.syncs.quantile_ms(0.5)),
                 sync_p99_ms: of(|outcome| outcome.syncs.quantile_ms(0.99)),
             };
-            columns.entry(kind).or_default().rates.push(at);
+            columns.entry(candidate).or_default().rates.push(at);
         }
     }
     Ok(())
 }
 
 /// The highest rate without a single lost call, found by halving; confirmed three times.
-fn maximum(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
+fn maximum(candidate: &Candidate, real_time: bool) -> Result<f64, BenchError> {
     let loss_free = |rate: f64| -> Result<bool, BenchError> {
         // An overloaded subject is restarted before the next run.
-        let subject = Subject::start(kind, real_time)?;
+        let subject = Subject::start(candidate, real_time)?;
         let outcome = load::measure(&subject, Load::of(rate, 4.0), real_time)?;
-        println!("{:>8} {rate}/s: {}", kind.name(), report::line(&outcome));
+        println!(
+            "{:>8} {rate}/s: {}",
+            candidate.name(),
+            report::line(&outcome)
+        );
         Ok(outcome.is_loss_free())
     };
     let mut good = 500.0;
@@ -189,9 +219,9 @@ fn maximum(kind: Kind, real_time: bool) -> Result<f64, BenchError> {
 }
 
 /// KiB for each of 5,000 held calls, and what is left of them afterwards.
-fn memory(kind: Kind, real_time: bool) -> Result<(f64, f64), BenchError> {
+fn memory(candidate: &Candidate, real_time: bool) -> Result<(f64, f64), BenchError> {
     const HELD: u64 = 5_000;
-    let subject = Subject::start(kind, real_time)?;
+    let subject = Subject::start(candidate, real_time)?;
     load::measure(&subject, Load::of(100.0, 1.0), real_time)?;
     let processes = subject.processes();
     let idle = system::memory_kib(&processes);
@@ -214,7 +244,7 @@ fn memory(kind: Kind, real_time: bool) -> Result<(f64, f64), BenchError> {
     let per_call = |kib: u64| (kib.saturating_sub(idle)) as f64 / outcome.up_max.max(1) as f64;
     println!(
         "{:>8} memory: idle {idle} KiB, {} calls held {held} KiB, 40 s later {after} KiB; {}",
-        kind.name(),
+        candidate.name(),
         outcome.up_max,
         report::line(&outcome)
     );

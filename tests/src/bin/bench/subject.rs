@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tests::loopback::LoopbackBlock;
-use tests::node::{Node, binary, with_threads};
+use tests::node::{Node, binary, instead, with_threads};
 use tests::process::Process;
 use tests::trio::{Setup, Trio};
 use tests::{http, resources, sipp, source, wait};
@@ -42,6 +42,39 @@ impl Kind {
             Self::Rtpengine => "kamailio+rtpengine",
         }
     }
+
+    /// Whether it is the peer that Banyan is compared with.
+    pub fn is_kamailio(self) -> bool {
+        matches!(self, Self::Kamailio | Self::Rtpengine)
+    }
+}
+
+/// What a column of the results is of.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Candidate {
+    /// Its kind.
+    pub kind: Kind,
+    /// Another build of Banyan, which runs instead of the bench's own.
+    pub program: Option<String>,
+}
+
+impl Candidate {
+    /// Its name in the tables.
+    pub fn name(&self) -> &'static str {
+        match self.program {
+            Some(_) => "beside",
+            None => self.kind.name(),
+        }
+    }
+}
+
+impl From<Kind> for Candidate {
+    fn from(kind: Kind) -> Self {
+        Self {
+            kind,
+            program: None,
+        }
+    }
 }
 
 /// A subject that runs.
@@ -68,12 +101,17 @@ impl Subject {
     ///
     /// # Errors
     /// When it does not answer, or when the node's data directory is in memory.
-    pub fn start(kind: Kind, real_time: bool) -> Result<Self, BenchError> {
-        match kind {
-            Kind::Banyan => start_banyan(0, &system::pin(SUBJECT_CORE, real_time)),
-            Kind::Cluster => start_cluster(3, 0, system::pin(SUBJECT_CORE, real_time)),
-            Kind::Anchored => start_node(0, &system::pin(SUBJECT_CORE, real_time), "anchored"),
-            Kind::Kamailio | Kind::Rtpengine => start_kamailio(real_time, kind == Kind::Rtpengine),
+    pub fn start(candidate: &Candidate, real_time: bool) -> Result<Self, BenchError> {
+        let mut launcher = system::pin(SUBJECT_CORE, real_time);
+        if let Some(program) = &candidate.program {
+            launcher.extend(instead(program));
+        }
+        match candidate.kind {
+            Kind::Banyan => start_banyan(0, &launcher),
+            Kind::Cluster => start_cluster(3, 0, launcher),
+            Kind::Anchored => start_node(0, &launcher, "anchored"),
+            Kind::Kamailio => start_kamailio(real_time, false),
+            Kind::Rtpengine => start_kamailio(real_time, true),
         }
     }
 

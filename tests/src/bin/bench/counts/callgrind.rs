@@ -1,5 +1,6 @@
 //! Runs a program under callgrind, and reads its profiles while it runs.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::process::Command;
@@ -67,42 +68,85 @@ fn failure(error: io::Error) -> BenchError {
     }
 }
 
-/// The sums of a profile.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Profile {
-    /// Those of user space, in all threads.
-    pub instructions: u64,
-    /// The calls into mimalloc that allocate or reallocate.
-    pub allocations: u64,
+/// The call graph of a profile. It has the instructions of user space, in all threads.
+#[derive(Debug, Default)]
+pub struct Profile<'a> {
+    /// The functions, by name.
+    pub functions: BTreeMap<&'a str, Function<'a>>,
 }
 
-impl Profile {
+/// The counts of one function.
+#[derive(Debug, Default)]
+pub struct Function<'a> {
+    /// Its instructions, without those of the functions that it calls.
+    pub own: u64,
+    /// The calls of it, by caller.
+    pub callers: BTreeMap<&'a str, Calls>,
+}
+
+/// The calls from one function to another.
+#[derive(Debug, Default)]
+pub struct Calls {
+    /// Their number.
+    pub count: u64,
+    /// The instructions until they returned.
+    pub instructions: u64,
+}
+
+impl<'a> Profile<'a> {
     /// Reads callgrind's format, with uncompressed names.
-    pub fn read(text: &str) -> Self {
-        let number = |rest: &str| -> u64 {
-            let first = rest.split_whitespace().next().unwrap_or_default();
-            first.parse().expect("callgrind writes a count")
+    pub fn read(text: &'a str) -> Self {
+        let number = |line: &str, column: usize| -> u64 {
+            // Callgrind may leave out a count of 0.
+            let word = line.split_whitespace().nth(column).unwrap_or("0");
+            word.parse().expect("callgrind writes a count")
         };
         let mut profile = Self::default();
         let mut caller = "";
         let mut callee = "";
-        for line in text.lines() {
+        let mut lines = text.lines();
+        while let Some(line) = lines.next() {
             if let Some(name) = line.strip_prefix("fn=") {
-                caller = name;
+                caller = without_depth(name);
             } else if let Some(name) = line.strip_prefix("cfn=") {
-                callee = name;
-            } else if let Some(rest) = line.strip_prefix("totals:") {
-                profile.instructions = number(rest);
-            } else if let Some(rest) = line.strip_prefix("calls=")
-                // One allocation passes several functions of mimalloc, so only the way in counts.
-                && !is_of_mimalloc(caller)
-                && is_of_mimalloc(callee)
-                && callee.contains("alloc")
+                callee = without_depth(name);
+            } else if let Some(rest) = line.strip_prefix("calls=") {
+                let function = profile.functions.entry(callee).or_default();
+                let calls = function.callers.entry(caller).or_default();
+                calls.count += number(rest, 0);
+                calls.instructions += number(lines.next().unwrap_or_default(), 1);
+            } else if line
+                .starts_with(|first: char| first.is_ascii_digit() || "+-*".contains(first))
             {
-                profile.allocations += number(rest);
+                profile.functions.entry(caller).or_default().own += number(line, 1);
             }
         }
         profile
+    }
+
+    /// All instructions.
+    pub fn instructions(&self) -> u64 {
+        self.functions.values().map(|function| function.own).sum()
+    }
+
+    /// The calls into mimalloc that allocate or reallocate.
+    pub fn allocations(&self) -> u64 {
+        self.functions
+            .iter()
+            .filter(|(name, _)| is_of_mimalloc(name) && name.contains("alloc"))
+            .flat_map(|(_, function)| &function.callers)
+            // One allocation passes several functions of mimalloc, so only the way in counts.
+            .filter(|(caller, _)| !is_of_mimalloc(caller))
+            .map(|(_, calls)| calls.count)
+            .sum()
+    }
+}
+
+/// Callgrind names a function `parse'2` while it is on the stack twice.
+fn without_depth(function: &str) -> &str {
+    match function.rsplit_once('\'') {
+        Some((name, depth)) if depth.parse::<u32>().is_ok() => name,
+        _ => function,
     }
 }
 
@@ -121,11 +165,9 @@ mod tests {
             fn=parse\n16 20\ncfn=mi_malloc_aligned\ncalls=3 50\n16 400\ncfn=mi_free\ncalls=3 20\n16 90\n\
             fn=grow\ncfn=mi_realloc_aligned\ncalls=2 70\n18 300\n\
             fn=mi_malloc_aligned\n50 100\ncfn=_mi_malloc_generic\ncalls=1 9\n51 300\n\
-            totals: 820\n";
-        let expected = Profile {
-            instructions: 820,
-            allocations: 5,
-        };
-        assert_eq!(Profile::read(text), expected);
+            totals: 120\n";
+        let profile = Profile::read(text);
+        assert_eq!(profile.instructions(), 120);
+        assert_eq!(profile.allocations(), 5);
     }
 }

@@ -2,7 +2,10 @@
 
 mod callgrind;
 mod kernel;
+mod raft;
 
+use std::fs;
+use std::io;
 use std::time::Duration;
 
 use tests::wait;
@@ -23,6 +26,8 @@ pub struct Options {
     media: Vec<&'static str>,
     /// A folder that keeps callgrind's profiles.
     save: Option<String>,
+    /// A folder of such profiles, which are read instead of running a node.
+    from: Option<String>,
 }
 
 impl Options {
@@ -36,6 +41,7 @@ impl Options {
             warm_up: load::WARM_UP_S,
             media: vec!["direct", "anchored"],
             save: None,
+            from: None,
         };
         let invalid = || BenchError::Usage(format!("invalid arguments: `{}`", words.join(" ")));
         for pair in words.chunks(2) {
@@ -46,6 +52,7 @@ impl Options {
                     options.media.retain(|media| *media == only);
                 }
                 ["--save", folder] => options.save = Some(folder.to_owned()),
+                ["--from", folder] => options.from = Some(folder.to_owned()),
                 _ => return Err(invalid()),
             }
         }
@@ -60,11 +67,10 @@ impl Options {
 pub fn run(options: &Options) -> Result<(), BenchError> {
     let mut rows = Vec::new();
     for media in &options.media {
-        println!("{media}: {SLOW_RATE} calls/s under callgrind, about a minute");
-        let mut counts = count_user_space(media, options.save.as_deref())?;
-        let seconds = options.warm_up + FAST_S;
-        println!("{media}: {} calls/s, {seconds} s", options.rate);
-        counts.extend(count_kernel(media, options)?);
+        let counts = match &options.from {
+            Some(folder) => Profiles::read(folder, media)?.counts(),
+            None => count(media, options)?,
+        };
         rows.resize(counts.len(), String::new());
         for (row, count) in rows.iter_mut().zip(counts) {
             if row.is_empty() {
@@ -77,6 +83,15 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
     println!("| --- |{}", " --- |".repeat(options.media.len()));
     println!("{}", rows.join("\n"));
     Ok(())
+}
+
+fn count(media: &str, options: &Options) -> Result<Vec<Count>, BenchError> {
+    println!("{media}: {SLOW_RATE} calls/s under callgrind, about a minute");
+    let mut counts = count_user_space(media, options.save.as_deref())?;
+    let seconds = options.warm_up + FAST_S;
+    println!("{media}: {} calls/s, {seconds} s", options.rate);
+    counts.extend(count_kernel(media, options)?);
+    Ok(counts)
 }
 
 /// One row of the table, for one kind of media.
@@ -96,6 +111,61 @@ impl Count {
     }
 }
 
+/// Callgrind's profiles of a node while it carries the calls, and while it is idle for as long.
+struct Profiles {
+    busy: String,
+    idle: String,
+}
+
+impl Profiles {
+    fn read(folder: &str, media: &str) -> Result<Self, BenchError> {
+        let failure = |error| BenchError::System {
+            what: "reading a saved profile",
+            error,
+        };
+        let [busy, idle] = Self::files(folder, media);
+        let busy = fs::read_to_string(busy).map_err(failure)?;
+        let idle = match fs::read_to_string(&idle) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                println!("warning: {idle} is missing, so the counts include the idle node's");
+                String::new()
+            }
+            text => text.map_err(failure)?,
+        };
+        Ok(Self { busy, idle })
+    }
+
+    fn save(&self, folder: &str, media: &str) -> io::Result<()> {
+        let [busy, idle] = Self::files(folder, media);
+        fs::create_dir_all(folder)?;
+        fs::write(busy, &self.busy)?;
+        fs::write(idle, &self.idle)
+    }
+
+    fn files(folder: &str, media: &str) -> [String; 2] {
+        ["", ".idle"].map(|suffix| format!("{folder}/callgrind.{media}{suffix}"))
+    }
+
+    fn counts(&self) -> Vec<Count> {
+        let busy = Profile::read(&self.busy);
+        let idle = Profile::read(&self.idle);
+        let each = |busy: u64, idle: u64| (busy as f64 - idle as f64) / (SLOW_RATE * SLOW_S);
+        let instructions = each(busy.instructions(), idle.instructions());
+        let of_raft = each(raft::instructions(&busy), raft::instructions(&idle));
+        let allocations = each(busy.allocations(), idle.allocations());
+        vec![
+            Count::new("instructions", SLOW_RATE, instructions, 0),
+            Count::new(
+                "the same without Raft's rounds",
+                SLOW_RATE,
+                instructions - of_raft,
+                0,
+            ),
+            Count::new("allocations", SLOW_RATE, allocations, 0),
+        ]
+    }
+}
+
 /// Counts instructions and allocations, less those of an idle node in the same time.
 fn count_user_space(media: &str, save: Option<&str>) -> Result<Vec<Count>, BenchError> {
     let mut callgrind = Callgrind::new()?;
@@ -106,37 +176,30 @@ fn count_user_space(media: &str, save: Option<&str>) -> Result<Vec<Count>, Bench
     wait::pass(USAGE_SUMMED);
 
     let rounds_before = rounds(&node);
-    let began = wait::now();
     callgrind.zero(process)?;
+    let began = wait::now();
     let calls = place(&node, Load::of(SLOW_RATE, SLOW_S))?;
     wait::pass(USAGE_SUMMED);
-    let text = callgrind.dump(process)?;
     let busy_time = began.elapsed();
+    let busy = callgrind.dump(process)?;
     let rounds = rounds(&node) - rounds_before;
-    let busy = Profile::read(&text);
-    if let Some(folder) = save {
-        let written = std::fs::create_dir_all(folder)
-            .and_then(|()| std::fs::write(format!("{folder}/callgrind.{media}"), text));
-        written.map_err(|error| BenchError::System {
-            what: "saving the profile",
-            error,
-        })?;
-    }
 
-    let began = wait::now();
     callgrind.zero(process)?;
-    wait::pass(USAGE_SUMMED);
-    let idle = Profile::read(&callgrind.dump(process)?);
-    let idle_share = busy_time.div_duration_f64(began.elapsed());
+    wait::pass(busy_time);
+    let idle = callgrind.dump(process)?;
 
-    let each = |busy: u64, idle: u64| (busy as f64 - idle as f64 * idle_share) / calls;
-    let instructions = each(busy.instructions, idle.instructions);
-    let allocations = each(busy.allocations, idle.allocations);
-    Ok(vec![
-        Count::new("instructions", SLOW_RATE, instructions, 0),
-        Count::new("allocations", SLOW_RATE, allocations, 0),
-        Count::new("rounds of Raft", SLOW_RATE, rounds / calls, 2),
-    ])
+    let profiles = Profiles { busy, idle };
+    if let Some(folder) = save {
+        profiles
+            .save(folder, media)
+            .map_err(|error| BenchError::System {
+                what: "saving the profiles",
+                error,
+            })?;
+    }
+    let mut counts = profiles.counts();
+    counts.push(Count::new("rounds of Raft", SLOW_RATE, rounds / calls, 2));
+    Ok(counts)
 }
 
 /// Counts what depends on how many calls share a batch. The node's periodic work is included.

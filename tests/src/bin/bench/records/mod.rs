@@ -76,7 +76,7 @@ pub fn run(options: &Options) -> Result<(), BenchError> {
         what: "keeping to one core",
         error: error.into(),
     })?;
-    let mut subject = Subject::start(Kind::Banyan, false)?;
+    let mut subject = Subject::start(&Kind::Banyan.into(), false)?;
     // Records are copies of one that is real.
     load::measure(&subject, Load::of(10.0, 0.5), real_time)?;
     let Subject::Banyan(node) = &mut subject else {
