@@ -11,7 +11,7 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     container: rust:1.95-bookworm
     env:
       BANYAN_COMMIT: ${{ github.sha }}
@@ -23,10 +23,11 @@ jobs:
       - name: Check that the tag names the version in Cargo.toml
         if: github.ref_type == 'tag'
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: cargo xtask package
+      - name: Train a profile, and build the packages with it
+        run: cargo xtask package --pgo
       - name: Place calls through the packaged program
         run: target/package/work/banyan demo
-      - name: Add the plain program and the checksums
+      - name: Collect the packages and the profile, and add the plain program and the checksums
         run: |
           mkdir release
           cp target/package/banyan* release/

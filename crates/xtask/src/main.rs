@@ -140,7 +140,7 @@ enum Command {
     Museum(museum::Options),
     /// Builds packages in target/package: .deb, .rpm and an OCI image.
     ///
-    /// Examples: cargo xtask package, cargo xtask package deb
+    /// Examples: cargo xtask package, cargo xtask package deb, cargo xtask package --pgo
     Package {
         /// The kinds of packages. Default: all.
         #[arg(value_enum)]
@@ -148,6 +148,9 @@ enum Command {
         /// Pack this program instead of building one.
         #[arg(long, value_name = "FILE")]
         program: Option<PathBuf>,
+        /// Optimise the program with a profile, as for a release. Without a file, trains a new one.
+        #[arg(long, value_name = "PROFILE", conflicts_with = "program")]
+        pgo: Option<Option<PathBuf>>,
     },
     /// Runs the demo with its sample traffic, and saves the manual's picture of the console.
     ///
@@ -222,7 +225,16 @@ fn main() -> ExitCode {
         Command::Bench { arguments } => bench::run(&arguments),
         Command::Fuzz { seconds, targets } => fuzz::run(seconds, &targets),
         Command::Museum(options) => museum::run(&options),
-        Command::Package { kinds, program } => package::run(&kinds, program),
+        Command::Package {
+            kinds,
+            pgo: Some(profile),
+            ..
+        } => package::run_with_pgo(&kinds, profile.as_deref()),
+        Command::Package {
+            kinds,
+            program,
+            pgo: None,
+        } => package::run(&kinds, program),
         Command::Screenshot { minutes } => demo::screenshot(minutes),
         Command::Ebpf => ebpf::build(),
         Command::Lint => lint::run(),

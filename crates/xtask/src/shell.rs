@@ -265,6 +265,8 @@ pub enum Failure {
     NoTests { filter: String },
     /// Tests ran, and at least one failed.
     Tests { profile: &'static str },
+    /// A profile-guided build is not possible, and what to do about it.
+    Pgo(String),
     /// The build has already failed during this command.
     EarlierBuild,
     /// Several independent steps failed.
@@ -340,6 +342,7 @@ impl fmt::Display for Failure {
                 )
             }
             Self::Tests { profile } => write!(f, "tests failed (nextest profile `{profile}`)"),
+            Self::Pgo(why) => f.write_str(why),
             Self::EarlierBuild => f.write_str("the build has already failed"),
             Self::Several(failures) => {
                 let lines: Vec<String> = failures.iter().map(Failure::to_string).collect();
@@ -372,6 +375,12 @@ pub fn crate_folder(name: &str) -> Option<PathBuf> {
 pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| root().join("target"), |dir| root().join(dir))
+}
+
+/// The folder of the Rust toolchain.
+pub fn sysroot() -> Result<PathBuf, Failure> {
+    let line = Run::new("rustc").args(["--print", "sysroot"]).read()?;
+    Ok(line.trim().into())
 }
 
 /// The node's binary in the profile that demo, tests and simulation share.

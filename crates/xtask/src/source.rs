@@ -37,33 +37,37 @@ impl Source {
         if !git(root, &["status", "--porcelain", "--untracked-files=normal"])?.is_empty() {
             commit.push_str("+dirty");
         }
-        let listing = git(
-            root,
-            &[
-                "ls-files",
-                "-z",
-                "--cached",
-                "--others",
-                "--exclude-standard",
-            ],
-        )?;
-        let mut names: Vec<&str> = listing.split_terminator('\0').collect();
-        names.sort_unstable();
-        let mut hasher = DefaultHasher::new();
-        for name in names {
-            let path = root.join(name);
-            // Git lists a deleted file until the deletion is staged.
-            if !path.is_file() {
-                continue;
-            }
-            let is_executable = fs::metadata(&path).ok()?.permissions().mode() & 0o100 != 0;
-            (name, is_executable, fs::read(&path).ok()?).hash(&mut hasher);
-        }
         Some(Self {
             commit,
-            digest: Some(hasher.finish()),
+            digest: Some(digest(root, &[])?),
         })
     }
+}
+
+/// A hash of the files that match git's pathspecs, or of all with none. Files that git ignores are left out.
+pub fn digest(root: &Path, pathspecs: &[&str]) -> Option<u64> {
+    let list = [
+        "ls-files",
+        "-z",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+        "--",
+    ];
+    let listing = git(root, &[&list, pathspecs].concat())?;
+    let mut names: Vec<&str> = listing.split_terminator('\0').collect();
+    names.sort_unstable();
+    let mut hasher = DefaultHasher::new();
+    for name in names {
+        let path = root.join(name);
+        // Git lists a deleted file until the deletion is staged.
+        if !path.is_file() {
+            continue;
+        }
+        let is_executable = fs::metadata(&path).ok()?.permissions().mode() & 0o100 != 0;
+        (name, is_executable, fs::read(&path).ok()?).hash(&mut hasher);
+    }
+    Some(hasher.finish())
 }
 
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {

@@ -2,6 +2,7 @@
 
 mod deb;
 mod image;
+mod pgo;
 mod rpm;
 mod twice;
 
@@ -52,11 +53,21 @@ pub fn run(kinds: &[Kind], program: Option<PathBuf>) -> Result<(), Failure> {
     let built = match program {
         Some(program) => program,
         None => {
-            build()?;
+            cargo_build("build.rustflags", None)?.run()?;
             shell::target().join("dist/banyan")
         }
     };
-    let release = Release::prepare(&built)?;
+    pack(kinds, &built)
+}
+
+/// Builds the program with this profile, or with a new one, and packs it.
+pub fn run_with_pgo(kinds: &[Kind], profile: Option<&Path>) -> Result<(), Failure> {
+    packages::packaging()?;
+    pack(kinds, &pgo::build(profile)?)
+}
+
+fn pack(kinds: &[Kind], built: &Path) -> Result<(), Failure> {
+    let release = Release::prepare(built)?;
     let all = [Kind::Deb, Kind::Rpm, Kind::Image];
     for kind in if kinds.is_empty() { &all } else { kinds } {
         match kind {
@@ -77,27 +88,28 @@ fn commit_time() -> Result<String, Failure> {
     Ok(output.trim().to_owned())
 }
 
-/// Builds the program without embedded paths or build time. C compilers take the time from the variable.
-fn build() -> Result<(), Failure> {
+/// The Debian name of this machine's architecture.
+fn architecture() -> Result<String, Failure> {
+    let output = Run::new("dpkg").args(["--print-architecture"]).read()?;
+    Ok(output.trim().to_owned())
+}
+
+/// The command that builds the program without embedded paths or build time. C compilers take the time from the
+/// variable. Rust's flags, with the further `flag`, go into Cargo's setting `key`.
+fn cargo_build(key: &str, flag: Option<&str>) -> Result<Run, Failure> {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let cargo = home.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cargo")));
-    let compiler = PathBuf::from(
-        Run::new("rustc")
-            .args(["--print", "sysroot"])
-            .read()?
-            .trim(),
-    );
     // If two prefixes match, the compilers use the last one.
     let prefixes = [
         (cargo, "/cargo"),
-        (Some(compiler), "/rust"),
+        (Some(shell::sysroot()?), "/rust"),
         (Some(shell::root()), "/banyan"),
         (Some(shell::target()), "/target"),
     ];
     let prefixes = prefixes
         .iter()
         .filter_map(|(prefix, name)| Some(format!("{}={name}", prefix.as_ref()?.display())));
-    let (rust, c): (Vec<_>, Vec<_>) = prefixes
+    let (mut rust, c): (Vec<_>, Vec<_>) = prefixes
         .map(|mapping| {
             (
                 format!("--remap-path-prefix={mapping}"),
@@ -105,7 +117,8 @@ fn build() -> Result<(), Failure> {
             )
         })
         .unzip();
-    Run::cargo("build")
+    rust.extend(flag.map(str::to_owned));
+    Ok(Run::cargo("build")
         .args([
             "--profile",
             "dist",
@@ -114,29 +127,20 @@ fn build() -> Result<(), Failure> {
             "banyan",
             "--config",
         ])
-        .args([format!("build.rustflags={rust:?}")])
+        .args([format!("{key}={rust:?}")])
         .env("CFLAGS", c.join(" "))
-        .env("SOURCE_DATE_EPOCH", commit_time()?)
-        .run()
+        .env("SOURCE_DATE_EPOCH", commit_time()?))
 }
 
 impl Release {
     fn prepare(built: &Path) -> Result<Self, Failure> {
         let work = shell::target().join("package/work");
-        if work.exists() {
-            fs::remove_dir_all(&work).map_err(Failure::file(&work))?;
-        }
+        remove_folder(&work)?;
         create(&work)?;
-        let read = |program: &str, arguments: &[&str]| {
-            Run::new(program)
-                .args(arguments)
-                .read()
-                .map(|output| output.trim().to_owned())
-        };
         let release = Release {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             time: commit_time()?,
-            architecture: read("dpkg", &["--print-architecture"])?,
+            architecture: architecture()?,
             home_page: env!("CARGO_PKG_REPOSITORY").to_owned(),
             out: shell::target().join("package"),
             program: work.join("banyan"),
@@ -234,6 +238,13 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 
 fn create(path: &Path) -> Result<(), Failure> {
     fs::create_dir_all(path).map_err(Failure::file(path))
+}
+
+fn remove_folder(path: &Path) -> Result<(), Failure> {
+    if path.exists() {
+        fs::remove_dir_all(path).map_err(Failure::file(path))?;
+    }
+    Ok(())
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
