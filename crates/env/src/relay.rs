@@ -362,7 +362,7 @@ pub trait Relay: Send + Sync + 'static {
     /// entry on such a pair drops them. If sockets are short, the first ports count. False if one could not be bound.
     fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool;
     /// Whether a stream still arrives at a free pair.
-    fn is_receiving(&self, local: SocketAddr) -> bool;
+    fn is_receiving(&self, now: Instant, local: SocketAddr) -> bool;
     /// Ends the watch of a pair, because a call has taken it.
     fn assign(&self, local: SocketAddr, port_use: PortUse);
     /// Sets whether a side's port has been sent in SDP, as it is presumed at first. Any stream that arrives while it

@@ -217,7 +217,7 @@ impl PortPool {
         is_receiving: impl Fn(PortPair) -> bool,
     ) -> Vec<PortPair> {
         self.end_quarantines(now);
-        let mut pairs = Vec::new();
+        let mut pairs = Vec::with_capacity(count.min(self.size()));
         let mut add = |indices: &mut dyn Iterator<Item = u16>| {
             let mut quiet = 0;
             for pair in indices

@@ -1,7 +1,7 @@
 //! What arrives at media ports between two calls. The session of a call leaves its streams here, the sockets of watched
 //! ports add theirs, and the next session takes them all.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use env::PortUse;
@@ -13,12 +13,14 @@ use media::{Component, EarlierStreams};
 #[derive(Default)]
 pub struct FreePorts {
     streams: BTreeMap<SocketAddr, EarlierStreams>,
-    watched: BTreeMap<IpAddr, BTreeSet<u16>>,
+    /// The ports are in ascending order.
+    watched: BTreeMap<IpAddr, Vec<u16>>,
 }
 
 impl FreePorts {
-    /// See [`env::Relay::watch`].
-    pub fn watch(&mut self, ip: IpAddr, ports: BTreeSet<u16>) {
+    /// See [`env::Relay::watch`]. The ports are in ascending order, each once.
+    pub fn watch(&mut self, ip: IpAddr, ports: Vec<u16>) {
+        debug_assert!(ports.is_sorted_by(|port, next| port < next));
         self.watched.insert(ip, ports);
     }
 
@@ -38,7 +40,7 @@ impl FreePorts {
         if self
             .watched
             .get(&local.ip())
-            .is_some_and(|ports| ports.contains(&local.port()))
+            .is_some_and(|ports| ports.binary_search(&local.port()).is_ok())
         {
             self.streams
                 .entry(local)
@@ -56,8 +58,10 @@ impl FreePorts {
 
     /// See [`env::Relay::assign`].
     pub fn assign(&mut self, local: SocketAddr, port_use: PortUse) {
-        if let Some(ports) = self.watched.get_mut(&local.ip()) {
-            ports.remove(&local.port());
+        if let Some(ports) = self.watched.get_mut(&local.ip())
+            && let Ok(at) = ports.binary_search(&local.port())
+        {
+            ports.remove(at);
         }
         if port_use == PortUse::Continued {
             self.streams.remove(&local);

@@ -422,7 +422,9 @@ impl Relay for SocketRelay {
     }
 
     fn watch(&self, ip: IpAddr, ports: &[u16]) -> bool {
-        let ports = ports.iter().copied().take(self.watched_max).collect();
+        let mut ports = ports.get(..self.watched_max).unwrap_or(ports).to_vec();
+        ports.sort_unstable();
+        ports.dedup();
         let missing = lock(&self.pool).watch(ip, &ports);
         self.shared.free_ports().watch(ip, ports);
         let mut is_complete = true;
@@ -432,10 +434,8 @@ impl Relay for SocketRelay {
         is_complete
     }
 
-    fn is_receiving(&self, local: SocketAddr) -> bool {
-        self.shared
-            .free_ports()
-            .is_receiving(self.clock.now(), local)
+    fn is_receiving(&self, now: Instant, local: SocketAddr) -> bool {
+        self.shared.free_ports().is_receiving(now, local)
     }
 
     fn assign(&self, local: SocketAddr, port_use: PortUse) {

@@ -4,7 +4,7 @@
 //! rest was short, which it is on a busy node. Nothing that arrives for a pair here reaches a later call: a relay thread
 //! reads it, and a pair that is not empty when it is needed is replaced.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -73,15 +73,21 @@ impl SocketPool {
         Some(pair)
     }
 
-    /// Watches these ports of an address and no others. Returns those that need a pair from [`SocketPool::add_watched`].
-    pub(super) fn watch(&mut self, ip: IpAddr, ports: &BTreeSet<u16>) -> Vec<SocketAddr> {
-        self.watched
-            .retain(|(port, at), _| *at != ip || ports.contains(port));
-        let mut missing = Vec::new();
-        for local in ports.iter().map(|port| SocketAddr::new(ip, *port)) {
-            if self.watched.contains_key(&key(local)) {
-                continue;
+    /// Watches these ports of an address, which are in ascending order, and no others. Returns those that need a pair from
+    /// [`SocketPool::add_watched`].
+    pub(super) fn watch(&mut self, ip: IpAddr, ports: &[u16]) -> Vec<SocketAddr> {
+        // Both have the same order, so one pass finds the few differences.
+        let mut wanted = ports.iter().copied().peekable();
+        let mut added = Vec::new();
+        self.watched.retain(|(port, at), _| {
+            while let Some(skipped) = wanted.next_if(|wanted| *at == ip && wanted < port) {
+                added.push(skipped);
             }
+            *at != ip || wanted.next_if_eq(port).is_some()
+        });
+        let mut missing = Vec::new();
+        for port in added.into_iter().chain(wanted) {
+            let local = SocketAddr::new(ip, port);
             match self.take_idle(local) {
                 Some(pair) => self.add_watched(pair),
                 None if self.has_room(missing.len()) => missing.push(local),

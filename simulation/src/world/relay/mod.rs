@@ -267,15 +267,13 @@ impl Relay for MemoryRelay {
         for port in ports.difference(&before) {
             is_complete &= self.bind_watched(SocketAddr::new(ip, *port)).is_ok();
         }
+        let ports = Vec::from_iter(ports);
         self.worker.shared.free_ports().watch(ip, ports);
         is_complete
     }
 
-    fn is_receiving(&self, local: SocketAddr) -> bool {
-        self.worker
-            .shared
-            .free_ports()
-            .is_receiving(self.worker.spawn.clock.now(), local)
+    fn is_receiving(&self, now: Instant, local: SocketAddr) -> bool {
+        self.worker.shared.free_ports().is_receiving(now, local)
     }
 
     fn assign(&self, local: SocketAddr, port_use: PortUse) {

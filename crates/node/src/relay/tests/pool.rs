@@ -213,10 +213,11 @@ fn a_stream_at_a_watched_port_does_not_reach_the_next_call() {
     move_to_own_address(&mut world);
     let ingress = world.entry.ingress.local;
     assert!(world.relay.watch(ingress.ip(), &[ingress.port()]));
-    assert!(!world.relay.is_receiving(ingress));
+    let is_receiving = || world.relay.is_receiving(world.clock.now(), ingress);
+    assert!(!is_receiving());
     let earlier = Peer::new();
     earlier.rtp.send_to(&rtp(1), ingress).expect("send");
-    wait_until(|| world.relay.is_receiving(ingress));
+    wait_until(is_receiving);
 
     world.relay.assign(ingress, env::PortUse::New);
     begin_call(&world);
@@ -236,4 +237,23 @@ fn a_watched_port_stays_open_until_its_own_watch_ends() {
     assert!(is_open(ingress));
     world.relay.watch(ingress.ip(), &[]);
     assert!(!is_open(ingress));
+}
+
+#[test]
+fn a_changed_watch_opens_and_closes_only_the_ports_that_differ() {
+    let mut world = World::new();
+    end_call(&world);
+    move_to_own_address(&mut world);
+    let ip = world.entry.ingress.local.ip();
+    let ports = [21_000, 21_002, 21_004, 21_006, 21_008];
+    let open = || ports.map(|port| is_open(SocketAddr::new(ip, port)));
+    assert!(world.relay.watch(ip, &[21_006, 21_002]));
+    assert_eq!(open(), [false, true, false, true, false]);
+    // A port that is bound again would fail.
+    assert!(
+        world
+            .relay
+            .watch(ip, &[21_008, 21_000, 21_006, 21_004, 21_000])
+    );
+    assert_eq!(open(), [true, false, true, true, true]);
 }

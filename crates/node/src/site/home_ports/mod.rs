@@ -65,9 +65,9 @@ impl HomePorts {
             .iter()
             .flat_map(|range| std::iter::repeat_n(range, count))
         {
-            let mut pair = pool.allocate(now, range, |pair| watch.is_receiving(pair));
+            let mut pair = pool.allocate(now, range, |pair| watch.is_receiving(now, pair));
             if pair.is_none() && is_emergency {
-                pair = pool.allocate(now, &(0..=u16::MAX), |pair| watch.is_receiving(pair));
+                pair = pool.allocate(now, &(0..=u16::MAX), |pair| watch.is_receiving(now, pair));
             }
             let Some(pair) = pair else {
                 for pair in taken {

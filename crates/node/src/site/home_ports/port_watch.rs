@@ -59,9 +59,9 @@ impl PortWatch {
     }
 
     /// Whether a stream still arrives at a free pair.
-    pub(crate) fn is_receiving(&self, pair: PortPair) -> bool {
+    pub(crate) fn is_receiving(&self, now: Instant, pair: PortPair) -> bool {
         self.addresses(pair)
-            .any(|local| self.relay.is_receiving(local))
+            .any(|local| self.relay.is_receiving(now, local))
     }
 
     /// Ends the watch of pairs that a call has taken.
@@ -92,7 +92,7 @@ impl PortWatch {
             return;
         }
         let lead = LEAD_REFRESHES * std::mem::take(&mut self.taken);
-        let is_receiving = |pair| self.is_receiving(pair);
+        let is_receiving = |pair| self.is_receiving(now, pair);
         let mut pairs = pool.upcoming(
             now,
             &(0..=u16::MAX),
