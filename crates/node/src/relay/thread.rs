@@ -114,6 +114,7 @@ impl RelayThread {
             mailbox: Arc::clone(&mailbox),
             shared,
             pool,
+            changes: Vec::new(),
             streams: Vec::new(),
             keys: Keys::default(),
             playing: BTreeSet::new(),
@@ -244,6 +245,8 @@ struct Worker {
     mailbox: Arc<Mailbox>,
     shared: Arc<Shared>,
     pool: Arc<Mutex<SocketPool>>,
+    /// Empty between rounds. It changes places with the mailbox's list, so that both keep their capacity.
+    changes: Vec<Change>,
     /// By their slots.
     streams: Vec<Option<Stream>>,
     keys: Keys,
@@ -358,8 +361,8 @@ impl Worker {
         if !self.mailbox.has_changes.swap(false, Ordering::SeqCst) {
             return true;
         }
-        let changes = std::mem::take(&mut lock(&self.mailbox.posted).changes);
-        for change in changes {
+        std::mem::swap(&mut self.changes, &mut lock(&self.mailbox.posted).changes);
+        for change in self.changes.drain(..) {
             match change {
                 Change::Add(Slot(index), stream, descriptors) => {
                     self.keys.add(Slot(index), descriptors);
