@@ -25,7 +25,7 @@ impl<'a> Line<'a> {
         if self.kind != b'a' {
             return None;
         }
-        match memchr::memchr(b':', self.value) {
+        match self.value.iter().position(|byte| *byte == b':') {
             Some(colon) => Some((self.value.get(..colon)?, self.value.get(colon + 1..))),
             None => Some((self.value.trim_ascii_end(), None)),
         }
@@ -38,6 +38,7 @@ impl<'a> Line<'a> {
 }
 
 /// The lines of a body, each checked for its shape.
+#[derive(Clone)]
 pub(crate) struct Lines<'a> {
     rest: &'a [u8],
     number: u16,
@@ -51,60 +52,52 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn read_line(&mut self) -> Option<Result<Line<'a>, ParseError>> {
-        while !self.rest.is_empty() {
-            // A value may not contain NUL or CR (byte-string, RFC 4566 §9), so most lines need only one scan.
-            let stop = memchr::memchr3(b'\n', b'\r', 0, self.rest).unwrap_or(self.rest.len());
-            let (end, is_clean) = match self.rest.get(stop..) {
-                Some([b'\r', b'\n', ..]) => (stop + 2, true),
-                Some([b'\n', ..]) => (stop + 1, true),
-                Some([_, after @ ..]) => (
-                    memchr::memchr(b'\n', after).map_or(self.rest.len(), |lf| stop + lf + 2),
-                    false,
-                ),
-                _ => (self.rest.len(), true),
-            };
-            let (raw, rest) = self.rest.split_at(end);
-            self.rest = rest;
-            self.number = self.number.saturating_add(1);
-            let text = raw.strip_suffix(b"\n").unwrap_or(raw);
-            let text = text.strip_suffix(b"\r").unwrap_or(text);
-            // Skip blank lines, and the NUL that ends a C string.
-            if text.iter().all(|b| matches!(b, b' ' | b'\t' | b'\r' | 0)) {
-                continue;
-            }
-            let is_clean = is_clean || memchr::memchr2(0, b'\r', text).is_none();
-            return Some(if is_clean {
-                parse_line(text, raw, self.number)
-            } else {
-                Err(ParseError::ForbiddenByte { line: self.number })
-            });
-        }
-        None
+    /// Skips a line that is not `<type>=<value>`. Gives whether it is blank, or the NUL that ends a C string.
+    #[cold]
+    fn skip_blank(&mut self) -> bool {
+        let end = memchr::memchr(b'\n', self.rest).map_or(self.rest.len(), |lf| lf + 1);
+        let (raw, rest) = self.rest.split_at(end);
+        self.rest = rest;
+        raw.iter()
+            .all(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | 0))
     }
-}
-
-fn parse_line<'a>(text: &'a [u8], raw: &'a [u8], number: u16) -> Result<Line<'a>, ParseError> {
-    let [kind @ b'a'..=b'z', b'=', value @ ..] = text else {
-        return Err(ParseError::NotALine { line: number });
-    };
-    Ok(Line {
-        kind: *kind,
-        value,
-        raw,
-        number,
-    })
 }
 
 impl<'a> Iterator for Lines<'a> {
     type Item = Result<Line<'a>, ParseError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        let item = self.read_line();
-        if !matches!(item, Some(Ok(_))) {
-            self.rest = &[];
+        while !self.rest.is_empty() {
+            self.number = self.number.saturating_add(1);
+            let number = self.number;
+            // A value may not contain NUL or CR (byte-string, RFC 4566 §9), so one scan finds its end and checks it.
+            let stop = memchr::memchr3(b'\n', b'\r', 0, self.rest).unwrap_or(self.rest.len());
+            let (text, after) = self.rest.split_at(stop);
+            let next = match after {
+                [b'\r', b'\n', next @ ..] | [b'\n', next @ ..] => Some(next),
+                [b'\r'] | [] => Some(&[][..]),
+                _ => None,
+            };
+            if let ([kind @ b'a'..=b'z', b'=', value @ ..], Some(next)) = (text, next) {
+                let (raw, rest) = self.rest.split_at(self.rest.len() - next.len());
+                self.rest = rest;
+                return Some(Ok(Line {
+                    kind: *kind,
+                    value,
+                    raw,
+                    number,
+                }));
+            }
+            if !self.skip_blank() {
+                self.rest = &[];
+                return Some(Err(match next {
+                    Some(_) => ParseError::NotALine { line: number },
+                    None => ParseError::ForbiddenByte { line: number },
+                }));
+            }
         }
-        item
+        None
     }
 }
 
