@@ -350,11 +350,10 @@ impl<'s, 'a> Writer<'_, 's, 'a> {
             _ => None,
         };
         let protocol = self.protocol(media);
-        let events = if is_rtp_audio && media.events().is_none() {
-            self.rewrite.events
-        } else {
-            None
-        };
+        let events = self
+            .rewrite
+            .events
+            .filter(|_| is_rtp_audio && media.events().is_none());
         if port.is_none() && kept.is_none() && events.is_none() && protocol == media.protocol {
             self.out.extend_from_slice(line.raw);
             return Ok(());
@@ -483,15 +482,15 @@ impl<'s, 'a> Writer<'_, 's, 'a> {
     }
 
     fn write_number(&mut self, mut number: u64) {
-        let mut digits: SmallVec<[u8; 20]> = SmallVec::new();
+        let start = self.out.len();
         loop {
-            digits.push(b'0' + (number % 10) as u8);
+            self.out.push(b'0' + (number % 10) as u8);
             number /= 10;
             if number == 0 {
                 break;
             }
         }
-        self.out.extend(digits.into_iter().rev());
+        self.out.split_at_mut(start).1.reverse();
     }
 }
 
