@@ -47,7 +47,7 @@ pub(crate) struct Media {
     relay: Relay,
     legs: Sides<LegMedia>,
     /// The current SDP at both ends of the bridge, from the answer on.
-    agreed: Option<Box<Sides<Described>>>,
+    agreed: Option<Sides<Described>>,
     /// Present while callees are tried, which a flow also does for an answered caller.
     offers: Option<Offers>,
     /// Whether this owner of the call has written SDP for each side.
@@ -217,7 +217,7 @@ impl Media {
             })));
         }
         media.offers = None;
-        media.agreed = Some(Box::new(Sides::from_fn(|side| {
+        media.agreed = Some(Sides::from_fn(|side| {
             let LegState {
                 local_sdp,
                 remote_sdp,
@@ -229,7 +229,7 @@ impl Media {
                 theirs: remote_sdp.clone(),
                 latched: *latched,
             }
-        })));
+        }));
         if *acked {
             media.end_setup();
         }
@@ -365,7 +365,7 @@ impl Media {
         assert!(offers.is_some(), "an answer follows an offer");
         match &mut self.agreed {
             Some(agreed) => agreed.egress = egress,
-            None => self.agreed = Some(Box::new(Sides { ingress, egress })),
+            None => self.agreed = Some(Sides { ingress, egress }),
         }
     }
 
