@@ -1,5 +1,8 @@
 //! The actor of one call: drives `call::Call` and executes its outputs.
 
+mod relay_changes;
+mod tasks;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +11,12 @@ use ::call::{
     Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Closing, Context,
     Findings, Input, Output, RelayChange,
 };
-use env::{BoxFuture, RelayEntry, RtpSource};
+use env::BoxFuture;
 use futures::future::{Either, select};
 use machine::museum::planted;
 use machine::{Instant, WallTime};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
-use tracing::{Instrument as _, Span};
-use trunk::{Hop, Wanted};
+use tracing::Span;
 
 use crate::calls::actor::kept::KeptAddressState;
 use crate::calls::actor::media;
@@ -423,21 +425,6 @@ impl CallActor {
         self.calls.prepare_passivation(state.id);
     }
 
-    /// Starts a task that sends its result to the actor, which is not passivated meanwhile.
-    fn spawn_task(
-        &self,
-        name: &'static str,
-        tasks: &Arc<()>,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) {
-        let running = tasks.clone();
-        let task = task.instrument(self.span.clone());
-        self.calls.site.spawn(name, async move {
-            task.await;
-            drop(running);
-        });
-    }
-
     /// The current time. Within a call, wall time is the start time plus monotonic time: otherwise a clock change would
     /// alter the call's duration in its CDR and on the bill.
     fn time(&self, (began, wall): (Instant, WallTime)) -> (Instant, WallTime) {
@@ -723,151 +710,5 @@ impl CallActor {
             self.calls.forget(state.id, cached);
             me.stop(None);
         }
-    }
-
-    fn locate(
-        &self,
-        (me, tasks): (&ActorRef<Msg>, &Arc<()>),
-        home: &Home,
-        (wanted, draw): (Wanted, u64),
-        input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
-    ) {
-        let me = me.clone();
-        let locator = self.calls.common.locator.clone();
-        let found = locator.locate(home.context(), wanted, draw);
-        self.spawn_task("locate", tasks, async move {
-            let _ = me.send_message(Msg::input(input(found.await)));
-        });
-    }
-
-    fn look_up(
-        &self,
-        me: &ActorRef<Msg>,
-        tasks: &Arc<()>,
-        asker: &Asker,
-        queries: Vec<trunk::NumberQuery>,
-    ) {
-        let me = me.clone();
-        let started = self.calls.common.numbers.start(asker, queries);
-        self.spawn_task("portability", tasks, async move {
-            let numbers = match started {
-                Either::Left(cached) => cached,
-                Either::Right(pending) => pending.await,
-            };
-            let _ = me.send_message(Msg::input(Input::NumbersLookedUp(numbers)));
-        });
-    }
-
-    fn send_lookup(&self, me: &ActorRef<Msg>, tasks: &Arc<()>, lookup: call::LookupRequest) {
-        let me = me.clone();
-        let attempt = lookup.attempt;
-        let site = &self.calls.site;
-        let url = lookup.url.redacted();
-        let has_shares = site.cluster.resources().has_shares();
-        let permit = self.calls.common.lookups.take(&lookup, has_shares);
-        let web = site.world.documents.as_ref();
-        let request = web.map(|web| permit.map(|permit| (permit, web.post(lookup))));
-        self.spawn_task("lookup", tasks, async move {
-            let answer = match request {
-                Some(Ok((_permit, answer))) => answer.await.map(Some),
-                Some(Err(limit)) => Err(limit.to_string()),
-                None => Ok(None),
-            };
-            let body = match answer {
-                Ok(body) => body,
-                Err(why) => {
-                    tracing::warn!(
-                        url,
-                        why,
-                        "a routing look-up failed; check the service at this URL"
-                    );
-                    None
-                }
-            };
-            let _ = me.send_message(Msg::input(Input::Routed(attempt, body)));
-        });
-    }
-
-    /// Sends a message to the call's media actor, if the call has a session.
-    fn send_to_media(&self, id: CallId, msg: media::Msg) {
-        if let Some(media) = self.calls.existing_media(id) {
-            media.send(msg);
-        }
-    }
-
-    fn relay(&self, me: &ActorRef<Msg>, id: CallId, committer: &Committer, change: RelayChange) {
-        let relay = &*self.calls.site.world.relay;
-        match change {
-            RelayChange::Set(index, entry) => {
-                // Synchronous: the relay must have the change before a peer learns of it and sends media.
-                if let Some((session, _)) = self.calls.media(id) {
-                    // At a floating address the guard decides how long media goes on.
-                    let unleased = committer.is_node()
-                        && self.calls.site.config.is_own(entry.ingress.local.ip());
-                    tenant_shares::count_transcoding(&self.calls, id, index, &entry);
-                    let entry = RelayEntry { unleased, ..*entry };
-                    media::set(&self.calls.site, session, index, entry);
-                }
-            }
-            RelayChange::Add(..)
-            | RelayChange::Borrow(..)
-            | RelayChange::Count
-            | RelayChange::LastPacket => {
-                unreachable!("`pump` handles the changes that have a result")
-            }
-            RelayChange::PlayAudio(index, playback) => {
-                if let Some((_, media)) = self.calls.media(id) {
-                    media.send(media::Msg::Play(index, playback));
-                }
-            }
-            RelayChange::ConvertDigit(index, side, digit, ms) => {
-                if let Some((_, media)) = self.calls.media(id) {
-                    media.send(media::Msg::Dtmf(index, side, digit, ms));
-                }
-            }
-            RelayChange::SendDigit(index, to, digit, ms) => {
-                self.send_to_media(id, media::Msg::SendDigit(index, to, digit, ms));
-            }
-            RelayChange::Attach(index, number, attachment) => {
-                if let Some(media) = self.calls.existing_media(id) {
-                    media.attach(relay, index, number, attachment);
-                }
-            }
-            RelayChange::Pause(index, true, except) => {
-                if let Some(media) = self.calls.existing_media(id) {
-                    media.pause(relay, index, &except);
-                }
-            }
-            RelayChange::Pause(index, false, _) => {
-                self.send_to_media(id, media::Msg::Resume(index));
-            }
-            RelayChange::Block(foreign) => {
-                // Synchronous: the entries that follow would admit the foreign stream.
-                if let Some(session) = self.calls.session(id) {
-                    let source = RtpSource {
-                        address: foreign.from,
-                        ssrc: foreign.ssrc,
-                    };
-                    relay.block(session.stream(foreign.stream), foreign.side.into(), source);
-                }
-            }
-            RelayChange::Recorded(mark) => {
-                if let Some((_, media)) = self.calls.media(id) {
-                    media.send(media::Msg::Recorded(mark));
-                }
-            }
-            RelayChange::Remove => match self.calls.release_media(id) {
-                Some(media) => media.send(media::Msg::Remove(Some(me.clone()))),
-                // Nothing was relayed, so nothing was measured.
-                None => self.report_no_quality(me),
-            },
-        }
-    }
-
-    fn report_no_quality(&self, me: &ActorRef<Msg>) {
-        let _ = me.send_message(Msg::input(Input::Quality {
-            ingress: None,
-            egress: None,
-        }));
     }
 }
