@@ -214,7 +214,7 @@ impl Dispatcher {
     pub(crate) fn applied(&self, id: CallId, outcome: Outcome) {
         match self.common.emergencies.settle(id, &outcome) {
             Settled::Other => {
-                self.send(id, Msg::input(Input::Applied(outcome)));
+                self.send(id, Msg::Applied(outcome));
             }
             Settled::Recorded => {
                 tracing::info!(call = %id, "the emergency call that began without a majority is now replicated");

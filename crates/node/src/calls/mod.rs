@@ -322,7 +322,7 @@ impl Calls {
         };
         match known {
             Some(outcome) => {
-                self.send(id, Msg::input(Input::Applied(outcome)));
+                self.send(id, Msg::Applied(outcome));
             }
             None => self.site.cluster.propose(id, home.id, home.epoch, command),
         }

@@ -4,12 +4,12 @@ mod relay_changes;
 mod tasks;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ::call::{
     Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Closing, Context,
-    Findings, Input, Output, RelayChange,
+    Findings, Input, Outcome, Output, RelayChange,
 };
 use env::BoxFuture;
 use futures::future::{Either, select};
@@ -36,6 +36,8 @@ use crate::site::time::later;
 pub(crate) enum Msg {
     /// An input of the call. Boxed, because an idle actor reserves room for several messages of the largest size.
     Input(Box<Input>),
+    /// The input [`Input::Applied`]. Half of all messages are these, and they need no box.
+    Applied(Outcome),
     /// A deadline of the call passed.
     Due,
     /// The results of the look-ups about the caller.
@@ -114,8 +116,8 @@ pub(crate) struct State {
     withheld: Option<Vec<CallCommand>>,
     /// Whether `deadline` is that for passivation, and not the call's.
     is_idling: bool,
-    /// Cloned by each task that will send its result to this actor.
-    tasks: Arc<()>,
+    /// Each task that will send its result to this actor holds a strong reference.
+    tasks: Weak<()>,
 }
 
 impl State {
@@ -158,7 +160,7 @@ impl State {
             kept: KeptAddressState::default(),
             withheld: None,
             is_idling: false,
-            tasks: Arc::default(),
+            tasks: Weak::new(),
         })
     }
 
@@ -195,8 +197,7 @@ impl State {
 
     /// Whether every further message comes through [`Calls::send`], and none is expected soon.
     fn may_passivate(&self) -> bool {
-        self.call.as_ref().is_some_and(|call| call.is_settled())
-            && Arc::strong_count(&self.tasks) == 1
+        self.call.as_ref().is_some_and(|call| call.is_settled()) && self.tasks.strong_count() == 0
     }
 }
 
@@ -237,7 +238,11 @@ impl Actor for CallActor {
                     .is_pending
                     .then(|| self.calls.site.sleep(LOOKUP_SLOW_AFTER));
                 state.begin = Some((context, Begin::Arrival(arrival)));
-                self.spawn_task("inquiry", &state.tasks, look_up(me.clone(), findings, slow));
+                self.spawn_task(
+                    "inquiry",
+                    &mut state.tasks,
+                    look_up(me.clone(), findings, slow),
+                );
             }
             None => assert!(state.call.is_some(), "a passivated call has its machine"),
             begin => {
@@ -374,6 +379,7 @@ impl CallActor {
             if call.plans_legs(input) {
                 call.update_resources(self.calls.site.cluster.resources());
             }
+            let is_input = matches!(msg, Msg::Input(_) | Msg::Applied(_));
             match msg {
                 Msg::Input(input) if is_kept => {
                     let input = state
@@ -381,14 +387,8 @@ impl CallActor {
                         .receive(*input, self.calls.common.lease.is_cut_off());
                     call.handle(now, wall, input);
                 }
-                Msg::Input(input) => {
-                    call.handle(now, wall, *input);
-                    if self.calls.site.config.keeps_at(state.home.media)
-                        && self.calls.common.lease.is_cut_off()
-                    {
-                        call.handle(now, wall, Input::CutOff);
-                    }
-                }
+                Msg::Input(input) => call.handle(now, wall, *input),
+                Msg::Applied(outcome) => call.handle(now, wall, Input::Applied(outcome)),
                 Msg::Due => {
                     if std::mem::take(&mut state.has_missed_deadline) {
                         call.resume_after_stall(now);
@@ -405,7 +405,12 @@ impl CallActor {
                 #[cfg(test)]
                 Msg::Panic => std::panic::panic_any("planted"),
             }
-            if is_kept && self.calls.common.lease.is_cut_off() && state.kept.is_hanging_up(call) {
+            let acts_without_lease = if is_kept {
+                state.kept.is_hanging_up(call)
+            } else {
+                is_input && self.calls.site.config.keeps_at(state.home.media)
+            };
+            if acts_without_lease && self.calls.common.lease.is_cut_off() {
                 call.handle(now, wall, Input::CutOff);
             }
         }
@@ -501,6 +506,9 @@ impl CallActor {
             }
             // Beyond the limit inputs are dropped; they are most likely retransmissions.
             Msg::Input(input) if state.early.len() < EARLY_MAX => state.early.push(*input),
+            Msg::Applied(outcome) if state.early.len() < EARLY_MAX => {
+                state.early.push(Input::Applied(outcome))
+            }
             _ => {}
         }
     }
@@ -565,7 +573,7 @@ impl CallActor {
                 }
                 Output::Locate { wanted, draw } => {
                     self.locate(
-                        (me, &state.tasks),
+                        (me, &mut state.tasks),
                         &state.home,
                         (wanted, draw),
                         Input::Located,
@@ -573,7 +581,7 @@ impl CallActor {
                 }
                 Output::LocatePeer { name, wanted, draw } => {
                     let found = |hops| Input::PeerLocated(name, hops);
-                    self.locate((me, &state.tasks), &state.home, (wanted, draw), found);
+                    self.locate((me, &mut state.tasks), &state.home, (wanted, draw), found);
                 }
                 Output::Relay(RelayChange::Add(streams, ranges)) => {
                     let more = ports::more(&self.calls, &state.home, state.id, streams, ranges);
@@ -594,13 +602,13 @@ impl CallActor {
                 Output::Relay(RelayChange::LastPacket) => {
                     self.report_last_packet(state.id, call, self.time(state.since));
                 }
-                Output::Lookup(lookup) => self.send_lookup(me, &state.tasks, *lookup),
+                Output::Lookup(lookup) => self.send_lookup(me, &mut state.tasks, *lookup),
                 Output::LookUpNumbers(all) => {
                     let asker = Asker {
                         home: state.home.clone(),
                         context: call.context().clone(),
                     };
-                    self.look_up(me, &state.tasks, &asker, all);
+                    self.look_up(me, &mut state.tasks, &asker, all);
                 }
                 Output::Relay(change) => self.relay(me, state.id, &state.committer, change),
                 Output::Event(event) => self.calls.handle_event(state.id, event),
@@ -667,9 +675,23 @@ impl CallActor {
         by: &Committer,
         withheld: &mut Option<Vec<CallCommand>>,
     ) {
-        for command in withheld.take().into_iter().flatten() {
+        let Some(commands) = withheld.take() else {
+            return;
+        };
+        for command in commands {
             self.calls.propose(by, id, home, command);
         }
+    }
+
+    /// When to passivate the actor. `None` if the call is busy, or its `next` deadline would soon start another actor.
+    fn passivation_time(&self, state: &State, next: Option<Instant>) -> Option<Instant> {
+        if !state.may_passivate() {
+            return None;
+        }
+        // Rounded, so that many calls share the wake-up.
+        let idle = self.calls.site.config.passivate_after;
+        let at = self.calls.site.now().next_tick(idle) + idle;
+        next.is_none_or(|next| next > at + idle).then_some(at)
     }
 
     /// Sets the call's next deadline, or stops the actor if the call has ended.
@@ -680,16 +702,12 @@ impl CallActor {
         next: Option<Instant>,
         ended: Option<Vec<CachedResponse>>,
     ) {
-        // Rounded, so that many calls share the wake-up.
-        let idle = self.calls.site.config.passivate_after;
-        let idle_at = self.calls.site.now().next_tick(idle) + idle;
-        state.is_idling = state.may_passivate() && next.is_none_or(|next| next > idle_at + idle);
+        let idle_at = self.passivation_time(state, next);
+        state.is_idling = idle_at.is_some();
         let next = if ended.is_some() {
             None
-        } else if state.is_idling {
-            Some(idle_at)
         } else {
-            next
+            idle_at.or(next)
         };
         if next != state.deadline {
             self.calls.wheel.set(state.id, state.deadline, next);

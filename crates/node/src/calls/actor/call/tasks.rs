@@ -1,6 +1,6 @@
 //! The look-ups of a call. Each is a task that sends its result to the call's actor.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ::call::Input;
 use futures::future::Either;
@@ -17,10 +17,11 @@ impl CallActor {
     pub(super) fn spawn_task(
         &self,
         name: &'static str,
-        tasks: &Arc<()>,
+        tasks: &mut Weak<()>,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        let running = tasks.clone();
+        let running = tasks.upgrade().unwrap_or_default();
+        *tasks = Arc::downgrade(&running);
         let task = task.instrument(self.span.clone());
         self.calls.site.spawn(name, async move {
             task.await;
@@ -30,7 +31,7 @@ impl CallActor {
 
     pub(super) fn locate(
         &self,
-        (me, tasks): (&ActorRef<Msg>, &Arc<()>),
+        (me, tasks): (&ActorRef<Msg>, &mut Weak<()>),
         home: &Home,
         (wanted, draw): (Wanted, u64),
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
@@ -46,7 +47,7 @@ impl CallActor {
     pub(super) fn look_up(
         &self,
         me: &ActorRef<Msg>,
-        tasks: &Arc<()>,
+        tasks: &mut Weak<()>,
         asker: &Asker,
         queries: Vec<trunk::NumberQuery>,
     ) {
@@ -64,7 +65,7 @@ impl CallActor {
     pub(super) fn send_lookup(
         &self,
         me: &ActorRef<Msg>,
-        tasks: &Arc<()>,
+        tasks: &mut Weak<()>,
         lookup: call::LookupRequest,
     ) {
         let me = me.clone();
