@@ -384,7 +384,11 @@ impl Calls {
                 ports.iter().all(|pair| !live.ports.contains(pair)),
                 "{id} holds a port twice"
             );
-            live.ports.extend(ports);
+            if live.ports.is_empty() {
+                live.ports = ports;
+            } else {
+                live.ports.extend(ports);
+            }
             live.count_ports();
         }
     }

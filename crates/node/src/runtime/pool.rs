@@ -1,6 +1,7 @@
 //! Counts what each tenant holds of a bounded pool, for the rule of [`Share`].
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex};
 
 use trunk::{Name, Share};
@@ -87,9 +88,11 @@ impl<K: Ord> Drop for Permit<K> {
         let Some(holder) = self.holder.take() else {
             return;
         };
-        let left = counts.by_holder.remove(&holder).unwrap_or(0) - self.amount;
-        if left > 0 {
-            counts.by_holder.insert(holder, left);
+        if let Entry::Occupied(mut held) = counts.by_holder.entry(holder) {
+            *held.get_mut() -= self.amount;
+            if *held.get() == 0 {
+                held.remove();
+            }
         }
     }
 }
