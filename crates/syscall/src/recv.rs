@@ -27,8 +27,8 @@ struct Received {
     truncated: bool,
 }
 
-// SAFETY: the raw pointers in `iovecs` and `headers` are written anew by every `recv_batch` before the
-// kernel reads them, and are never followed otherwise; everything else is plain owned memory.
+// SAFETY: the raw pointers in `iovecs` and `headers` point into the batch's own vectors, whose memory does not move with
+// it. Only the kernel follows them, during `recv_batch`; everything else is plain owned memory.
 unsafe impl Send for RecvBatch {}
 // SAFETY: as above; shared access only reads `buffer` and `received`.
 unsafe impl Sync for RecvBatch {}
@@ -43,14 +43,16 @@ impl RecvBatch {
         };
         // SAFETY: `mmsghdr` is integers and pointers, for which all-zero bytes are a valid value.
         let empty_header: libc::mmsghdr = unsafe { std::mem::zeroed() };
-        RecvBatch {
+        let mut batch = RecvBatch {
             buffer: vec![0; slots * size],
             size,
             received: Vec::with_capacity(slots),
             addresses: vec![RawAddress::unspecified(); slots],
             iovecs: vec![empty_iovec; slots],
             headers: vec![empty_header; slots],
-        }
+        };
+        batch.link();
+        batch
     }
 
     /// The number of datagrams in the last batch.
@@ -86,25 +88,21 @@ impl RecvBatch {
             .count()
     }
 
-    /// Points the kernel's structures at our memory.
-    fn prepare(&mut self) {
-        let mut base = self.buffer.as_mut_ptr();
-        for ((iovec, address), header) in self
-            .iovecs
-            .iter_mut()
-            .zip(&mut self.addresses)
-            .zip(&mut self.headers)
-        {
-            iovec.iov_base = base.cast();
+    /// Points the kernel's structures at our memory. From then on the vectors that they point into are only read, since a
+    /// mutable borrow of their elements would invalidate the pointers.
+    fn link(&mut self) {
+        let buffer = self.buffer.as_mut_ptr();
+        for (slot, iovec) in self.iovecs.iter_mut().enumerate() {
+            iovec.iov_base = buffer.wrapping_add(slot * self.size).cast();
             iovec.iov_len = self.size;
-            header.msg_hdr.msg_name = ptr::from_mut(address).cast();
+        }
+        let addresses = self.addresses.as_mut_ptr();
+        let iovecs = self.iovecs.as_mut_ptr();
+        for (slot, header) in self.headers.iter_mut().enumerate() {
+            header.msg_hdr.msg_name = addresses.wrapping_add(slot).cast();
             header.msg_hdr.msg_namelen = RawAddress::ROOM;
-            header.msg_hdr.msg_iov = iovec;
+            header.msg_hdr.msg_iov = iovecs.wrapping_add(slot);
             header.msg_hdr.msg_iovlen = 1;
-            header.msg_hdr.msg_control = ptr::null_mut();
-            header.msg_hdr.msg_controllen = 0;
-            header.msg_hdr.msg_flags = 0;
-            base = base.wrapping_add(self.size);
         }
     }
 }
@@ -115,12 +113,11 @@ impl RecvBatch {
 /// `WouldBlock` when nothing waits; else the socket's own error.
 pub fn recv_batch(socket: BorrowedFd<'_>, batch: &mut RecvBatch) -> io::Result<usize> {
     batch.received.clear();
-    batch.prepare();
     let slots = libc::c_uint::try_from(batch.headers.len()).unwrap_or(1);
     let count = loop {
         // SAFETY: `headers` has `slots` entries, each pointing at one iovec and one address of our own
         // vectors; slot i's iovec covers `size` bytes at i·size of a buffer of slots·size bytes. None of
-        // the vectors moves during the call, and the kernel keeps no pointer after it.
+        // the vectors has been resized since `link`, and the kernel keeps no pointer after it.
         let count = unsafe {
             libc::recvmmsg(
                 socket.as_raw_fd(),
@@ -138,12 +135,14 @@ pub fn recv_batch(socket: BorrowedFd<'_>, batch: &mut RecvBatch) -> io::Result<u
             return Err(error);
         }
     };
-    for (header, address) in batch.headers.iter().zip(&batch.addresses).take(count) {
+    for (header, address) in batch.headers.iter_mut().zip(&batch.addresses).take(count) {
         batch.received.push(Received {
             from: address.to_rust(header.msg_hdr.msg_namelen),
             length: header.msg_len as usize,
             truncated: header.msg_hdr.msg_flags & libc::MSG_TRUNC != 0,
         });
+        // The kernel has replaced the room for the address by its length.
+        header.msg_hdr.msg_namelen = RawAddress::ROOM;
     }
     Ok(count)
 }
@@ -200,11 +199,16 @@ mod tests {
     }
 
     #[test]
-    fn sources_over_ipv6_are_ipv6() {
+    fn sources_over_ipv6_are_ipv6_also_in_a_slot_that_had_a_shorter_address() {
+        let mut batch = RecvBatch::new(4, 100);
+        let (a, b) = pair("127.0.0.1:0");
+        a.send_to(b"x", b.local_addr().expect("bound"))
+            .expect("send");
+        recv_batch(b.as_fd(), &mut batch).expect("receive");
+
         let (a, b) = pair("[::1]:0");
         a.send_to(b"x", b.local_addr().expect("bound"))
             .expect("send");
-        let mut batch = RecvBatch::new(4, 100);
         recv_batch(b.as_fd(), &mut batch).expect("receive");
         assert_eq!(
             batch.iter().next(),
