@@ -8,6 +8,8 @@ use std::ops::Range;
 use crate::record::{HEAD, Head};
 
 const MAGIC: &[u8; 8] = b"BANTRC01";
+const BEGIN_AT: usize = 8;
+const END_AT: usize = 16;
 const RECORDS_START: usize = 24;
 /// Positions beyond this are taken for corruption.
 const POSITION_MAX: u64 = 1 << 62;
@@ -29,15 +31,14 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
                 .and_then(|bytes| bytes.first_chunk::<8>());
             bytes.map_or(0, |bytes| u64::from_ne_bytes(*bytes))
         };
-        let begin = number(8);
-        let end = number(16);
+        let begin = number(BEGIN_AT);
+        let end = number(END_AT);
         let is_ring = memory.as_ref().starts_with(MAGIC);
         let mut ring = Ring { memory, begin, end };
         if !is_ring || !ring.is_consistent() {
-            ring.begin = 0;
-            ring.end = 0;
             ring.set(0, MAGIC);
-            ring.store_positions();
+            ring.set_begin(0);
+            ring.set_end(0);
         }
         ring
     }
@@ -62,21 +63,20 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
     /// Keeps a message; one that would take more than half of the memory is not kept.
     pub fn push(&mut self, head: &Head, message: &[u8]) {
         let needed = (HEAD + message.len()) as u64;
-        if needed > self.capacity() / 2 {
+        let capacity = self.capacity();
+        if needed > capacity / 2 {
             return;
         }
         let Ok(length) = u32::try_from(message.len()) else {
             return;
         };
-        while self.end + needed - self.begin > self.capacity() {
-            self.begin += self.length_at(self.begin);
+        // Publish each eviction before overwriting, and the new record only once it is complete.
+        while self.end + needed - self.begin > capacity {
+            self.set_begin(self.begin + self.length_at(self.begin));
         }
-        // Publish the eviction before overwriting, and the new record only once it is complete.
-        self.store_positions();
         self.write(self.end, &head.write(length));
         self.write(self.end + HEAD as u64, message);
-        self.end += needed;
-        self.store_positions();
+        self.set_end(self.end + needed);
     }
 
     /// Copies whole records, at most `max` bytes of them or else one, from a position on. Returns their positions;
@@ -116,7 +116,9 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
         };
         let (before, after) = bytes.split_at(first.len());
         self.set(first.start, before);
-        self.set(second.start, after);
+        if !after.is_empty() {
+            self.set(second.start, after);
+        }
     }
 
     /// The two ranges of `length` bytes at `at`: up to the end of the buffer, and wrapped to its start.
@@ -129,11 +131,14 @@ impl<M: AsRef<[u8]> + AsMut<[u8]>> Ring<M> {
         ))
     }
 
-    fn store_positions(&mut self) {
-        let begin = self.begin.to_ne_bytes();
-        let end = self.end.to_ne_bytes();
-        self.set(8, &begin);
-        self.set(16, &end);
+    fn set_begin(&mut self, begin: u64) {
+        self.begin = begin;
+        self.set(BEGIN_AT, &begin.to_ne_bytes());
+    }
+
+    fn set_end(&mut self, end: u64) {
+        self.end = end;
+        self.set(END_AT, &end.to_ne_bytes());
     }
 
     fn set(&mut self, at: usize, bytes: &[u8]) {

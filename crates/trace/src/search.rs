@@ -2,10 +2,11 @@
 //! the Call-ID of the other.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use call::{CallId, route};
 use memchr::memchr;
-use memchr::memmem::{self, Finder};
+use memchr::memmem::Finder;
 use sip::{Framing, Message, Name};
 
 use crate::line::Line;
@@ -320,6 +321,7 @@ pub fn names_of(message: &[u8]) -> Vec<Vec<u8>> {
 /// Whether a message is one of a call, or may be. Probes, registrations and noise would push calls out of memory.
 pub fn belongs_to_call(message: &[u8]) -> bool {
     const NON_CALL_METHODS: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
+    static CSEQ: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"CSeq"));
     if !message.starts_with(b"SIP/2.0 ") {
         let line = message
             .get(..memchr(b'\n', message).unwrap_or(message.len()))
@@ -331,7 +333,7 @@ pub fn belongs_to_call(message: &[u8]) -> bool {
                 .any(|method| message.starts_with(method));
     }
     // A response names its method at the end of CSeq.
-    let Some(cseq) = memmem::find(message, b"CSeq").and_then(|at| message.get(at..)) else {
+    let Some(cseq) = CSEQ.find(message).and_then(|at| message.get(at..)) else {
         return true;
     };
     let line = cseq
