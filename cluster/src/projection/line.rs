@@ -1,9 +1,7 @@
 //! A CDR as a line of JSON, with the documented field names. An absent value is null.
 
 use machine::WallTime;
-use record::{
-    CalledTenant, Cdr, CdrOwners, HangupBy, LegQuality, MenuKey, QueueOutcome, QueueVisit,
-};
+use record::{CalledTenant, Cdr, CdrOwners, HangupBy, MenuKey, QueueOutcome, QueueVisit};
 use serde::{Serialize, Serializer};
 use trunk::{TenantId, Word as _};
 
@@ -75,7 +73,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         redirect_rule: redirect.map(|redirect| redirect.rule.as_str()),
         codec_a: cdr.codec_a.as_deref(),
         codec_b: cdr.codec_b.as_deref(),
-        mos: worst_mos(legs),
+        mos: worst_mos(cdr),
         packets_lost: legs.iter().flatten().map(|leg| leg.lost).reduce(|a, b| a + b),
         events: &cdr.events,
         warnings: &facts.warnings,
@@ -147,7 +145,8 @@ fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
 }
 
 /// The lower MOS of the legs that received audio.
-fn worst_mos(legs: [Option<LegQuality>; 2]) -> Option<f64> {
+pub(super) fn worst_mos(cdr: &Cdr) -> Option<f64> {
+    let legs = [cdr.ingress_quality, cdr.egress_quality];
     let scores = legs
         .iter()
         .flatten()

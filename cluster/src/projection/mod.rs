@@ -73,6 +73,7 @@ pub struct Projection {
     memory_index: Mutex<MemoryIndex>,
     /// Locked after `inner`, where both are.
     rollups: Mutex<usage::Catalog>,
+    fresh_sums: usage::FreshSums,
 }
 
 #[derive(Default)]
@@ -82,6 +83,8 @@ struct Inner {
     /// Lines not yet handed to the disk, and the number of the last of all lines.
     pending: Vec<u8>,
     last: u64,
+    /// CDRs of pending lines, which are summed once they are on disk.
+    pending_cdrs: Vec<(u64, Arc<Cdr>)>,
     /// Gaps in the numbers of the pending lines. Each one ends a file and starts another.
     breaks: VecDeque<Break>,
     /// Memory of lines that are on disk, to be used again.
@@ -183,33 +186,20 @@ impl Projection {
             inner: Mutex::new(inner),
             memory_index: Mutex::default(),
             rollups: Mutex::default(),
+            fresh_sums: usage::FreshSums::default(),
         }))
     }
 
     /// Adds the next CDR. One that was already added is ignored.
-    pub fn add(&self, number: u64, cdr: &Cdr) {
-        self.add_entry(number, cdr);
+    pub fn add(&self, number: u64, cdr: &Arc<Cdr>) {
+        let mut inner = self.lock();
+        if inner.push_line(number, &**cdr) && inner.pending_cdrs.len() < PENDING_CDRS_MAX {
+            inner.pending_cdrs.push((number, cdr.clone()));
+        }
     }
 
     pub(crate) fn add_entry(&self, number: u64, entry: &dyn Entry) {
-        let mut inner = self.lock();
-        if number <= inner.last {
-            return;
-        }
-        if number > inner.last + 1 {
-            let at = inner.pending.len();
-            let before = inner.last;
-            inner.breaks.pop_back_if(|jump| jump.at == at);
-            inner.breaks.push_back(Break {
-                at,
-                before,
-                after: number,
-            });
-            inner.gaps.open(before + 1, number - 1);
-        }
-        entry.push_line(number, &mut inner.pending);
-        inner.pending.push(b'\n');
-        inner.last = number;
+        self.lock().push_line(number, entry);
     }
 
     /// Opens a gap for the lines up to this number that this node never applied. Otherwise only the next line would.
@@ -270,9 +260,18 @@ impl Projection {
             }
         }
         let len = bytes.len() as u64;
+        let count = inner
+            .pending_cdrs
+            .partition_point(|(number, _)| *number <= last);
+        let cdrs: Vec<_> = inner.pending_cdrs.drain(..count).collect();
         inner.writing = true;
+        drop(inner);
         let projection = self.clone();
         let done = move |result: io::Result<()>, mut bytes: Vec<u8>| {
+            // Before the lock, for which `apply` would wait.
+            if result.is_ok() {
+                projection.fresh_sums.add(&cdrs);
+            }
             let mut inner = projection.lock();
             inner.writing = false;
             match result {
@@ -527,6 +526,28 @@ impl Projection {
 }
 
 impl Inner {
+    /// Makes a line pending and returns `true`, unless its number was already added.
+    fn push_line(&mut self, number: u64, entry: &dyn Entry) -> bool {
+        if number <= self.last {
+            return false;
+        }
+        if number > self.last + 1 {
+            let at = self.pending.len();
+            let before = self.last;
+            self.breaks.pop_back_if(|jump| jump.at == at);
+            self.breaks.push_back(Break {
+                at,
+                before,
+                after: number,
+            });
+            self.gaps.open(before + 1, number - 1);
+        }
+        entry.push_line(number, &mut self.pending);
+        self.pending.push(b'\n');
+        self.last = number;
+        true
+    }
+
     /// The files that hold this number and those after it, in order.
     fn files_from(&self, number: u64) -> Vec<Part> {
         let begin = self
@@ -595,3 +616,5 @@ fn read_skipped(disk: &dyn Disk) -> io::Result<Skipped> {
 
 /// The maximum size of a response to a node that lacks CDRs.
 const ANSWER_MAX: usize = 512 << 10;
+/// While the disk hangs, further CDRs are later summed from their lines.
+const PENDING_CDRS_MAX: usize = 32_768;

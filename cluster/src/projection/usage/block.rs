@@ -65,6 +65,17 @@ impl Head {
         self.count += 1;
     }
 
+    /// Notes the CDRs of a head that begins where this one ends, and lacks none.
+    pub(super) fn append(&mut self, later: &Head) {
+        self.quarters = match (self.quarters, later.quarters) {
+            (Some(own), Some(other)) => Some((own.0.min(other.0), own.1.max(other.1))),
+            (own, other) => own.or(other),
+        };
+        self.resumed_at = self.resumed_at.or(later.resumed_at);
+        self.up_to = later.up_to;
+        self.count += later.count;
+    }
+
     /// Reads the head from the first [`HEAD_MAX`] bytes of a file, unchecked.
     pub(super) fn peek(bytes: &[u8]) -> Option<Head> {
         let (head, _) = codec::decode_prefix::<Head>(bytes.strip_prefix(MAGIC)?.get(4..)?).ok()?;
@@ -133,6 +144,22 @@ impl Builder {
             );
             self.rows.entry(key).or_default().add(figures);
         });
+    }
+
+    /// Gives the same body as adding the CDRs of `later` one by one.
+    pub(super) fn append(&mut self, later: Builder) {
+        let mut numbers = vec![0];
+        for name in later.names.into_names() {
+            numbers.push(self.names.number(&name));
+        }
+        for ((quarter, names), figures) in later.rows {
+            let key = (quarter, names.map(|name| numbers[name as usize]));
+            self.rows.entry(key).or_default().add(&figures);
+        }
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.rows.len()
     }
 
     pub(super) fn finish(self) -> Body {

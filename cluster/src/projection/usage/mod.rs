@@ -8,6 +8,7 @@ mod block;
 mod catalog;
 mod exchange;
 mod figures;
+mod fresh;
 mod grouping;
 mod query;
 mod record;
@@ -22,6 +23,7 @@ use super::Projection;
 pub(super) use catalog::{Catalog, rollup_head};
 pub(crate) use exchange::{RollupsFound, RollupsWanted};
 pub use figures::Figures;
+pub(super) use fresh::FreshSums;
 pub use grouping::{Dimension, UsageRow};
 pub use query::{Period, UsageError, UsageQuery, UsageReport};
 

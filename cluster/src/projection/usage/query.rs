@@ -11,7 +11,7 @@ use super::block::{self, Builder, Head, QUARTER_MS, quarter_of};
 use super::grouping::{Dimension, Grouping, UsageRow};
 use super::record::Record;
 use crate::model::skipped::Skipped;
-use crate::projection::{ProjectionError, Unwritten, line};
+use crate::projection::{ProjectionError, Unwritten};
 
 /// Gives the start of the period that holds a time. Periods begin on quarter-hours.
 pub type Period = Box<dyn Fn(WallTime) -> WallTime + Send + Sync>;
@@ -228,10 +228,7 @@ impl Run<'_> {
         } = self.query;
         let after = head.up_to;
         let mut builders = BTreeMap::<Option<i64>, Builder>::new();
-        let mut take = |number: u64, line: &[u8]| {
-            let Some((ended_at, record)) = Record::read(line) else {
-                return;
-            };
+        let mut take = |number: u64, ended_at: WallTime, record: &Record<'_>| {
             head.count(number, ended_at, self.skipped_seq);
             let quarter = quarter_of(ended_at);
             if skipped.contains(&quarter) || !self.quarters.contains(&quarter) {
@@ -242,17 +239,18 @@ impl Run<'_> {
                 && until.is_none_or(|bound| ended_at < bound)
             {
                 let minute = is_by_minute.then(|| ended_at.0 - ended_at.0.rem_euclid(60_000));
-                builders.entry(minute).or_default().add(ended_at, &record);
+                builders.entry(minute).or_default().add(ended_at, record);
             }
         };
-        let mut reached = self.rollups.scan(after, up_to, &mut take)?;
-        let mut text = Vec::new();
+        let mut reached = self.rollups.scan(after, up_to, |number, line| {
+            if let Some((ended_at, record)) = Record::read(line) {
+                take(number, ended_at, &record);
+            }
+        })?;
         while reached < up_to {
             let batch = (self.waiting)(reached + 1);
             for (number, cdr) in batch.iter().filter(|(number, _)| *number <= up_to) {
-                text.clear();
-                line::push(*number, cdr, &mut text);
-                take(*number, &text);
+                take(*number, cdr.ended_at, &Record::of(cdr));
             }
             reached = batch.last().map_or(up_to, |(number, _)| *number);
         }

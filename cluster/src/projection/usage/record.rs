@@ -1,12 +1,16 @@
-//! The fields of a CDR's line that rollups sum. Lines of earlier releases lack some, which then count as nothing.
+//! The fields of a CDR that rollups sum, from memory or from its line. Lines of earlier releases lack some, which then
+//! count as nothing.
 
 use std::borrow::Cow;
 
 use machine::WallTime;
+use record::{Cdr, CdrAttempt};
 use serde::Deserialize;
-use trunk::{Money, TenantId};
+use smallvec::SmallVec;
+use trunk::{Money, TenantId, Word as _};
 
 use super::figures::Figures;
+use crate::projection::line;
 
 /// The tenant's key, trunk, gateway, destination, direction, currency, and the currency of the cost. Empty: none.
 pub(super) type Names<'a> = [&'a str; NAMES];
@@ -19,6 +23,16 @@ pub(super) const RECEIVED: &str = "received";
 #[derive(Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
+/// A time; `None` if its text is damaged.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(from = "&str")]
+struct Time(Option<WallTime>);
+
+/// An amount; `None` if its text is damaged.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(from = "&str")]
+struct Amount(Option<Money>);
+
 /// One CDR.
 #[derive(Deserialize)]
 pub(super) struct Record<'a> {
@@ -28,20 +42,21 @@ pub(super) struct Record<'a> {
     gateway: Option<Text<'a>>,
     destination: Option<Text<'a>>,
     direction: &'a str,
-    started_at: &'a str,
-    ringing_at: Option<&'a str>,
-    answered_at: Option<&'a str>,
-    ended_at: &'a str,
+    started_at: Time,
+    ringing_at: Option<Time>,
+    answered_at: Option<Time>,
+    ended_at: Time,
     duration_ms: u64,
     billed_s: Option<u64>,
-    amount: Option<&'a str>,
+    amount: Option<Amount>,
     currency: Option<Text<'a>>,
-    cost: Option<&'a str>,
+    cost: Option<Amount>,
     cost_currency: Option<Text<'a>>,
     cost_billed_s: Option<u64>,
     mos: Option<f64>,
-    attempts: Vec<Attempt<'a>>,
-    tenant_id: Option<&'a str>,
+    attempts: SmallVec<[Attempt<'a>; 2]>,
+    /// It may be absent for the first tenant of a name.
+    tenant_id: Option<Text<'a>>,
     owners: Option<Owners<'a>>,
 }
 
@@ -53,7 +68,7 @@ struct Owners<'a> {
 
 #[derive(Deserialize)]
 struct Called<'a> {
-    tenant_id: &'a str,
+    tenant_id: Text<'a>,
     trunk: &'a str,
     missed_status: Option<u16>,
 }
@@ -65,23 +80,62 @@ struct Attempt<'a> {
     #[serde(default)]
     forwarded: bool,
     status: Option<u16>,
-    started_at: &'a str,
-    ringing_at: Option<&'a str>,
-    ended_at: Option<&'a str>,
+    started_at: Time,
+    ringing_at: Option<Time>,
+    ended_at: Option<Time>,
 }
 
 impl<'a> Record<'a> {
     /// Reads a line, and the time at which its call ended.
     pub(super) fn read(line: &'a [u8]) -> Option<(WallTime, Record<'a>)> {
         let record: Record<'a> = serde_json::from_str(std::str::from_utf8(line).ok()?).ok()?;
-        Some((time(record.ended_at)?, record))
+        Some((record.ended_at.0?, record))
+    }
+
+    /// Has the same rows as the line of this CDR.
+    pub(super) fn of(cdr: &'a Cdr) -> Record<'a> {
+        let price = cdr.price.as_deref();
+        let cost = cdr.cost.as_deref();
+        let owners = cdr.owners.as_deref().map(|owners| {
+            let called = owners.called.iter().map(|called| Called {
+                tenant_id: Text::from(&called.id),
+                trunk: &called.trunk,
+                missed_status: called.missed.map(|end| end.status),
+            });
+            Owners {
+                called: called.collect(),
+            }
+        });
+        Record {
+            tenant: cdr.tenant.as_deref().map(Text::from),
+            trunk: cdr.trunk.as_deref().map(Text::from),
+            gateway: cdr.gateway.as_deref().map(Text::from),
+            destination: cdr.destination().map(Text::from),
+            direction: cdr.direction.word(),
+            started_at: cdr.started_at.into(),
+            ringing_at: cdr.ringing_at.map(Time::from),
+            answered_at: cdr.answered_at.map(Time::from),
+            ended_at: cdr.ended_at.into(),
+            duration_ms: cdr.duration_ms(),
+            billed_s: price.and_then(|price| price.billed_s),
+            amount: price.map(|price| Amount(price.amount)),
+            currency: price.map(|price| price.currency.as_str().into()),
+            cost: cost.map(|cost| Amount(cost.amount)),
+            cost_currency: cost.map(|cost| cost.currency.as_str().into()),
+            cost_billed_s: cost.and_then(|cost| cost.billed_s),
+            mos: line::worst_mos(cdr),
+            attempts: cdr.attempts.iter().map(Attempt::of).collect(),
+            tenant_id: cdr.later_tenant.as_deref().map(Text::from),
+            owners,
+        }
     }
 
     /// Calls `add` with the row of the call, and a row for each of its attempts at a gateway.
     pub(super) fn rows(&self, mut add: impl FnMut(Names<'_>, &Figures)) {
         let call_gateway = text(&self.gateway);
         let names = |gateway, cost_currency| {
-            let tenant = self.tenant_id.map_or(text(&self.tenant), TenantId::key_of);
+            let id = self.tenant_id.as_ref();
+            let tenant = id.map_or(text(&self.tenant), |id| TenantId::key_of(&id.0));
             let trunk = text(&self.trunk);
             let destination = text(&self.destination);
             [
@@ -140,7 +194,7 @@ impl<'a> Record<'a> {
             };
             add(
                 [
-                    TenantId::key_of(called.tenant_id),
+                    TenantId::key_of(&called.tenant_id.0),
                     called.trunk,
                     "",
                     "",
@@ -155,8 +209,8 @@ impl<'a> Record<'a> {
 
     fn figures(&self) -> Figures {
         let is_answered = self.answered_at.is_some();
-        let amount = self.amount.and_then(Money::parse);
-        let cost = self.cost.and_then(Money::parse);
+        let amount = self.amount.and_then(|amount| amount.0);
+        let cost = self.cost.and_then(|cost| cost.0);
         let is_to_gateway = self.gateway.is_some() && self.direction != "in";
         let pdd = delay(self.started_at, self.ringing_at.or(self.answered_at));
         Figures {
@@ -179,6 +233,17 @@ impl<'a> Record<'a> {
 }
 
 impl Attempt<'_> {
+    fn of(attempt: &CdrAttempt) -> Attempt<'_> {
+        Attempt {
+            gateway: attempt.gateway.as_deref().map(Text::from),
+            forwarded: attempt.forwarded_by.is_some(),
+            status: attempt.status,
+            started_at: attempt.started_at.into(),
+            ringing_at: attempt.ringing_at.map(Time::from),
+            ended_at: attempt.ended_at.map(Time::from),
+        }
+    }
+
     fn figures(&self) -> Figures {
         let is_answered = self
             .status
@@ -195,12 +260,44 @@ impl Attempt<'_> {
     }
 }
 
+impl<'a> From<&'a str> for Text<'a> {
+    fn from(text: &'a str) -> Self {
+        Text(Cow::Borrowed(text))
+    }
+}
+
+impl From<&TenantId> for Text<'_> {
+    fn from(id: &TenantId) -> Self {
+        Text(Cow::Owned(id.to_string()))
+    }
+}
+
+impl From<WallTime> for Time {
+    fn from(at: WallTime) -> Self {
+        Time(Some(at))
+    }
+}
+
+impl From<&str> for Time {
+    fn from(text: &str) -> Self {
+        Time(time(text))
+    }
+}
+
+impl From<&str> for Amount {
+    fn from(text: &str) -> Self {
+        Amount(Money::parse(text))
+    }
+}
+
 fn text<'a>(field: &'a Option<Text<'_>>) -> &'a str {
     field.as_ref().map_or("", |text| &text.0)
 }
 
-fn delay(from: &str, to: Option<&str>) -> Option<u64> {
-    Some(u64::try_from(time(to?)?.0 - time(from)?.0).unwrap_or(0))
+fn delay(from: Time, to: Option<Time>) -> Option<u64> {
+    let from = from.0?;
+    let to = to?.0?;
+    Some(u64::try_from(to.0 - from.0).unwrap_or(0))
 }
 
 /// Reads a time as lines have it: `2026-12-20T02:03:04.567Z`.

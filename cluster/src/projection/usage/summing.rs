@@ -1,10 +1,11 @@
-//! Makes rollups from this node's CDR files.
+//! Makes rollups of the CDRs in this node's files.
 
 use std::io;
 use std::ops::ControlFlow;
 
 use super::Rollups;
-use super::block::{self, BLOCK, Builder};
+use super::block::{self, BLOCK, Builder, Head};
+use super::fresh::FreshSum;
 use super::record::Record;
 use crate::model::skipped::Skipped;
 use crate::projection::{File, ProjectionError, Series, reader, whole_number};
@@ -13,6 +14,7 @@ impl Rollups {
     /// Sums the CDRs that no rollup has yet, a bounded number of them. Returns whether work is left. Blocks.
     pub(crate) fn sum_next(&self) -> Result<bool, ProjectionError> {
         self.read_catalog()?;
+        let mut fresh = self.files.fresh_sums.take();
         let durable = self.files.durable();
         let mut left = STEP;
         let skipped = self.files.skipped();
@@ -26,7 +28,8 @@ impl Rollups {
                 left = 0;
                 break;
             }
-            left = left.saturating_sub(self.sum_block(index, durable, &skipped)?);
+            let fresh = fresh.extract_if(.., |sum| sum.head.index == index);
+            left = left.saturating_sub(self.sum_block(index, durable, fresh, &skipped)?);
         }
         // The rollup of the file that still grows is made again after a restart.
         let in_full_files = self
@@ -38,26 +41,48 @@ impl Rollups {
         Ok(self.write_rollups(in_full_files) || left == 0)
     }
 
-    /// Extends a block's rollup up to `durable`. Returns the number of CDRs that it read.
+    /// Extends a block's rollup up to `durable`. Returns the number of CDRs that it added.
     fn sum_block(
         &self,
         index: u64,
         durable: u64,
+        fresh: impl Iterator<Item = FreshSum>,
         skipped: &Skipped,
     ) -> Result<u64, ProjectionError> {
         let (mut head, body) = self.rollup(index)?;
         let mut builder = Builder::of(body);
         let before = head.count;
-        let reached = self.scan(head.up_to, head.end().min(durable), |number, line| {
+        for sum in fresh.filter(|sum| sum.head.up_to <= durable) {
+            self.sum_lines(&mut head, &mut builder, sum.after(), skipped)?;
+            // Otherwise a gap lies before it, or the rollup has some of its CDRs already.
+            if head.up_to == sum.after() {
+                head.append(&sum.head);
+                builder.append(sum.builder);
+            }
+        }
+        let up_to = head.end().min(durable);
+        self.sum_lines(&mut head, &mut builder, up_to, skipped)?;
+        let bytes = (head.count > 0).then(|| block::encode(&head, &builder.finish()));
+        self.catalog().put(head, bytes);
+        Ok(head.count - before)
+    }
+
+    /// Extends a rollup by the lines up to a number, or up to a gap that may still be filled.
+    fn sum_lines(
+        &self,
+        head: &mut Head,
+        builder: &mut Builder,
+        up_to: u64,
+        skipped: &Skipped,
+    ) -> Result<(), ProjectionError> {
+        let reached = self.scan(head.up_to, up_to, |number, line| {
             if let Some((ended_at, record)) = Record::read(line) {
                 head.count(number, ended_at, skipped);
                 builder.add(ended_at, &record);
             }
         })?;
         head.skip_to(reached, skipped);
-        let bytes = (head.count > 0).then(|| block::encode(&head, &builder.finish()));
-        self.catalog().put(head, bytes);
-        Ok(head.count - before)
+        Ok(())
     }
 
     /// Calls `take` with the lines in the files after one number and up to another. Stops at a gap that may still be filled, and

@@ -1,8 +1,10 @@
 //! Rollups of CDR files on a disk in memory. A block has four numbers here.
 
+mod from_memory;
+
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use env::{Disk, DiskDone, DiskOp, FileEntry, Lane};
@@ -18,6 +20,8 @@ use crate::projection::{Projection, Retention, Unwritten};
 struct Files {
     all: Mutex<BTreeMap<String, Vec<u8>>>,
     is_full: AtomicBool,
+    /// How often a file of CDRs was read.
+    cdr_reads: AtomicUsize,
 }
 
 impl Disk for Files {
@@ -33,6 +37,9 @@ impl Disk for Files {
     }
 
     fn read(&self, file: &str, at: u64, max: usize) -> io::Result<Vec<u8>> {
+        if file.ends_with(".jsonl") {
+            self.cdr_reads.fetch_add(1, Ordering::Relaxed);
+        }
         let all = self.all.lock().expect("no panic");
         Ok(all
             .get(file)
@@ -47,12 +54,21 @@ impl Disk for Files {
     fn submit(&self, _: Lane, op: DiskOp, done: DiskDone) {
         let (file, bytes) = match op {
             DiskOp::Remove { file } => (file, None),
+            DiskOp::Write { bytes, .. } if self.is_full.load(Ordering::Relaxed) => {
+                return done(Err(io::ErrorKind::StorageFull.into()), bytes);
+            }
             _ if self.is_full.load(Ordering::Relaxed) => {
                 return done(Err(io::ErrorKind::StorageFull.into()), Vec::new());
             }
             DiskOp::WriteWhole { file, chunks } => (file, Some(chunks.flatten().collect())),
             DiskOp::Write { file, at: 0, bytes } => (file, Some(bytes)),
-            _ => panic!("no test appends to a file"),
+            DiskOp::Write { file, at, bytes } => {
+                let mut all = self.all.lock().expect("no panic")[&*file].clone();
+                all.truncate(at as usize);
+                all.extend(bytes);
+                (file, Some(all))
+            }
+            _ => panic!("no test needs it"),
         };
         match bytes {
             Some(bytes) => {
@@ -108,7 +124,7 @@ fn disk(records: &[Value]) -> Arc<Files> {
     };
     Arc::new(Files {
         all: Mutex::new(records.chunks(3).map(file).collect()),
-        is_full: false.into(),
+        ..Files::default()
     })
 }
 
