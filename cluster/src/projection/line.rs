@@ -1,11 +1,13 @@
 //! A CDR as a line of JSON, with the documented field names. An absent value is null.
 
-use machine::WallTime;
-use record::{CalledTenant, Cdr, CdrOwners, HangupBy, MenuKey, QueueOutcome, QueueVisit};
-use serde::{Serialize, Serializer};
+use record::{
+    CalledTenant, Cdr, CdrAttempt, CdrOwners, HangupBy, MenuKey, QueueOutcome, QueueVisit,
+    QueueVisits,
+};
 use trunk::{TenantId, Word as _};
 
 use super::audio;
+use super::json::{Json, field, list};
 
 /// Begins a JSON object. Every node writes every line, and a derived `Serialize` would scan each field name for
 /// characters to escape.
@@ -14,12 +16,6 @@ macro_rules! object {
         field($out, concat!("{\"", stringify!($first), "\":"), &$head);
         $(field($out, concat!(",\"", stringify!($name), "\":"), &$value);)*
     };
-}
-
-fn field(out: &mut Vec<u8>, before: &str, value: &impl Serialize) {
-    out.extend_from_slice(before.as_bytes());
-    // Texts and numbers always have a JSON form, and writing to a Vec can't fail.
-    serde_json::to_writer(out, value).expect("a CDR has a JSON form");
 }
 
 /// Appends the line, without its newline.
@@ -34,20 +30,20 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
     let legs = [cdr.ingress_quality, cdr.egress_quality];
     object! { out,
         seq: number,
-        id: cdr.id.to_string(),
-        linked_id: cdr.linked.map(|id| id.to_string()),
-        call_id_a: &cdr.call_id_a,
+        id: cdr.id,
+        linked_id: cdr.linked,
+        call_id_a: cdr.call_id_a.as_str(),
         call_id_b: cdr.call_id_b.as_deref(),
         tenant: cdr.tenant.as_deref(),
         trunk: cdr.trunk.as_deref(),
         account: cdr.account,
         direction: cdr.direction.word(),
-        from: &facts.from,
-        to: &facts.to,
+        from: facts.from.as_str(),
+        to: facts.to.as_str(),
         asserted: facts.asserted.as_deref(),
         presented_caller_id: facts.presented.as_deref(),
         cnam: details.and_then(|details| details.cnam.as_deref()),
-        diversion: &facts.diversion,
+        diversion: facts.diversion.as_slice(),
         charge_number: facts.charge_number.as_deref(),
         isup_oli: details.and_then(|details| details.isup_oli.as_deref()),
         jip: details.and_then(|details| details.jip.as_deref()),
@@ -57,16 +53,16 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         tag_answer: tag_answer,
         node_start: cdr.node_start.0,
         node_end: cdr.node_end.0,
-        started_at: Timestamp(cdr.started_at),
-        ringing_at: cdr.ringing_at.map(Timestamp),
-        answered_at: cdr.answered_at.map(Timestamp),
-        ended_at: Timestamp(cdr.ended_at),
+        started_at: cdr.started_at,
+        ringing_at: cdr.ringing_at,
+        answered_at: cdr.answered_at,
+        ended_at: cdr.ended_at,
         duration_ms: cdr.duration_ms(),
         sip_status: cdr.sip_status,
-        reason: &cdr.reason,
+        reason: cdr.reason.as_str(),
         hangup_by: hangup_by(cdr),
         gateway: cdr.gateway.as_deref(),
-        attempts: attempts(cdr),
+        attempts: cdr.attempts.as_slice(),
         redirect_server: redirect.map(|redirect| redirect.server.as_str()),
         redirected_to: redirect.map(|redirect| redirect.to.as_str()),
         redirect_verdict: redirect.map(|redirect| if redirect.forwarded { "reauthorized" } else { "trusted" }),
@@ -75,17 +71,17 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         codec_b: cdr.codec_b.as_deref(),
         mos: worst_mos(cdr),
         packets_lost: legs.iter().flatten().map(|leg| leg.lost).reduce(|a, b| a + b),
-        events: &cdr.events,
-        warnings: &facts.warnings,
+        events: cdr.events.as_slice(),
+        warnings: facts.warnings.as_slice(),
         tariff: price.map(|price| price.tariff.as_str()),
-        amount: price.and_then(|price| price.amount).map(|amount| amount.to_string()),
+        amount: price.and_then(|price| price.amount),
         currency: price.map(|price| price.currency.as_str()),
         billing_number: cdr.billing_number(),
         packets_a: cdr.ingress_quality.map(|leg| leg.packets),
         packets_b: cdr.egress_quality.map(|leg| leg.packets),
         billed_s: price.and_then(|price| price.billed_s),
         destination: cdr.destination(),
-        cost: cost.and_then(|cost| cost.amount).map(|amount| amount.to_string()),
+        cost: cost.and_then(|cost| cost.amount),
         cost_currency: cost.map(|cost| cost.currency.as_str()),
         cost_tariff: cost.map(|cost| cost.tariff.as_str()),
         cost_billed_s: cost.and_then(|cost| cost.billed_s),
@@ -99,9 +95,9 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         jitter_ms_a: audio::jitter_ms(cdr.ingress_quality),
         jitter_ms_b: audio::jitter_ms(cdr.egress_quality),
         bad_audio: audio::bad_side(cdr),
-        tenant_id: cdr.tenant_id().as_ref().map(Id),
-        owners: cdr.owners.as_deref().map(Owners::of),
-        queues: cdr.queues.iter().map(Visit::of).collect::<Vec<_>>(),
+        tenant_id: cdr.tenant_id(),
+        owners: cdr.owners.as_deref(),
+        queues: cdr.queues,
     }
     if let Some(band) = price.and_then(|price| price.band.as_deref()) {
         field(out, ",\"band\":", &band);
@@ -113,7 +109,7 @@ pub(super) fn push(number: u64, cdr: &Cdr, out: &mut Vec<u8>) {
         field(out, ",\"member_trunk\":", &trunk);
     }
     if let Some(at) = cdr.transferred_at {
-        field(out, ",\"transferred_at\":", &Timestamp(at));
+        field(out, ",\"transferred_at\":", &at);
     }
     out.push(b'}');
 }
@@ -124,24 +120,6 @@ fn hangup_by(cdr: &Cdr) -> &'static str {
         HangupBy::Callee => "callee",
         HangupBy::System => "system",
     }
-}
-
-fn attempts(cdr: &Cdr) -> Vec<Attempt<'_>> {
-    let attempts = cdr.attempts.iter().map(|attempt| Attempt {
-        target: &attempt.target,
-        status: attempt.status,
-        started_at: Timestamp(attempt.started_at),
-        ended_at: attempt.ended_at.map(Timestamp),
-        gateway: attempt.gateway.as_deref(),
-        ringing_at: attempt.ringing_at.map(Timestamp),
-        forwarded: attempt.forwarded_by.is_some(),
-        member: attempt.member.as_deref(),
-        keys: attempt
-            .keys
-            .as_deref()
-            .map(|keys| keys.iter().map(Key::of).collect()),
-    });
-    attempts.collect()
 }
 
 /// The lower MOS of the legs that received audio.
@@ -155,162 +133,95 @@ pub(super) fn worst_mos(cdr: &Cdr) -> Option<f64> {
     scores.min().map(|mos| f64::from(mos) / 100.0)
 }
 
-#[derive(Serialize)]
-struct Attempt<'a> {
-    target: &'a str,
-    status: Option<u16>,
-    started_at: Timestamp,
-    ended_at: Option<Timestamp>,
-    gateway: Option<&'a str>,
-    ringing_at: Option<Timestamp>,
-    forwarded: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    member: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    keys: Option<Vec<Key<'a>>>,
-}
-
-#[derive(Serialize)]
-struct Key<'a> {
-    at: Timestamp,
-    result: &'static str,
-    key: Option<&'a str>,
-}
-
-impl Key<'_> {
-    fn of(key: &MenuKey) -> Key<'_> {
-        Key {
-            at: Timestamp(key.at),
-            result: key.input.word(),
-            key: key.input.keys(),
+impl Json for CdrAttempt {
+    fn push(&self, out: &mut Vec<u8>) {
+        object! { out,
+            target: self.target.as_str(),
+            status: self.status,
+            started_at: self.started_at,
+            ended_at: self.ended_at,
+            gateway: self.gateway.as_deref(),
+            ringing_at: self.ringing_at,
+            forwarded: self.forwarded_by.is_some(),
         }
+        if let Some(member) = self.member.as_deref() {
+            field(out, ",\"member\":", &member);
+        }
+        if let Some(keys) = self.keys.as_deref() {
+            field(out, ",\"keys\":", &keys);
+        }
+        out.push(b'}');
     }
 }
 
-#[derive(Serialize)]
-struct Visit<'a> {
-    trunk: &'a str,
-    flow: &'a str,
-    step: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<&'a str>,
-    tenant_id: Option<Id<'a>>,
-    joined_at: Timestamp,
-    wait_ms: u64,
-    outcome: Option<&'static str>,
-}
-
-impl Visit<'_> {
-    fn of(visit: &QueueVisit) -> Visit<'_> {
-        Visit {
-            trunk: &visit.queue.trunk,
-            flow: &visit.queue.flow,
-            step: visit.queue.step_number(),
-            name: visit.name.as_deref(),
-            tenant_id: visit.tenant.as_ref().map(Id),
-            joined_at: Timestamp(visit.joined_at),
-            wait_ms: visit.wait_ms,
-            outcome: visit.outcome.map(QueueOutcome::word),
+impl Json for MenuKey {
+    fn push(&self, out: &mut Vec<u8>) {
+        object! { out,
+            at: self.at,
+            result: self.input.word(),
+            key: self.input.keys(),
         }
+        out.push(b'}');
     }
 }
 
-#[derive(Serialize)]
-struct Owners<'a> {
-    caller: Option<Id<'a>>,
-    trunk: Option<Id<'a>>,
-    attempts: Vec<Option<Id<'a>>>,
-    called: Vec<Called<'a>>,
-    events: Vec<Event<'a>>,
-}
-
-impl Owners<'_> {
-    fn of(owners: &CdrOwners) -> Owners<'_> {
-        Owners {
-            caller: owners.caller.as_ref().map(Id),
-            trunk: owners.trunk.as_ref().map(Id),
-            attempts: owners
-                .attempts
-                .iter()
-                .map(|owner| owner.as_ref().map(Id))
-                .collect(),
-            called: owners.called.iter().map(Called::of).collect(),
-            events: owners
-                .events
-                .iter()
-                .map(|(id, event)| Event {
-                    tenant_id: Id(id),
-                    event,
-                })
-                .collect(),
-        }
+impl Json for QueueVisits {
+    fn push(&self, out: &mut Vec<u8>) {
+        list(out, self.iter());
     }
 }
 
-#[derive(Serialize)]
-struct Called<'a> {
-    tenant_id: Id<'a>,
-    trunk: &'a str,
-    missed_status: Option<u16>,
-    missed_at: Option<Timestamp>,
-}
-
-impl Called<'_> {
-    fn of(called: &CalledTenant) -> Called<'_> {
-        Called {
-            tenant_id: Id(&called.id),
-            trunk: &called.trunk,
-            missed_status: called.missed.map(|end| end.status),
-            missed_at: called.missed.map(|end| Timestamp(end.at)),
+impl Json for QueueVisit {
+    fn push(&self, out: &mut Vec<u8>) {
+        object! { out,
+            trunk: self.queue.trunk.as_str(),
+            flow: self.queue.flow.as_str(),
+            step: self.queue.step_number(),
         }
+        if let Some(name) = self.name.as_deref() {
+            field(out, ",\"name\":", &name);
+        }
+        field(out, ",\"tenant_id\":", &self.tenant);
+        field(out, ",\"joined_at\":", &self.joined_at);
+        field(out, ",\"wait_ms\":", &self.wait_ms);
+        field(out, ",\"outcome\":", &self.outcome.map(QueueOutcome::word));
+        out.push(b'}');
     }
 }
 
-#[derive(Serialize)]
-struct Event<'a> {
-    tenant_id: Id<'a>,
-    event: &'a str,
-}
-
-/// A tenant's id as text.
-struct Id<'a>(&'a TenantId);
-
-impl Serialize for Id<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self.0)
+impl Json for CdrOwners {
+    fn push(&self, out: &mut Vec<u8>) {
+        object! { out,
+            caller: self.caller,
+            trunk: self.trunk,
+            attempts: self.attempts.as_slice(),
+            called: self.called.as_slice(),
+            events: self.events.as_slice(),
+        }
+        out.push(b'}');
     }
 }
 
-/// A wall-clock time in RFC 3339 form. It avoids `fmt`, because every line has about five.
-struct Timestamp(WallTime);
-
-impl Serialize for Timestamp {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0.to_rfc3339_ascii() {
-            Some(text) => serializer.serialize_str(std::str::from_utf8(&text).unwrap_or_default()),
-            None => serializer.serialize_str(&self.0.to_rfc3339()),
+impl Json for CalledTenant {
+    fn push(&self, out: &mut Vec<u8>) {
+        object! { out,
+            tenant_id: self.id,
+            trunk: self.trunk.as_str(),
+            missed_status: self.missed.map(|end| end.status),
+            missed_at: self.missed.map(|end| end.at),
         }
+        out.push(b'}');
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_written_as_everywhere_else() {
-        let edges = [
-            0,
-            -1,
-            951_782_400_000,
-            1_709_251_199_999,
-            1_800_000_000_123,
-            -62_167_219_200_001,
-            i64::MAX / 4,
-        ];
-        for ms in edges {
-            let text = serde_json::to_value(Timestamp(WallTime(ms))).unwrap();
-            assert_eq!(text, WallTime(ms).to_rfc3339());
+/// An event of a tenant's.
+impl Json for (TenantId, String) {
+    fn push(&self, out: &mut Vec<u8>) {
+        let (id, event) = self;
+        object! { out,
+            tenant_id: id,
+            event: event.as_str(),
         }
+        out.push(b'}');
     }
 }

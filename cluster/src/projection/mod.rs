@@ -12,6 +12,7 @@ mod expiry;
 mod filter;
 mod gaps;
 mod index;
+mod json;
 mod line;
 mod memory_index;
 mod phone_number;
