@@ -13,13 +13,13 @@ use record::{
 };
 use serde::{Deserialize, Serialize};
 use trunk::settings::IdentityHeader;
-use trunk::{Direction, Host, Money, Name, Party, Slot, Transport};
+use trunk::{Direction, Host, Money, Name, Party, Slot, SmolStr, Transport};
 
 use super::{Frozen, frozen, frozen_enum, unchanged};
 
 unchanged! {
     AttemptEnd, Attestation, CallId, Direction, Epoch, Flow, HangupBy, HomeId, Host, InviteKey, LegQuality, LocalCseq, Mark,
-    Moments, NodeId, Party, Peer, Ports, Provisionals, Role, Session, Side, Slot, Verstat, auth::Use
+    Moments, NodeId, Party, Peer, Ports, Provisionals, Role, Session, Side, Slot, SmolStr, Verstat, auth::Use
 }
 
 frozen_enum! { CallCommand = record::CallCommand { Admit(admit: Arc<Admit>), Refuse(refuse: Box<Refuse>), Change(change: Change) } }
@@ -32,7 +32,7 @@ frozen_enum! { Change = record::Change {
 } }
 
 frozen! { Admit = record::Admit {
-    ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Facts,
+    ingress: Flow, invite: Bytes, key: InviteKey, seed: u64, party: Party, plan: Plan, caller: Caller, facts: Arc<Facts>,
     emergency: bool, ports: Option<Ports>, started_at: WallTime, proof: Option<auth::Use>
 } + placed_by, has_changed_ports, carried_in, calling_agent, passes_pause }
 
@@ -128,10 +128,10 @@ frozen_enum! { Phase = record::Phase {
 
 frozen! { Cdr = record::Cdr {
     id: CallId, linked: Option<CallId>, call_id_a: String, call_id_b: Option<String>, tenant: Option<Name>,
-    trunk: Option<Name>, account: Option<u16>, direction: Direction, facts: Facts, node_start: NodeId, node_end: NodeId,
+    trunk: Option<Name>, account: Option<u16>, direction: Direction, facts: Arc<Facts>, node_start: NodeId, node_end: NodeId,
     started_at: WallTime, ringing_at: Option<WallTime>, answered_at: Option<WallTime>, ended_at: WallTime, sip_status: u16,
     reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
-    codec_a: Option<String>, codec_b: Option<String>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
+    codec_a: Option<SmolStr>, codec_b: Option<SmolStr>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
 } + callee, cost, later_tenant, owners, queues, member_trunk, transferred_at }
 

@@ -1,5 +1,7 @@
 //! Balances in the replicated state: what calls may cost, what is taken for them, and what is paid.
 
+use std::sync::Arc;
+
 use cluster::{Balance, BalanceOrder, Command, Outcome, Payment, Refused, Restore, State};
 use machine::WallTime;
 use proptest::prelude::*;
@@ -75,7 +77,7 @@ impl Prepaid {
     fn call(&mut self, node: u64, to: &str) -> (CallId, Call) {
         self.calls += 1;
         let mut admit = admit(self.calls, "t", &["g"]);
-        admit.facts.to = to.to_owned();
+        Arc::make_mut(&mut admit.facts).to = to.to_owned();
         admit.started_at = self.wall();
         let call = CallId::new(Incarnation(1), self.calls);
         let (home, _, epoch) = self.cluster.home(&format!("n{node}"));

@@ -1,5 +1,7 @@
 //! The CDR of a call from one trunk to another names the called trunk.
 
+use std::sync::Arc;
+
 use cluster::to_json;
 use serde_json::{Value, json};
 use trunk::{Party, Resource, Scope, Side, Target, Tenant};
@@ -35,7 +37,7 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         ..target("g")
     }];
     call.caller.private = is_private;
-    call.facts.presented = Some("+31207654321".to_owned());
+    Arc::make_mut(&mut call.facts).presented = Some("+31207654321".to_owned());
     bench.admit(call);
     bench.call(1, confirm(1_800_000_001_000));
     bench.call(1, end(200, 1_800_000_002_000));

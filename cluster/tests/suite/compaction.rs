@@ -1,6 +1,7 @@
 //! When retention deletes a CDR, its telephone numbers leave the logs and snapshots too.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{CdrFilter, Health, Retention};
@@ -35,7 +36,7 @@ async fn found(seed: u64, count: u64, shard_size: u8) -> Nodes {
 async fn calls(nodes: &Nodes, numbers: Range<u64>, to: &str, ended_at: i64) {
     for number in numbers {
         let mut admit = admit(number, "t", &["g"]);
-        admit.facts.to = to.to_owned();
+        Arc::make_mut(&mut admit.facts).to = to.to_owned();
         admit.started_at = WallTime(ended_at - 2_000);
         let admitted = ask(nodes, 1, number, CallCommand::Admit(admit.into())).await;
         assert_eq!(admitted, Outcome::Target(0));

@@ -1,6 +1,8 @@
 //! Golden bytes of everything that stands in a log. A failure here means that logs written before can't be
 //! read any more: a changed record is a new version, never an edit.
 
+use std::sync::Arc;
+
 use cluster::codec::{DecodeError, decode_entry, encode_entry};
 use cluster::{
     AccessOrder, Balance, BalanceOrder, Batch, Boot, CertificateNote, Command, Deed, DrainedUntil,
@@ -72,7 +74,7 @@ fn refused(started_at: WallTime) -> Refuse {
         key: admit.key,
         party: admit.party,
         tenant: None,
-        facts: admit.facts,
+        facts: Arc::unwrap_or_clone(admit.facts),
         status: 403,
         reason: "rule".to_owned(),
         started_at,

@@ -1,5 +1,7 @@
 //! A call that a lagging node admits belongs to the owners that this node knew.
 
+use std::sync::Arc;
+
 use cluster::shard::{ShardCommand, ShardId};
 use cluster::{APPLY_VERSION, Command};
 use record::{Admit, AdmittedOwners};
@@ -46,10 +48,12 @@ fn lagging_admission() -> (Bench, Admit) {
     bench.put(vec![Resource::Tariff(tariff), gateway("g", None)]);
     bench.put(customer("shop"));
     let mut call = admit(1, "t", &["g"]);
-    call.facts.to.clone_from(&call.plan.called);
+    Arc::make_mut(&mut call.facts)
+        .to
+        .clone_from(&call.plan.called);
     call.plan.tenant = Some(name("shop"));
     let owners = AdmittedOwners::new(Some(&name("shop")), [&name("t")], bench.state.resources());
-    call.facts.owners = Some(Box::new(owners));
+    Arc::make_mut(&mut call.facts).owners = Some(Box::new(owners));
     (bench, call)
 }
 

@@ -1,5 +1,7 @@
 //! `apply`, command by command.
 
+use std::sync::Arc;
+
 use cluster::{Batch, Command, Delta, Outcome, State, Verdict};
 use machine::WallTime;
 use record::{AttemptEnd, CallCommand, Change, InviteKey, LimitedBy, Outcome as Call, Refuse};
@@ -333,7 +335,7 @@ fn a_repeated_invite_of_a_refused_call_gets_the_same_refusal_and_no_second_cdr()
             key: admit.key,
             party: admit.party,
             tenant: None,
-            facts: admit.facts,
+            facts: Arc::unwrap_or_clone(admit.facts),
             status: 403,
             reason: "destinations.deny_prefixes".to_owned(),
             started_at: admit.started_at,

@@ -328,10 +328,10 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
             private: false,
             restricted_to: None,
         },
-        facts: Facts {
+        facts: Arc::new(Facts {
             call_id: format!("call-{n}@example.com"),
             ..Facts::default()
-        },
+        }),
         emergency: false,
         ports: None,
         started_at: WallTime(1_800_000_000_000),

@@ -1,5 +1,7 @@
 //! The first command of a call: its admission or its refusal.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
@@ -35,7 +37,7 @@ pub struct Admit {
     pub caller: Caller,
     /// The CDR fields that describe the parties.
     #[serde(index = 8)]
-    pub facts: Facts,
+    pub facts: Arc<Facts>,
     /// Emergency calls bypass limits.
     #[serde(index = 9)]
     pub emergency: bool,
@@ -75,6 +77,29 @@ impl Admit {
         let first = self.plan.targets.first()?;
         let trunk = first.trunks().next()?;
         Some((trunk, first.party.account_at(trunk)))
+    }
+
+    /// A copy whose plan has no targets.
+    pub(crate) fn without_targets(&self) -> Admit {
+        let plan = Plan {
+            called: self.plan.called.clone(),
+            tenant: self.plan.tenant.clone(),
+            slots: self.plan.slots.clone(),
+            windows: self.plan.windows.clone(),
+            targets: Vec::new(),
+            rating: self.plan.rating.clone(),
+            ..self.plan
+        };
+        Admit {
+            invite: self.invite.clone(),
+            party: self.party.clone(),
+            plan,
+            caller: self.caller.clone(),
+            facts: self.facts.clone(),
+            ports: self.ports.clone(),
+            calling_agent: self.calling_agent.clone(),
+            ..*self
+        }
     }
 }
 

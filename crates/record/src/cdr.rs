@@ -1,9 +1,11 @@
 //! Call detail records (CDRs), and their construction from a call record and its `End`.
 
+use std::sync::Arc;
+
 use machine::WallTime;
 use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Direction, Name, Party, Price, Pricing, Rated, Resources, Scope, TenantId};
+use trunk::{Direction, Name, Party, Price, Pricing, Rated, Resources, Scope, SmolStr, TenantId};
 
 use crate::callee::CdrCallee;
 use crate::id::{CallId, NodeId};
@@ -93,7 +95,7 @@ pub struct Cdr {
     pub direction: Direction,
     /// The parties.
     #[serde(index = 9)]
-    pub facts: Facts,
+    pub facts: Arc<Facts>,
     /// The node that admitted it.
     #[serde(index = 10)]
     pub node_start: NodeId,
@@ -132,10 +134,10 @@ pub struct Cdr {
     pub redirect: Option<Box<CdrRedirect>>,
     /// Codec of the caller's leg.
     #[serde(index = 22, skip_serializing_if = "Option::is_none")]
-    pub codec_a: Option<String>,
+    pub codec_a: Option<SmolStr>,
     /// Codec of the callee's leg.
     #[serde(index = 23, skip_serializing_if = "Option::is_none")]
-    pub codec_b: Option<String>,
+    pub codec_b: Option<SmolStr>,
     /// The quality of the RTP received from the caller.
     #[serde(index = 24, skip_serializing_if = "Option::is_none")]
     pub ingress_quality: Option<LegQuality>,
@@ -386,8 +388,15 @@ impl Cdr {
             cdr.gateway = Some(name.clone());
         }
         if let Some(confirm) = answered {
-            cdr.codec_a = sdp::first_codec(&confirm.ingress.local_sdp);
-            cdr.codec_b = sdp::first_codec(&confirm.egress.remote_sdp);
+            let to_caller = &confirm.ingress.local_sdp;
+            let from_callee = &confirm.egress.remote_sdp;
+            cdr.codec_a = sdp::first_codec(to_caller).map(SmolStr::new);
+            // With direct media, the caller gets the callee's SDP.
+            cdr.codec_b = if from_callee == to_caller {
+                cdr.codec_a.clone()
+            } else {
+                sdp::first_codec(from_callee).map(SmolStr::new)
+            };
         }
         let attempts = record.attempts.iter();
         cdr.callee = CdrCallee::among(
@@ -509,7 +518,7 @@ impl Cdr {
             to: forwarded.called.clone(),
             routing_number: forwarded.routing_number.clone(),
             rating: forwarded.rating.clone(),
-            ..cdr.facts.clone()
+            ..Facts::clone(&cdr.facts)
         };
         if record.admit.caller.private {
             facts.presented = Some(Facts::WITHHELD.to_owned());
@@ -521,7 +530,7 @@ impl Cdr {
             trunk: Some(forwarded.trunk.clone()),
             account: None,
             direction: Direction::Forward,
-            facts,
+            facts: Arc::new(facts),
             started_at,
             ringing_at: cdr
                 .ringing_at
@@ -566,7 +575,7 @@ impl Cdr {
         let mut cdr = Cdr::empty(
             id,
             &refuse.party,
-            refuse.facts.clone(),
+            Arc::new(refuse.facts.clone()),
             refuse.started_at,
             (node, node),
         );
@@ -596,7 +605,7 @@ impl Cdr {
     fn empty(
         id: CallId,
         party: &Party,
-        facts: Facts,
+        facts: Arc<Facts>,
         at: WallTime,
         nodes: (NodeId, NodeId),
     ) -> Cdr {

@@ -1,5 +1,7 @@
 //! The CDR fields that describe the parties.
 
+use std::sync::Arc;
+
 use passport::{Attestation, Verstat};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 use trunk::Rating;
@@ -140,7 +142,8 @@ impl Identified {
     /// Writes them into the admission.
     pub fn apply(&self, admit: &mut Admit) {
         admit.caller.display.clone_from(&self.display);
-        admit.facts.details.clone_from(&self.details);
-        admit.facts.warnings.extend_from_slice(&self.warnings);
+        let facts = Arc::make_mut(&mut admit.facts);
+        facts.details.clone_from(&self.details);
+        facts.warnings.extend_from_slice(&self.warnings);
     }
 }

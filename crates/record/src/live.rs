@@ -17,7 +17,7 @@ use crate::conversation::linked_call;
 use crate::id::{CallId, Epoch, HomeId};
 use crate::transfers::{Replacement, TransferRecord};
 use crate::{
-    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, Flow, ForeignStream,
+    Admit, Attempt, AttemptEnd, Challenged, Change, Confirm, Dismissal, Facts, Flow, ForeignStream,
     IvrState, LegState, Mark, MenuKey, OwnInvite, PendingInvite, Progress, QueueOutcome,
     QueueVisits, Rehome, Retry, Side, Update,
 };
@@ -311,13 +311,8 @@ impl CallRecord {
                     ..ServiceRecord::clone(services)
                 }));
             }
-            Change::Tagged(tag) => {
-                Arc::make_mut(&mut self.admit).facts.tag_answer = Some(tag.clone())
-            }
-            Change::Warned(warning) => Arc::make_mut(&mut self.admit)
-                .facts
-                .warnings
-                .push(warning.clone()),
+            Change::Tagged(tag) => self.facts_mut().tag_answer = Some(tag.clone()),
+            Change::Warned(warning) => self.facts_mut().warnings.push(warning.clone()),
             Change::Transfers(transfers) => self.transfers = Some(transfers.clone()),
             Change::Replace(replacement) => self.apply_replacement(replacement, at),
             Change::Reinvite(pending) => self.reinvite.clone_from(pending),
@@ -646,6 +641,10 @@ impl CallRecord {
         }
     }
 
+    fn facts_mut(&mut self) -> &mut Facts {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.admit).facts)
+    }
+
     fn leg(&mut self, side: Side) -> Option<&mut LegState> {
         let Phase::Answered { confirm, .. } = &mut self.phase else {
             return None;
@@ -720,7 +719,7 @@ impl CallRecord {
         self.slots.retain(|slot| !released.contains(slot));
         self.transfers = Some(Box::new(transfers.clone()));
         if link.is_some() && self.admit.facts.link.is_none() {
-            Arc::make_mut(&mut self.admit).facts.link = *link;
+            self.facts_mut().link = *link;
         }
         if let Some(anchor) = anchor {
             self.apply_rehome(anchor);
@@ -840,11 +839,12 @@ impl CallRecord {
             return; // A flow may still call others.
         }
         self.ivr = None;
-        if is_acked {
-            Arc::make_mut(&mut self.admit).invite = Bytes::new();
-        }
         // No further target is tried. The INVITE stays until the ACK: a successor may have to repeat the 200.
-        Arc::make_mut(&mut self.admit).plan.targets = Vec::new();
+        let mut admit = self.admit.without_targets();
+        if is_acked {
+            admit.invite = Bytes::new();
+        }
+        self.admit = Arc::new(admit);
     }
 
     fn apply_advance(&mut self, side: Side, reserved_to: u32) {
@@ -866,12 +866,13 @@ impl CallRecord {
 
 /// The slots that a call of `plan` holds while `target` is tried: the caller's and the target's, none twice.
 pub fn slots_for(plan: &Plan, target: u16) -> Vec<Slot> {
-    let mut slots: Vec<Slot> = plan.slots.to_vec();
-    if let Some(target) = plan.targets.get(usize::from(target)) {
-        for slot in target.slots.iter() {
-            if !slots.contains(slot) {
-                slots.push(slot.clone());
-            }
+    let target = plan.targets.get(usize::from(target));
+    let of_target = target.map_or(&[][..], |target| &target.slots);
+    let mut slots = Vec::with_capacity(plan.slots.len() + of_target.len());
+    slots.extend_from_slice(&plan.slots);
+    for slot in of_target {
+        if !slots.contains(slot) {
+            slots.push(slot.clone());
         }
     }
     slots

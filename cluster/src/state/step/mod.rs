@@ -440,7 +440,7 @@ impl CallStep<'_> {
         if let Some(replaced_caller) = replaced_caller
             && !cdr.facts.is_withheld()
         {
-            cdr.facts.presented = Some(replaced_caller.number);
+            Arc::make_mut(&mut cdr.facts).presented = Some(replaced_caller.number);
         }
         self.state.calls.remove(self.call);
         if let Some(row) = Closing::of(record.clone(), end, self.state.time) {

@@ -210,7 +210,7 @@ fn admit(
         emergency: examined.plan.emergency,
         plan: examined.plan,
         caller: examined.caller,
-        facts,
+        facts: facts.into(),
         ports,
         started_at: wall,
         proof: arrival.proof.as_ref().map(|proof| proof.used),
