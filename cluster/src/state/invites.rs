@@ -9,6 +9,7 @@ use machine::ClusterTime;
 use machine::museum::planted;
 use record::{CallId, InviteKey, Limited, Outcome};
 use serde::{Deserialize, Serialize};
+use smallvec::{SmallVec, smallvec};
 
 /// The admission decision for an INVITE.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,21 +36,24 @@ pub enum Placement {
 /// The INVITEs of live calls and of those that ended a moment ago.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Invites {
-    decided: OrdMap<Position, Decided>,
+    decided: Decisions,
     /// When the finished ones are forgotten, in that order.
     expiring: VecDeque<(ClusterTime, u128)>,
     /// The same for placed calls.
     placed: VecDeque<(ClusterTime, u128)>,
 }
 
-/// A key's `dialog`, in an order in which the forks of one INVITE are neighbours.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Position(u128);
+/// The decisions by the `dialog` of their keys. The forks of one INVITE share a row, in the order of their callees.
+#[derive(Clone, Debug, Default)]
+struct Decisions {
+    rows: OrdMap<u128, SmallVec<[Fork; 1]>>,
+    len: usize,
+}
 
-impl Position {
-    const fn of(dialog: u128) -> Position {
-        Position(dialog.rotate_left(32))
-    }
+#[derive(Clone, Debug)]
+struct Fork {
+    callee: u32,
+    decided: Decided,
 }
 
 impl Invites {
@@ -58,9 +62,10 @@ impl Invites {
     pub(super) fn known(&self, key: &InviteKey, allows_hunting: bool) -> Option<Outcome> {
         // A key that is read from a message lacks the called number, so its branch must find the fork.
         let decided = self
-            .forks(key)
+            .decided
+            .forks(key.dialog)
             .find(|fork| fork.branch == key.branch)
-            .or_else(|| self.decided.get(&Position::of(key.dialog)))?;
+            .or_else(|| self.decided.get(key.dialog))?;
         let is_refused = decided.refused.is_some() || decided.limited.is_some();
         if decided.branch != key.branch && is_refused && allows_hunting && !key.is_placed() {
             return None;
@@ -78,23 +83,20 @@ impl Invites {
 
     /// The calls of an INVITE's copies, whatever their branches and called numbers.
     pub(super) fn calls(&self, key: &InviteKey) -> impl Iterator<Item = CallId> {
-        self.forks(key).map(|fork| fork.call)
+        self.decided.forks(key.dialog).map(|fork| fork.call)
     }
 
     /// The call of the INVITE that has come by this key's path, even if it was refused.
     pub(super) fn call_on_branch(&self, key: &InviteKey) -> Option<CallId> {
-        let fork = self.forks(key).find(|fork| fork.branch == key.branch)?;
+        let fork = self
+            .decided
+            .forks(key.dialog)
+            .find(|fork| fork.branch == key.branch)?;
         Some(fork.call)
     }
 
-    fn forks(&self, key: &InviteKey) -> impl Iterator<Item = &Decided> {
-        let [first, last] =
-            [0, u32::MAX].map(|callee| Position::of(key.with_callee(callee).dialog));
-        self.decided.range(first..=last).map(|(_, fork)| fork)
-    }
-
     pub(super) fn placement(&self, key: &InviteKey) -> Option<Placement> {
-        let decided = self.decided.get(&Position::of(key.dialog))?;
+        let decided = self.decided.get(key.dialog)?;
         let are_comparable = decided.branch != InviteKey::PLACED && key.branch != InviteKey::PLACED;
         Some(if are_comparable && decided.branch != key.branch {
             Placement::OtherRequest
@@ -106,9 +108,7 @@ impl Invites {
     }
 
     pub(super) fn call(&self, key: &InviteKey) -> Option<CallId> {
-        self.decided
-            .get(&Position::of(key.dialog))
-            .map(|decided| decided.call)
+        self.decided.get(key.dialog).map(|decided| decided.call)
     }
 
     /// Notes a decision.
@@ -119,11 +119,7 @@ impl Invites {
             limited,
             refused: None,
         };
-        if self
-            .decided
-            .insert(Position::of(key.dialog), decided)
-            .is_some()
-        {
+        if self.decided.insert(key.dialog, decided).is_some() {
             // Cancel the expiry of the replaced decision, which would otherwise remove the new one.
             self.expiring.retain(|(_, dialog)| *dialog != key.dialog);
         }
@@ -133,10 +129,10 @@ impl Invites {
     /// retransmission repeats the refusal to a caller that missed it.
     pub(super) fn finish(&mut self, key: &InviteKey, refused: Option<u16>, now: ClusterTime) {
         debug_assert!(
-            self.decided.contains_key(&Position::of(key.dialog)),
+            self.decided.get(key.dialog).is_some(),
             "an INVITE is remembered while its call lives"
         );
-        if let Some(decided) = self.decided.get_mut(&Position::of(key.dialog)) {
+        if let Some(decided) = self.decided.get_mut(key.dialog) {
             decided.refused = refused;
         }
         if key.is_placed() {
@@ -160,7 +156,7 @@ impl Invites {
             .pop_front_if(is_due)
             .or_else(|| self.placed.pop_front_if(is_due))
         {
-            self.decided.remove(&Position::of(dialog));
+            self.decided.remove(dialog);
         }
     }
 
@@ -174,9 +170,7 @@ impl Invites {
         expiring
             .into_iter()
             .chain(placed)
-            .filter_map(move |(at, dialog)| {
-                Some((at, dialog, decided.get(&Position::of(dialog))?.clone()))
-            })
+            .filter_map(move |(at, dialog)| Some((at, dialog, decided.get(dialog)?.clone())))
     }
 
     /// Inserts a finished INVITE from a snapshot.
@@ -191,13 +185,79 @@ impl Invites {
             &mut self.expiring
         };
         queue.push_back((at, dialog));
-        self.decided.insert(Position::of(dialog), decided);
+        self.decided.insert(dialog, decided);
     }
 
     /// The number of INVITEs that are remembered.
     pub(super) fn len(&self) -> usize {
-        self.decided.len()
+        self.decided.len
     }
+}
+
+impl Decisions {
+    fn forks(&self, dialog: u128) -> impl Iterator<Item = &Decided> {
+        let (row, _) = split(dialog);
+        self.rows
+            .get(&row)
+            .into_iter()
+            .flatten()
+            .map(|fork| &fork.decided)
+    }
+
+    fn get(&self, dialog: u128) -> Option<&Decided> {
+        let (row, callee) = split(dialog);
+        let fork = self
+            .rows
+            .get(&row)?
+            .iter()
+            .find(|fork| fork.callee == callee)?;
+        Some(&fork.decided)
+    }
+
+    fn get_mut(&mut self, dialog: u128) -> Option<&mut Decided> {
+        let (row, callee) = split(dialog);
+        let fork = self
+            .rows
+            .get_mut(&row)?
+            .iter_mut()
+            .find(|fork| fork.callee == callee)?;
+        Some(&mut fork.decided)
+    }
+
+    /// Returns the decision that it replaces.
+    fn insert(&mut self, dialog: u128, decided: Decided) -> Option<Decided> {
+        let (row, callee) = split(dialog);
+        let fork = Fork { callee, decided };
+        if let Some(forks) = self.rows.get_mut(&row) {
+            match forks.binary_search_by_key(&callee, |fork| fork.callee) {
+                Ok(at) => return Some(std::mem::replace(&mut forks[at], fork).decided),
+                Err(at) => forks.insert(at, fork),
+            }
+        } else {
+            self.rows.insert(row, smallvec![fork]);
+        }
+        self.len += 1;
+        None
+    }
+
+    fn remove(&mut self, dialog: u128) {
+        let (row, callee) = split(dialog);
+        let Some(mut forks) = self.rows.remove(&row) else {
+            return;
+        };
+        if let Some(at) = forks.iter().position(|fork| fork.callee == callee) {
+            forks.remove(at);
+            self.len -= 1;
+        }
+        if !forks.is_empty() {
+            self.rows.insert(row, forks);
+        }
+    }
+}
+
+/// A key's `dialog` without the digest of its called number, and that digest.
+const fn split(dialog: u128) -> (u128, u32) {
+    (dialog << 32 >> 32, (dialog >> 96) as u32)
 }
 
 /// A policy refusal with this status counts as a challenge too: a copy that could now be admitted is challenged.
@@ -275,6 +335,29 @@ mod tests {
         assert_eq!(restored.known(&other, true), Some(Outcome::Merged));
         assert_eq!(restored.placement(&other), Some(Placement::OtherRequest));
         assert_eq!(restored.placement(&first), Some(Placement::Failed(call(1))));
+    }
+
+    #[test]
+    fn the_forks_of_an_invite_are_decided_and_forgotten_one_by_one() {
+        let forks = [FIRST.with_callee(9), NEXT.with_callee(3)];
+        let mut invites = Invites::default();
+        invites.decide(&forks[0], call(1), None);
+        invites.decide(&forks[1], call(2), None);
+        let calls = |invites: &Invites| invites.calls(&FIRST).collect::<Vec<_>>();
+        assert_eq!(
+            (calls(&invites), invites.len()),
+            (vec![call(2), call(1)], 2)
+        );
+        assert_eq!(
+            invites.known(&NEXT, true),
+            Some(Outcome::Duplicate(call(2)))
+        );
+        for (fork, left) in [(forks[1], vec![call(1)]), (forks[0], Vec::new())] {
+            invites.finish(&fork, None, ClusterTime(0));
+            invites.forget(ClusterTime(0) + LINGER);
+            assert_eq!((invites.len(), calls(&invites)), (left.len(), left));
+        }
+        assert!(invites.decided.rows.is_empty());
     }
 
     #[test]
