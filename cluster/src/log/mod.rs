@@ -17,6 +17,7 @@ use std::time::Duration;
 use env::{Clock, Disk, DiskOp, Lane};
 use machine::Instant;
 use machine::museum::planted;
+use smallvec::SmallVec;
 
 pub use format::{Header, Position, Record, Scan, ScanError, Vote, scan};
 pub use fuzz::fuzz;
@@ -97,10 +98,10 @@ struct Inner {
     segments: VecDeque<Segment>,
     /// The group being filled, and its callbacks.
     filling: Vec<u8>,
-    waiting: Vec<Done>,
+    waiting: SmallVec<[Done; 2]>,
     /// The start time of the write in flight, and its callbacks.
     writing: Option<Instant>,
-    flushing: Vec<Done>,
+    flushing: SmallVec<[Done; 2]>,
     /// The first group of a segment, while the header is being written.
     follows: Option<DiskOp>,
     /// A write that the full disk refused.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use env::{Clock, Disk, DiskOp, Lane};
 use futures::channel::oneshot;
+use smallvec::SmallVec;
 use thiserror::Error;
 
 use super::format::{BLOCK, GROUP_HEADER, Record, Scan, ScanError, begin_group, read_header, scan};
@@ -75,9 +76,9 @@ impl Log {
             is_closing: false,
             segments: VecDeque::new(),
             filling: Vec::new(),
-            waiting: Vec::new(),
+            waiting: SmallVec::new(),
             writing: None,
-            flushing: Vec::new(),
+            flushing: SmallVec::new(),
             follows: None,
             stalled: None,
             health: LogHealth::Writing,

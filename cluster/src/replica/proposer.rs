@@ -604,8 +604,9 @@ impl Stream {
         };
         let taken = self.open.iter().take_while(fits).count();
         debug_assert!(taken > 0, "a batch has a command");
-        let rest = self.open.split_off(taken);
-        let commands = std::mem::replace(&mut self.open, rest);
+        // `open` keeps its memory, so that it does not grow anew for each batch.
+        let commands: Vec<Command> = self.open.drain(..taken).collect();
+        self.open.shrink_to(BATCH_MAX);
         let (mine, later) = std::mem::take(&mut self.asks)
             .into_iter()
             .partition(|(at, _)| *at < taken);

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use machine::Instant;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::command::{Batch, Stamped};
@@ -16,6 +17,9 @@ use crate::seams::Seams;
 
 /// The callback for a batch that does not reach the log.
 type Refused = Box<dyn FnOnce() + Send>;
+
+/// The batches of one round. Most rounds have one.
+type Batches = SmallVec<[(Arc<Stamped>, Refused); 1]>;
 
 /// The batches that wait for the next round. Cheap to clone; all clones share one.
 #[derive(Clone)]
@@ -31,7 +35,7 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    waiting: Vec<(Arc<Stamped>, Refused)>,
+    waiting: Batches,
     round: u64,
     /// The number of batches of the current round that are neither applied nor refused.
     in_flight: usize,
@@ -148,7 +152,7 @@ impl Rounds {
 /// The next action of `run`.
 enum Next {
     /// Hands these to the log.
-    Round(u64, Vec<(Arc<Stamped>, Refused)>),
+    Round(u64, Batches),
     /// Waits until this time, or until woken.
     At(Instant),
     /// Waits until woken.

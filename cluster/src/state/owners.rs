@@ -79,19 +79,30 @@ impl Owners {
 
     /// The owner of each attempt of a call. An attempt at a gateway belongs to the tenant that pays for it.
     pub fn of_attempts(&self, call: LiveCall<'_>) -> Vec<Option<TenantId>> {
-        let of_party = |party: &Party| match party.trunk() {
-            Some(trunk) => self.of_trunk(call.id(), trunk),
-            None => self.of_call(call),
-        };
-        let of_attempt = |attempt: &Tried| match &attempt.forwarded {
+        match call {
+            LiveCall::Full(record) => {
+                let attempts = record.attempts.iter();
+                attempts
+                    .map(|attempt| self.of_attempt(call, attempt))
+                    .collect()
+            }
+            LiveCall::Summary(summary) => vec![self.of_callee(call, &summary.callee)],
+        }
+    }
+
+    fn of_attempt(&self, call: LiveCall<'_>, attempt: &Tried) -> Option<TenantId> {
+        match &attempt.forwarded {
             Some(forwarded) if attempt.party.trunk().is_none() => {
                 Some(self.tenant(call.id(), forwarded.tenant.as_ref()?))
             }
-            _ => of_party(&attempt.party),
-        };
-        match call {
-            LiveCall::Full(record) => record.attempts.iter().map(of_attempt).collect(),
-            LiveCall::Summary(summary) => vec![of_party(&summary.callee)],
+            _ => self.of_callee(call, &attempt.party),
+        }
+    }
+
+    fn of_callee(&self, call: LiveCall<'_>, callee: &Party) -> Option<TenantId> {
+        match callee.trunk() {
+            Some(trunk) => self.of_trunk(call.id(), trunk),
+            None => self.of_call(call),
         }
     }
 
@@ -158,7 +169,8 @@ impl Owners {
     fn of_record(&self, cdr: &Cdr, record: &CallRecord) -> CdrOwners {
         let call = LiveCall::Full(record);
         let mut owners = self.of_caller(cdr, self.of_call(call));
-        for (attempt, owner) in record.attempts.iter().zip(self.of_attempts(call)) {
+        for attempt in &record.attempts {
+            let owner = self.of_attempt(call, attempt);
             if !cdr.is_forward() {
                 if let Some(called) = attempt.party.trunk() {
                     let trunk = attempt.delivered_by.as_ref().unwrap_or(called);

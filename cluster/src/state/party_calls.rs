@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use imbl::OrdSet;
 use record::{CallId, Side};
+use smallvec::SmallVec;
 use trunk::Scope;
 
 use super::LiveCall;
@@ -13,10 +14,13 @@ use super::LiveCall;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PartyCalls(OrdSet<(Scope, CallId)>);
 
+/// The trunks and gateways of one call.
+type Parties = SmallVec<[Scope; 4]>;
+
 impl PartyCalls {
     /// The trunks and gateways that a call has or had a leg to, or that pay for one. Each is listed once.
-    pub(super) fn parties(call: LiveCall<'_>) -> Vec<Scope> {
-        let mut parties = Vec::with_capacity(4);
+    pub(super) fn parties(call: LiveCall<'_>) -> Parties {
+        let mut parties = Parties::new();
         let mut add = |party: Scope| {
             if !parties.contains(&party) {
                 parties.push(party);
@@ -52,11 +56,11 @@ impl PartyCalls {
     }
 
     pub(super) fn add(&mut self, call: LiveCall<'_>) {
-        self.update(call, Vec::new());
+        self.update(call, Parties::new());
     }
 
     /// Follows a change of a call, whose [parties](PartyCalls::parties) were `before`.
-    pub(super) fn update(&mut self, call: LiveCall<'_>, before: Vec<Scope>) {
+    pub(super) fn update(&mut self, call: LiveCall<'_>, before: Parties) {
         let after = PartyCalls::parties(call);
         for party in &after {
             if !before.contains(party) {
