@@ -201,12 +201,10 @@ fn selects_offered_key(offered: &Media<'_>, answered: &Media<'_>) -> bool {
 
 /// Whether two descriptions have a codec in common; by name, since the answerer may use another payload type.
 fn share_codec(offered: &Media<'_>, answered: &Media<'_>) -> bool {
-    let mut offered: SmallVec<[_; 8]> = offered.codecs().collect();
     // Digits and comfort noise only accompany audio; a stream of nothing else may be answered so.
-
-    if offered.iter().any(Codec::is_primary) {
-        offered.retain(|codec| codec.is_primary());
-    }
+    let has_primary = offered.codec().is_some();
+    let counts = |codec: &Codec<'_>| !has_primary || codec.is_primary();
+    let offered: SmallVec<[_; 8]> = offered.codecs().filter(counts).collect();
     answered.codecs().any(|theirs| {
         offered.iter().any(|ours| {
             theirs.is_same_format(ours)

@@ -9,8 +9,7 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use crate::codec::Codec;
-use crate::media::{Media, RTPMAPS_CACHED, offset};
+use crate::media::{Media, offset};
 use crate::session::{PeerOrigin, Session};
 
 thread_local! {
@@ -22,7 +21,7 @@ thread_local! {
 pub(crate) fn get(body: &[u8]) -> Option<Session<'_>> {
     ENTRIES.with_borrow(|entries| {
         let entry = entries.iter().find(|entry| entry.body == body)?;
-        entry.session(body)
+        Some(entry.session(body))
     })
 }
 
@@ -57,7 +56,6 @@ struct MediaEntry {
     values: Media<'static>,
     /// The places of `protocol`, `formats`, `line` and `section`.
     slices: [Range<usize>; 4],
-    codec_names: [Range<usize>; RTPMAPS_CACHED],
 }
 
 impl Entry {
@@ -73,51 +71,37 @@ impl Entry {
         self.is_irregular = session.is_irregular;
         self.media.clear();
         for media in &session.media {
-            let unnamed = |codec: Codec<'_>| Codec::standard(codec.payload, "", codec.clock_rate);
             self.media.push(MediaEntry {
-                values: with_slices(
-                    media,
-                    [&[]; 4],
-                    media.rtpmaps.map(|codec| codec.map(unnamed)),
-                ),
+                values: with_slices(media, [&[]; 4]),
                 slices: [media.protocol, media.formats, media.line, media.section].map(place),
-                codec_names: media
-                    .rtpmaps
-                    .map(|codec| codec.map_or(0..0, |codec| place(codec.spelling.as_bytes()))),
             });
         }
     }
 
     /// The session with slices of `body`, which has the same bytes as the entry's.
-    fn session<'a>(&self, body: &'a [u8]) -> Option<Session<'a>> {
+    fn session<'a>(&self, body: &'a [u8]) -> Session<'a> {
         let slice = |place: &Range<usize>| body.get(place.clone()).unwrap_or_default();
-        let mut media = SmallVec::new();
-        for entry in &self.media {
-            let mut rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED] = entry.values.rtpmaps;
-            for (codec, name) in rtpmaps.iter_mut().flatten().zip(&entry.codec_names) {
-                let spelling = std::str::from_utf8(slice(name)).ok()?;
-                *codec = Codec::mapped(codec.payload, spelling, codec.clock_rate);
-            }
-            let slices = entry.slices.each_ref().map(slice);
-            media.push(with_slices(&entry.values, slices, rtpmaps));
-        }
-        Some(Session {
+        let mut session = Session {
             body,
             origin: PeerOrigin {
                 id: slice(&self.origin_id),
                 version: slice(&self.origin_version),
             },
-            media,
+            media: SmallVec::new(),
             is_irregular: self.is_irregular,
-        })
+        };
+        for entry in &self.media {
+            let slices = entry.slices.each_ref().map(slice);
+            session.media.push(with_slices(&entry.values, slices));
+        }
+        session
     }
 }
 
 /// A stream with the values of `media`, and other slices.
-const fn with_slices<'a>(
+fn with_slices<'a>(
     media: &Media<'_>,
     [protocol, formats, line, section]: [&'a [u8]; 4],
-    rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED],
 ) -> Media<'a> {
     Media {
         kind: media.kind,
@@ -127,7 +111,8 @@ const fn with_slices<'a>(
         formats,
         line,
         section,
-        rtpmaps,
+        payloads: SmallVec::from_slice(&media.payloads),
+        rtpmaps: SmallVec::from_slice(&media.rtpmaps),
         connection: media.connection,
         direction: media.direction,
         rtcp: media.rtcp,
@@ -146,7 +131,7 @@ mod tests {
     use super::*;
 
     const BODY: &[u8] = b"v=0\r\no=- 7 8 IN IP4 h\r\ns=-\r\nc=IN IP4 192.0.2.1\r\nt=0 0\r\n\
-        m=audio 4000 RTP/SAVP 0 97\r\na=rtpmap:0 PCMU/8000\r\na=rtpmap:97 opus/48000/2\r\n\
+        m=audio 4000 RTP/SAVP 0 97\r\na=rtpmap:0 PCMU/8000\r\na=rtpmap:97 iLBC/8000\r\n\
         a=crypto:1\r\na=ptime:30\r\na=rtcp:4007\r\na=sendonly\r\nm=video 0 RTP/AVP\r\n\
         m=image 4002 udptl t38";
 
@@ -160,6 +145,7 @@ mod tests {
         // Rewriting finds a line by its address.
         for (cached, parsed) in cached.media().iter().zip(parsed.media()) {
             assert_eq!(offset(&copy, cached.line), offset(BODY, parsed.line));
+            assert!(cached.codecs().eq(parsed.codecs()));
         }
     }
 

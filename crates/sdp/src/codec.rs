@@ -1,7 +1,5 @@
 //! Codecs: what a payload type means (RFC 3551 §6, `a=rtpmap`), and lists of them in order of preference.
 
-use crate::codec_name::mapped_name;
-
 /// A payload type and what it stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Codec<'a> {
@@ -26,16 +24,6 @@ impl<'a> Codec<'a> {
         }
     }
 
-    /// The codec of an `a=rtpmap` line.
-    pub(crate) fn mapped(payload: u8, spelling: &'a str, clock_rate: u32) -> Codec<'a> {
-        Codec {
-            payload,
-            name: mapped_name(payload, spelling),
-            spelling,
-            clock_rate,
-        }
-    }
-
     /// Whether both are one encoding at one rate. G.722 has only one, but some devices write its sampling rate in place
     /// of its clock rate (RFC 3551 §4.5.2).
     pub(crate) fn is_same_format(&self, other: &Codec<'_>) -> bool {
@@ -44,7 +32,8 @@ impl<'a> Codec<'a> {
 
     /// Whether this is the named encoding; names do not depend on case (RFC 4855 §3).
     pub fn is(&self, name: &str) -> bool {
-        self.name.eq_ignore_ascii_case(name)
+        // The exact comparison is several times faster, and nearly always decides a match.
+        self.name == name || self.name.eq_ignore_ascii_case(name)
     }
 
     /// Whether it carries DTMF as named events (RFC 4733).
@@ -153,7 +142,7 @@ mod tests {
     #[test]
     fn names_compare_without_case_and_rank_in_order() {
         let list = CodecList::new(["PCMA", "PCMU", "G729"]);
-        let codec = |name| Codec::mapped(96, name, 8000);
+        let codec = |name| Codec::standard(96, crate::standard_codec_name(name), 8000);
         assert_eq!(list.rank(&codec("pcma")), Some(0));
         assert_eq!(list.rank(&codec("PCMU")), Some(1));
         assert_eq!(list.rank(&codec("G729a")), Some(2));

@@ -5,30 +5,25 @@
 /// Only encodings with the same payload format share a name. So G.729 has its annexes A and B (RFC 3551 §4.5.6), but
 /// `G729D`, `G729E`, `G7291` and `G7221` stay apart.
 pub fn standard_codec_name(spelling: &str) -> &str {
-    // Nearly every line of real SDP has one of these.
-    if matches!(
-        spelling,
-        "PCMA" | "PCMU" | "G722" | "G729" | "opus" | "telephone-event"
-    ) {
-        return spelling;
-    }
-    VARIANTS
-        .iter()
-        .find(|(_, variants)| {
-            variants
-                .iter()
-                .any(|variant| is_spelling_of(spelling, variant))
-        })
-        .map_or(spelling, |(name, _)| *name)
+    registered_name(spelling).unwrap_or(spelling)
 }
 
-/// The same in an `a=rtpmap` line, where a static payload type tells the law of a bare `G711`.
-pub(crate) fn mapped_name(payload: u8, spelling: &str) -> &str {
+/// The registered name in an `a=rtpmap` line, where a static payload type tells the law of a bare `G711`.
+pub(crate) fn mapped_name(payload: u8, spelling: &str) -> Option<&'static str> {
     match payload {
-        0 if is_spelling_of(spelling, "G711") => "PCMU",
-        8 if is_spelling_of(spelling, "G711") => "PCMA",
-        _ => standard_codec_name(spelling),
+        0 if is_spelling_of(spelling, "G711") => Some("PCMU"),
+        8 if is_spelling_of(spelling, "G711") => Some("PCMA"),
+        _ => registered_name(spelling),
     }
+}
+
+fn registered_name(spelling: &str) -> Option<&'static str> {
+    let (name, _) = VARIANTS.iter().find(|(_, variants)| {
+        variants
+            .iter()
+            .any(|variant| is_spelling_of(spelling, variant))
+    })?;
+    Some(name)
 }
 
 /// Compares without case and punctuation.
@@ -95,7 +90,7 @@ mod tests {
                 let codec = session.audio().unwrap().codec().unwrap();
                 assert_eq!((codec.name, codec.spelling), (name, spelling));
             }
-            assert_eq!(first_codec(body.as_bytes()).as_deref(), Some(spelling));
+            assert_eq!(first_codec(body.as_bytes()), Some(spelling));
         }
     }
 }

@@ -39,6 +39,8 @@ mod normalize;
 mod reader;
 mod recode;
 mod rewrite;
+mod rtpmap;
+mod search;
 mod session;
 
 pub use answer::{AnswerError, continued, fitted};
@@ -49,6 +51,7 @@ pub use direction::Direction;
 pub use line::BODY_MAX;
 pub use media::{Endpoint, Media, MediaKind, Streams, Transport};
 pub use rewrite::{Anchor, Codecs, Origin, Rewrite, RewriteError};
+pub use search::{line_values, mentions_events};
 pub use session::{
     CODECS_MAX, MEDIA_MAX, ParseError, PeerOrigin, Session, Unsupported, first_codec,
 };

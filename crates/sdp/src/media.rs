@@ -8,6 +8,7 @@ use crate::codec::Codec;
 use crate::crypto::Crypto;
 use crate::direction::Direction;
 use crate::line::{Lines, number, words};
+use crate::rtpmap::Rtpmap;
 use crate::session::Unsupported;
 
 /// Streams of a description, by the index of their `m=` line.
@@ -137,8 +138,6 @@ fn is_name(host: &[u8]) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'))
 }
 
-pub(crate) const RTPMAPS_CACHED: usize = 6;
-
 /// One `m=` line with the attributes of its section; session-level values are filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Media<'a> {
@@ -150,8 +149,10 @@ pub struct Media<'a> {
     /// The `m=` line as it stands.
     pub(crate) line: &'a [u8],
     pub(crate) section: &'a [u8],
-    /// The codecs of its first `a=rtpmap` lines, if it is RTP. Further ones are parsed when they are needed.
-    pub(crate) rtpmaps: [Option<Codec<'a>>; RTPMAPS_CACHED],
+    /// The formats that are numbers, if it is RTP.
+    pub(crate) payloads: SmallVec<[u8; 16]>,
+    /// Its `a=rtpmap` lines, if it is RTP.
+    pub(crate) rtpmaps: SmallVec<[Rtpmap; 6]>,
     pub(crate) connection: Option<Connection>,
     pub(crate) direction: Direction,
     pub(crate) rtcp: Option<(u16, Option<IpAddr>)>,
@@ -163,21 +164,30 @@ pub struct Media<'a> {
 impl<'a> Media<'a> {
     /// Reads the value of an `m=` line. A refused stream may lack formats, although RFC 3264 §6 requires one.
     pub(crate) fn read(value: &'a [u8]) -> Option<Media<'a>> {
-        let mut words = words(value);
-        let kind = words.next()?;
-        let port = words.next()?;
-        let protocol = words.next()?;
+        let mut fields = words(value);
+        let kind = fields.next()?;
+        let port = fields.next()?;
+        let protocol = fields.next()?;
         let mut ports = port.splitn(2, |b| *b == b'/');
         let port = number::<u16>(ports.next()?)?;
         if let Some(count) = ports.next() {
             number::<u16>(count)?;
         }
-        let formats = match words.next() {
+        let formats = match fields.next() {
             Some(first) => value.get(offset(value, first)?..)?,
             None if port == 0 => b"",
             None => return None,
         };
         let is = |name: &[u8]| protocol.eq_ignore_ascii_case(name);
+        let transport = match protocol {
+            _ if is(b"RTP/AVP") || is(b"RTP/AVPF") => Transport::Rtp,
+            _ if is(b"RTP/SAVP") || is(b"RTP/SAVPF") => Transport::Srtp,
+            _ if is(b"UDP/TLS/RTP/SAVP") || is(b"UDP/TLS/RTP/SAVPF") => Transport::Srtp,
+            _ if is(b"udptl") => Transport::Udptl,
+            _ if is(b"udp") => Transport::Udp,
+            _ => Transport::Other,
+        };
+        let rtp_formats = if transport.is_rtp() { formats } else { &[] };
         Some(Media {
             kind: match kind {
                 b"audio" => MediaKind::Audio,
@@ -186,45 +196,19 @@ impl<'a> Media<'a> {
                 _ => MediaKind::Other,
             },
             port,
-            transport: match protocol {
-                _ if is(b"RTP/AVP") || is(b"RTP/AVPF") => Transport::Rtp,
-                _ if is(b"RTP/SAVP") || is(b"RTP/SAVPF") => Transport::Srtp,
-                _ if is(b"UDP/TLS/RTP/SAVP") || is(b"UDP/TLS/RTP/SAVPF") => Transport::Srtp,
-                _ if is(b"udptl") => Transport::Udptl,
-                _ if is(b"udp") => Transport::Udp,
-                _ => Transport::Other,
-            },
+            transport,
             protocol,
             formats,
             line: &[],
             section: &[],
-            rtpmaps: [None; RTPMAPS_CACHED],
+            payloads: words(rtp_formats).filter_map(number::<u8>).collect(),
+            rtpmaps: SmallVec::new(),
             connection: None,
             direction: Direction::SendRecv,
             rtcp: None,
             ptime_ms: None,
             has_crypto: false,
         })
-    }
-
-    /// Adds the codec of the section's next `a=rtpmap` line.
-    pub(crate) fn add_rtpmap(&mut self, codec: Option<Codec<'a>>) {
-        if let Some(free) = self.rtpmaps.iter_mut().find(|codec| codec.is_none()) {
-            *free = codec;
-        }
-    }
-
-    /// The codecs of all its `a=rtpmap` lines.
-    fn mapped(&self) -> impl Iterator<Item = Codec<'a>> {
-        let section = if matches!(self.rtpmaps, [.., Some(_)]) {
-            self.section
-        } else {
-            &[]
-        };
-        self.rtpmaps
-            .iter()
-            .map_while(|codec| *codec)
-            .chain(rtpmaps(section).skip(RTPMAPS_CACHED))
     }
 
     /// The media type.
@@ -339,25 +323,18 @@ impl<'a> Media<'a> {
     }
 
     /// The RTP payload types in the author's order of preference; none for other transports.
-    pub fn payloads(&self) -> impl Iterator<Item = u8> + use<'a> {
-        let formats = if self.transport.is_rtp() {
-            self.formats
-        } else {
-            &[]
-        };
-        words(formats).filter_map(number::<u8>)
+    pub fn payloads(&self) -> impl Iterator<Item = u8> {
+        self.payloads.iter().copied()
     }
 
     /// The codecs in the author's order of preference. A dynamic payload type without `a=rtpmap` has the
     /// empty name.
-    pub fn codecs(&self) -> impl Iterator<Item = Codec<'a>> + use<'a> {
-        let mapped: SmallVec<[Codec<'a>; 8]> = self.mapped().collect();
-        self.payloads().map(move |payload| {
-            let named = mapped
-                .iter()
-                .find(|codec| codec.payload == payload)
-                .copied();
-            named.unwrap_or_else(|| Codec::unnamed(payload))
+    pub fn codecs(&self) -> impl Iterator<Item = Codec<'a>> {
+        self.payloads().map(|payload| {
+            match self.rtpmaps.iter().find(|rtpmap| rtpmap.payload == payload) {
+                Some(rtpmap) => rtpmap.codec(self.section),
+                None => Codec::unnamed(payload),
+            }
         })
     }
 
@@ -379,56 +356,21 @@ impl<'a> Media<'a> {
 
     /// The payload type of telephone-event (RFC 4733); of several, the one at 8 kHz.
     pub fn events(&self) -> Option<u8> {
-        let all = || {
-            let events = self.mapped().filter(Codec::is_telephone_event);
-            events.filter(|codec| self.payloads().any(|payload| payload == codec.payload))
-        };
-        let first = all().next()?;
-        let narrowband = all().find(|codec| codec.clock_rate == 8_000);
-        Some(narrowband.unwrap_or(first).payload)
+        self.rtpmaps
+            .iter()
+            .map(|rtpmap| rtpmap.codec(self.section))
+            .filter(|codec| codec.is_telephone_event() && self.payloads.contains(&codec.payload))
+            .min_by_key(|codec| codec.clock_rate != 8_000)
+            .map(|codec| codec.payload)
     }
 
     /// The first codec that carries audio or video: the one in use, if this is an answer.
     pub fn codec(&self) -> Option<Codec<'a>> {
-        self.first_primary(|payload| self.mapped().find(|codec| codec.payload == payload))
+        self.codecs().find(Codec::is_primary)
     }
-
-    /// The same, where `named` finds the `a=rtpmap` of a payload type.
-    pub(crate) fn first_primary(
-        &self,
-        named: impl Fn(u8) -> Option<Codec<'a>>,
-    ) -> Option<Codec<'a>> {
-        let mut codecs = self
-            .payloads()
-            .map(|payload| named(payload).unwrap_or_else(|| Codec::unnamed(payload)));
-        codecs.find(Codec::is_primary)
-    }
-}
-
-/// The codecs of a stream's `a=rtpmap` lines.
-pub(crate) fn rtpmaps(section: &[u8]) -> impl Iterator<Item = Codec<'_>> {
-    Lines::of(section)
-        .map_while(Result::ok)
-        .filter_map(|line| match line.attribute()? {
-            (b"rtpmap", Some(value)) => read_rtpmap(value),
-            _ => None,
-        })
 }
 
 /// The offset of the subslice `part` in `whole`.
 pub(crate) fn offset(whole: &[u8], part: &[u8]) -> Option<usize> {
     (part.as_ptr() as usize).checked_sub(whole.as_ptr() as usize)
-}
-
-/// Parses the value of `a=rtpmap`: `<payload> <name>/<clock rate>[/<parameters>]`. A missing clock rate defaults to
-/// that of telephony.
-pub(crate) fn read_rtpmap(value: &[u8]) -> Option<Codec<'_>> {
-    let mut words = words(value);
-    let payload = number::<u8>(words.next()?).filter(|payload| *payload <= 127)?;
-    let mut encoding = words.next()?.split(|b| *b == b'/');
-    let name = std::str::from_utf8(encoding.next()?)
-        .ok()
-        .filter(|name| !name.is_empty())?;
-    let clock_rate = encoding.next().map_or(Some(8000), number::<u32>)?;
-    Some(Codec::mapped(payload, name, clock_rate))
 }

@@ -4,28 +4,40 @@ use smallvec::SmallVec;
 
 use crate::direction::Direction;
 use crate::line::{Line, number, words};
-use crate::media::{Connection, Media, offset, read_rtpmap};
+use crate::media::{Connection, Media, offset};
+use crate::rtpmap::Rtpmap;
 use crate::session::{CODECS_MAX, MEDIA_MAX, ParseError, PeerOrigin, Session};
 
 /// The rank of a line type at session level (RFC 4566 §5), from 1.
 pub(crate) fn session_rank(kind: u8) -> Option<u8> {
-    let rank = b"vosiuepcb".iter().position(|known| *known == kind);
-    match (rank, kind) {
-        (Some(rank), _) => u8::try_from(rank + 1).ok(),
-        (None, b't' | b'r') => Some(10),
-        (None, b'z') => Some(11),
-        (None, b'k') => Some(12),
-        (None, b'a') => Some(13),
-        (None, _) => None,
-    }
+    Some(match kind {
+        b'v' => 1,
+        b'o' => 2,
+        b's' => 3,
+        b'i' => 4,
+        b'u' => 5,
+        b'e' => 6,
+        b'p' => 7,
+        b'c' => 8,
+        b'b' => 9,
+        b't' | b'r' => 10,
+        b'z' => 11,
+        b'k' => 12,
+        b'a' => 13,
+        _ => return None,
+    })
 }
 
 /// The rank of a line type in a media description.
 pub(crate) fn media_rank(kind: u8) -> Option<u8> {
-    b"icbka"
-        .iter()
-        .position(|known| *known == kind)
-        .and_then(|rank| u8::try_from(rank + 1).ok())
+    Some(match kind {
+        b'i' => 1,
+        b'c' => 2,
+        b'b' => 3,
+        b'k' => 4,
+        b'a' => 5,
+        _ => return None,
+    })
 }
 
 /// Whether a line of this kind may follow another of its kind.
@@ -117,7 +129,7 @@ impl<'a> Reader<'a> {
                     None => self.connection = Some(connection.ok_or(malformed)?),
                 }
             }
-            b'a' => self.attribute(line).ok_or(malformed)?,
+            b'a' => self.attribute(body, line).ok_or(malformed)?,
             _ => self.is_irregular |= !is_readable(&line),
         }
         Ok(())
@@ -148,12 +160,13 @@ impl<'a> Reader<'a> {
         }
         let mut media =
             Media::read(line.value).ok_or(ParseError::Malformed { line: line.number })?;
-        self.formats += words(media.formats).count();
+        let formats = words(media.formats).count();
+        self.formats += formats;
         if self.formats > CODECS_MAX {
             return Err(ParseError::TooManyFormats { line: line.number });
         }
-        let valid = |word: &[u8]| number::<u8>(word).is_some_and(|payload| payload <= 127);
-        if media.is_active() && media.transport.is_rtp() && !words(media.formats).all(valid) {
+        let valid = media.payloads().filter(|payload| *payload <= 127).count();
+        if media.is_active() && media.transport.is_rtp() && valid < formats {
             return Err(ParseError::PayloadType { line: line.number });
         }
         self.is_irregular |= media.formats.is_empty();
@@ -172,14 +185,16 @@ impl<'a> Reader<'a> {
     }
 
     /// Stores an attribute; `None` if one that we rely on is malformed. Those of a refused stream are ignored.
-    fn attribute(&mut self, line: Line<'a>) -> Option<()> {
+    fn attribute(&mut self, body: &'a [u8], line: Line<'a>) -> Option<()> {
         let (name, value) = line.attribute()?;
         let media = self.media.last_mut();
         match (name, value, media) {
             (b"rtpmap", value, Some(media)) if media.transport.is_rtp() => {
-                match value.and_then(read_rtpmap) {
+                let section = body.get(self.section_start..)?;
+                match value.and_then(|value| Rtpmap::read(section, value)) {
+                    Some(rtpmap) => media.rtpmaps.push(rtpmap),
                     None if media.is_active() => return None,
-                    codec => media.add_rtpmap(codec),
+                    None => {}
                 }
             }
             (b"rtcp", value, Some(media)) if media.is_active() => {

@@ -5,9 +5,12 @@ use smallvec::SmallVec;
 use thiserror::Error;
 
 use crate::cache;
-use crate::line::{BODY_MAX, Lines};
-use crate::media::{Media, MediaKind, Streams, offset, rtpmaps};
+use crate::codec::Codec;
+use crate::line::{BODY_MAX, Lines, number};
+use crate::media::{Media, MediaKind, Streams, offset};
 use crate::reader::Reader;
+use crate::rtpmap::Rtpmap;
+use crate::search::line_values;
 
 /// The maximum number of `m=` lines in a body.
 pub const MEDIA_MAX: usize = 32;
@@ -196,6 +199,23 @@ impl<'a> Session<'a> {
         first
     }
 
+    /// Whether it has one active stream, and `other` has only that stream, unchanged but for its port. An answer then fits
+    /// both or neither.
+    pub fn has_stream_of(&self, other: &[u8]) -> bool {
+        let ([media], Some(value)) = (self.media(), line_values(other, b'm').next()) else {
+            return false;
+        };
+        let section = offset(other, value).and_then(|start| other.get(start + value.len() + 1..));
+        let own = line_values(media.line, b'm').next().and_then(split_at_port);
+        let (Some([own_kind, _, own_rest]), Some([kind, port, rest])) = (own, split_at_port(value))
+        else {
+            return false;
+        };
+        media.is_active()
+            && number::<u16>(port).is_some_and(|port| port != 0)
+            && (kind, rest, section) == (own_kind, own_rest, Some(media.section))
+    }
+
     /// Whether this is the same SDP as `earlier`. The `o=` line is unreliable: peers change the SDP without raising the
     /// version, or raise it without a change (RFC 3264 §8 forbids both).
     pub fn repeats(&self, earlier: &Session<'_>) -> bool {
@@ -214,29 +234,34 @@ impl<'a> Session<'a> {
 
 /// The codec that a description names first for its first stream: the one in use, if this is an answer. For
 /// CDRs, so a body that cannot be read is no error.
-pub fn first_codec(body: &[u8]) -> Option<String> {
-    let mut lines = Lines::of(body)
-        .map_while(Result::ok)
-        .filter(|line| line.kind == b'm');
-    let (line, media) = lines.find_map(|line| {
-        let media = Media::read(line.value)?;
-        media.is_active().then_some((line, media))
-    })?;
-    let start = offset(body, line.raw)? + line.raw.len();
-    let end = lines
-        .next()
-        .and_then(|next| offset(body, next.raw))
-        .unwrap_or(body.len());
-    let section = body.get(start..end)?;
-    match media.kind {
-        MediaKind::Image => Some("T38".to_owned()),
-        _ => {
-            // The first `a=rtpmap` line usually matches, so the lines are parsed lazily.
-            let codec = media
-                .first_primary(|payload| rtpmaps(section).find(|codec| codec.payload == payload))?;
-            (!codec.name.is_empty()).then(|| codec.spelling.to_owned())
-        }
+pub fn first_codec(body: &[u8]) -> Option<&str> {
+    let mut lines = Lines::of(body).map_while(Result::ok);
+    let media = lines
+        .by_ref()
+        .filter(|line| line.kind == b'm')
+        .find_map(|line| Media::read(line.value).filter(Media::is_active))?;
+    if media.kind == MediaKind::Image {
+        return Some("T38");
     }
+    let rtpmaps = lines
+        .take_while(|line| line.kind != b'm')
+        .filter_map(|line| match line.attribute()? {
+            (b"rtpmap", Some(value)) => Some(Rtpmap::read(value, value)?.codec(value)),
+            _ => None,
+        });
+    // The first `a=rtpmap` line usually matches, so the lines are parsed lazily.
+    let codec_of = |payload| {
+        let mapped = rtpmaps.clone().find(|codec| codec.payload == payload);
+        mapped.unwrap_or_else(|| Codec::unnamed(payload))
+    };
+    let codec = media.payloads().map(codec_of).find(Codec::is_primary)?;
+    (!codec.name.is_empty()).then_some(codec.spelling)
+}
+
+/// The value of an `m=` line, split at its port.
+fn split_at_port(value: &[u8]) -> Option<[&[u8]; 3]> {
+    let mut fields = value.splitn(3, |byte| *byte == b' ');
+    Some([fields.next()?, fields.next()?, fields.next()?])
 }
 
 #[cfg(test)]
@@ -500,6 +525,28 @@ mod tests {
     }
 
     #[test]
+    fn only_the_port_of_a_shared_stream_may_differ() {
+        let body = audio("c=IN IP4 192.0.2.1\r\n", "a=ptime:20\r\n");
+        let session = Session::parse(&body).unwrap();
+        for (media, is_shared) in [
+            ("m=audio 10000 RTP/AVP 0\r\na=ptime:20\r\n", true),
+            ("m=audio 0 RTP/AVP 0\r\na=ptime:20\r\n", false),
+            ("m=video 4000 RTP/AVP 0\r\na=ptime:20\r\n", false),
+            ("m=audio 4000 RTP/SAVP 0\r\na=ptime:20\r\n", false),
+            ("m=audio 4000 RTP/AVP 0 8\r\na=ptime:20\r\n", false),
+            ("m=audio 4000 RTP/AVP 0\r\na=rtpmap:0 GSM\r\n", false),
+            (
+                "m=audio 4000 RTP/AVP 0\r\na=ptime:20\r\nm=audio 0 RTP/AVP 0\r\n",
+                false,
+            ),
+            ("", false),
+        ] {
+            let other = with("c=IN IP4 198.51.100.7\r\n", media);
+            assert_eq!(session.has_stream_of(&other), is_shared, "{media}");
+        }
+    }
+
+    #[test]
     fn a_repeated_description_is_recognised_by_its_content() {
         let one = audio("c=IN IP4 192.0.2.1\r\n", "a=sendrecv\r\n");
         let repeats = |from: &str, to: &str| {
@@ -522,12 +569,12 @@ mod tests {
             "c=IN IP4 192.0.2.1\r\n",
             "m=audio 4000 RTP/AVP 101 8\r\na=rtpmap:101 telephone-event/8000\r\n",
         );
-        assert_eq!(first_codec(&body), Some("PCMA".to_owned()));
+        assert_eq!(first_codec(&body), Some("PCMA"));
         let body = with(
             "c=IN IP4 192.0.2.1\r\n",
             "m=audio 0 RTP/AVP 8\r\nm=image 4000 udptl t38\r\n",
         );
-        assert_eq!(first_codec(&body), Some("T38".to_owned()));
+        assert_eq!(first_codec(&body), Some("T38"));
         assert_eq!(first_codec(b"rubbish"), None);
     }
 
