@@ -127,9 +127,9 @@ pub(crate) fn streams(
         sdp::Session::parse(body).map_err(|error| reject::malformed(format!("SDP: {error}")))?;
 
     // A peer may still be reached by latching to the source of its signalling.
-    if let Some(offered) = c_address(body).filter(|address| {
-        !context.can_relay(*address) && !context.can_relay(arrival.flow.remote.ip())
-    }) {
+    if !context.can_relay(arrival.flow.remote.ip())
+        && let Some(offered) = c_address(body).filter(|address| !context.can_relay(*address))
+    {
         let family = if offered.is_ipv4() { "IPv4" } else { "IPv6" };
         return Err(reject::media(format!(
             "media.address: this node has no {family} address for media"

@@ -6,7 +6,7 @@ use std::mem::discriminant;
 
 use env::{Digits, DigitsAs, EventFormat, Law};
 use record::Side;
-use sdp::{Codec, Media, MediaKind, Session};
+use sdp::{Codec, Media, MediaKind, Session, mentions_events};
 use sip::{Message, Method};
 use smallvec::SmallVec;
 use trunk::settings::{Dtmf, Settings};
@@ -69,7 +69,7 @@ impl Events {
         let has_both = || own.is_some() && far.is_some();
         match (role, known) {
             (SdpRole::Offer, Some(_)) if wanted => Events::Keep,
-            (SdpRole::Answer(offer), Some(_)) if wanted && has_events(offer) => Events::Keep,
+            (SdpRole::Answer(offer), Some(_)) if wanted && mentions_events(offer) => Events::Keep,
             (_, Some(_)) => Events::Remove,
             (_, None) if !wanted || !has_both() => Events::Keep,
             (SdpRole::Offer, None) => {
@@ -99,7 +99,7 @@ impl Events {
                 let offered = |codec: Codec<'_>| {
                     events_for(Session::parse(offer).ok()?.audio()?, codec.clock_rate)
                 };
-                let added = if in_use.is_some() && has_events(offer) {
+                let added = if in_use.is_some() && mentions_events(offer) {
                     in_use.and_then(offered)
                 } else {
                     None
@@ -123,11 +123,11 @@ impl Events {
     /// Whether `ours`, built from the same original SDP `theirs`, already has this treatment.
     pub fn are_in(self, theirs: &[u8], ours: &[u8]) -> bool {
         let expected = match self {
-            Events::Keep => has_events(theirs),
+            Events::Keep => mentions_events(theirs),
             Events::Remove => false,
             Events::Add(_) => true,
         };
-        has_events(ours) == expected
+        mentions_events(ours) == expected
     }
 }
 
@@ -161,15 +161,6 @@ fn free(session: &Session<'_>, known: Option<u8>) -> Option<u8> {
         .chain([101])
         .chain(96..=127)
         .find(|payload| !is_used(payload))
-}
-
-/// Whether an SDP has telephone-event. A text search, to avoid parsing.
-fn has_events(body: &[u8]) -> bool {
-    const NAME: &[u8] = b"telephone-event";
-    body.split(|octet| *octet == b' ').any(|word| {
-        word.get(..NAME.len())
-            .is_some_and(|prefix| prefix.eq_ignore_ascii_case(NAME))
-    })
 }
 
 /// Whether this stream can carry DTMF to its peer, as events or as tones from the relay.

@@ -29,8 +29,15 @@ pub(super) struct LegMedia {
 impl LegMedia {
     /// A leg along `flow` that has not been sent SDP. `theirs` is its offer, or empty.
     pub fn new(profile: &CallProfile, flow: Flow, theirs: &[u8]) -> LegMedia {
+        let context = profile.context();
+        // The peer's address family only chooses among several interfaces.
+        let signalled = if context.interfaces.len() > 1 {
+            c_address(theirs)
+        } else {
+            None
+        };
         LegMedia {
-            interface: profile.context().media_interface(flow, c_address(theirs)),
+            interface: context.media_interface(flow, signalled),
             under_tls: flow.is_confidential(),
             ..LegMedia::default()
         }

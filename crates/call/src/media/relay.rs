@@ -334,8 +334,8 @@ impl Media {
 
     fn missing_streams(&self, message: &Message<'_>) -> Option<usize> {
         let known = self.ports.as_ref()?.ingress.len();
-        let is_initial = message.is_request() && message.to_tag().ok().flatten().is_none();
         let body = description(message)?;
+        let is_initial = message.is_request() && message.to_tag().ok().flatten().is_none();
         // Most SDP adds no stream and need not be parsed.
         if is_initial || media_line_count(body) <= known {
             return None;

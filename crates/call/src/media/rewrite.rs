@@ -13,7 +13,7 @@ use crate::media::security::{SdpRole, is_secured_as};
 use crate::media::transcoding::is_listed;
 use crate::wire::allowed::{Allowed, Choice};
 use crate::wire::reject::{self, LocalResponse};
-use crate::wire::sdp_lines::{has_fax, media_line_count};
+use crate::wire::sdp_lines::has_fax;
 
 impl Media {
     /// Rewrites the far side's SDP for `to`: our ports, the far side's codecs. An offer is cut to what both parties
@@ -268,8 +268,10 @@ impl Media {
         }
         match role {
             SdpRole::Answer(offer) => {
-                if theirs.media().len() <= media_line_count(offer) {
-                    return None; // Most answers have no extra lines, which shows without parsing the offer.
+                // Most answers have no extra lines, which shows without parsing the offer.
+                let streams = theirs.media().len();
+                if sdp::line_values(offer, b'm').take(streams).count() == streams {
+                    return None;
                 }
                 let offered = Session::parse(offer).ok()?.media().len();
                 (theirs.media().len() > offered)

@@ -345,9 +345,8 @@ fn static_format(codec: Codec<'_>) -> Option<&'static [u8]> {
 
 /// Whether the first audio line of an SDP has this format.
 fn lists_payload(body: &[u8], text: &[u8]) -> bool {
-    let line = body
-        .split(|byte| *byte == b'\n')
-        .find(|line| line.starts_with(b"m=audio "))
+    let line = sdp::line_values(body, b'm')
+        .find(|value| value.starts_with(b"audio "))
         .unwrap_or_default();
     line.trim_ascii()
         .split(|byte| *byte == b' ')

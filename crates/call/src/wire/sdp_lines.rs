@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use sdp::line_values;
 
 /// The version in the `o=` line of our own SDP.
 pub(crate) fn o_version(body: &[u8]) -> u64 {
@@ -48,15 +49,12 @@ pub(crate) fn o_address(body: &[u8]) -> Option<IpAddr> {
 
 /// The `o=` line of our own SDP.
 fn origin(body: &[u8]) -> Option<&[u8]> {
-    body.split(|byte| *byte == b'\n')
-        .find_map(|line| line.strip_prefix(b"o="))
+    line_values(body, b'o').next()
 }
 
 /// The address in the first `c=` line of an SDP.
 pub(crate) fn c_address(body: &[u8]) -> Option<IpAddr> {
-    let line = body
-        .split(|byte| *byte == b'\n')
-        .find_map(|line| line.strip_prefix(b"c=IN IP"))?;
+    let line = line_values(body, b'c').find_map(|value| value.strip_prefix(b"IN IP"))?;
     parse_address(line.get(2..)?)
 }
 
@@ -66,15 +64,12 @@ fn parse_address(field: &[u8]) -> Option<IpAddr> {
 
 /// Whether an SDP has a T.38 fax stream.
 pub(crate) fn has_fax(body: &[u8]) -> bool {
-    body.split(|byte| *byte == b'\n')
-        .any(|line| line.starts_with(b"m=image"))
+    line_values(body, b'm').any(|value| value.starts_with(b"image"))
 }
 
 /// The number of `m=` lines.
 pub(crate) fn media_line_count(body: &[u8]) -> usize {
-    body.split(|byte| *byte == b'\n')
-        .filter(|line| line.starts_with(b"m="))
-        .count()
+    line_values(body, b'm').count()
 }
 
 /// An SDP with the `o=` line of another.
