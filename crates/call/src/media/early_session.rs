@@ -82,7 +82,7 @@ impl Media {
             return false;
         }
         let theirs = Bytes::copy_from_slice(theirs);
-        let Some(theirs) = self.fit(&self.sdp_sent_to_callee(early.index), theirs) else {
+        let Some(theirs) = self.fit_callee_answer(early.index, theirs) else {
             return false;
         };
         // After a reliable answer the caller ignores further SDP (RFC 3261 §13.2.1).
@@ -96,6 +96,18 @@ impl Media {
             session.to_caller = Bytes::new();
         });
         true
+    }
+
+    /// Fits the callee's answer in an early dialog to our offer.
+    fn fit_callee_answer(&self, index: usize, answer: Bytes) -> Option<Bytes> {
+        if !self.is_anchored() {
+            return Some(answer);
+        }
+        let sent = self.sdp_sent_to_callee(index);
+        let caller = self.caller_sdp(index);
+        // Most offers are the caller's with another port. The relay needs that SDP anyway, so ours need not be parsed.
+        let is_callers = sdp::Session::parse(&caller).is_ok_and(|offer| offer.has_stream_of(&sent));
+        self.fit(if is_callers { &caller } else { &sent }, answer)
     }
 
     /// Keeps the SDP of both ends in the record of a changed session, so that a new owner can detect the change.
@@ -252,7 +264,7 @@ impl Media {
         }
         let callee = match received.filter(|sdp| **sdp != *known) {
             Some(sdp) if delayed => Bytes::copy_from_slice(sdp),
-            Some(sdp) => self.fit(&to_callee, Bytes::copy_from_slice(sdp))?,
+            Some(sdp) => self.fit_callee_answer(index, Bytes::copy_from_slice(sdp))?,
             None => known,
         };
         let to_callee = if delayed {
