@@ -21,6 +21,8 @@ pub struct NameAddr<'a> {
     pub params: Params<'a>,
     /// Whether the URI stood in angle brackets.
     pub bracketed: bool,
+    /// The value of the first `tag` parameter; empty for a flag.
+    pub(crate) tag: Option<&'a [u8]>,
 }
 
 impl<'a> NameAddr<'a> {
@@ -46,18 +48,19 @@ impl<'a> NameAddr<'a> {
         if uri.is_empty() || memchr3(b' ', b'\t', b'<', uri).is_some() {
             return None;
         }
-        let params = Params::parse(rest(value, close + 1))?;
+        let (params, tag) = parse_params(rest(value, close + 1))?;
         Some(NameAddr {
             display: trim(cut(value, 0, open)),
             uri,
             params,
             bracketed: true,
+            tag,
         })
     }
 
     /// The tag (RFC 3261 §19.3).
     pub fn tag(&self) -> Option<&'a [u8]> {
-        self.params.get(b"tag").filter(|tag| !tag.is_empty())
+        self.tag.filter(|tag| !tag.is_empty())
     }
 
     /// The display name without quotes and escapes.
@@ -88,13 +91,26 @@ fn parse_bare(value: &[u8]) -> Option<NameAddr<'_>> {
     if uri.is_empty() {
         return None;
     }
-    let params = Params::parse(rest(value, end))?;
+    let (params, tag) = parse_params(rest(value, end))?;
     Some(NameAddr {
         display: b"",
         uri,
         params,
         bracketed: false,
+        tag,
     })
+}
+
+/// The parameters of an address, and the tag among them.
+fn parse_params(bytes: &[u8]) -> Option<(Params<'_>, Option<&[u8]>)> {
+    let mut tag = None;
+    let params = Params::parse_each(bytes, |param| {
+        if tag.is_none() && param.name.eq_ignore_ascii_case(b"tag") {
+            tag = Some(param.value.unwrap_or_default());
+        }
+        Some(())
+    })?;
+    Some((params, tag))
 }
 
 #[cfg(test)]

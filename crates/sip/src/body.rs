@@ -31,6 +31,12 @@ impl<'a> Message<'a> {
     /// The session description: the body itself, or the first such part of a multipart body, parts of
     /// parts included to a small depth. `None` where there is none.
     pub fn session_description(&self) -> Option<&'a [u8]> {
+        let (memo, bytes) = self.memo();
+        memo.session_description
+            .get(bytes, || self.find_session_description())
+    }
+
+    fn find_session_description(&self) -> Option<&'a [u8]> {
         let body = self.body();
         if body.is_empty() {
             return None;

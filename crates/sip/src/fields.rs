@@ -57,11 +57,11 @@ pub struct Credentials<'a> {
 }
 
 /// `CSeq: 1*DIGIT LWS Method`; the number is below 2³¹ (§8.1.1.5).
-pub(crate) fn cseq(value: &[u8]) -> Option<(u32, Method<'_>)> {
+pub(crate) fn cseq(value: &[u8]) -> Option<(u32, &[u8])> {
     let end = value.iter().position(|b| is_space(*b))?;
     let number = number(cut(value, 0, end)).filter(|n| *n < 1 << 31)?;
     let method = rest(value, skip_space(value, end));
-    is_token(method).then(|| (number, Method::from_bytes(method)))
+    is_token(method).then_some((number, method))
 }
 
 /// `delta-seconds *(SEMI param)`.
@@ -109,6 +109,7 @@ pub(crate) fn rack(value: &[u8]) -> Option<RAck<'_>> {
     let end = value.iter().position(|b| is_space(*b))?;
     let rseq = number(cut(value, 0, end))?;
     let (cseq, method) = cseq(rest(value, skip_space(value, end)))?;
+    let method = Method::from_bytes(method);
     Some(RAck { rseq, cseq, method })
 }
 
@@ -229,8 +230,8 @@ mod tests {
     /// RFC 3261 §20.16, §8.1.1.5.
     #[test]
     fn cseq_is_a_number_below_two_to_the_31_and_a_method() {
-        assert_eq!(cseq(b"0009\r\n  INVITE"), Some((9, Method::Invite)));
-        assert_eq!(cseq(b"2147483647 BYE"), Some((2_147_483_647, Method::Bye)));
+        assert_eq!(cseq(b"0009\r\n  INVITE"), Some((9, &b"INVITE"[..])));
+        assert_eq!(cseq(b"2147483647 BYE"), Some((2_147_483_647, &b"BYE"[..])));
         for bad in [
             "2147483648 BYE",
             "36893488147419103232 REGISTER",

@@ -1,4 +1,4 @@
-//! Header accessors. Each parses its header on demand, and each error names its header.
+//! Header accessors. Each parses its header on demand, the common ones only once, and each error names its header.
 
 use crate::address::NameAddr;
 use crate::fields::{self, Contact, Credentials, MediaType, RAck, SessionExpires};
@@ -9,9 +9,10 @@ use crate::{Message, Method, Name, ParseError};
 
 impl<'a> Message<'a> {
     /// The Via that the last hop added (RFC 3261 §20.42).
+    #[inline]
     pub fn top_via(&self) -> Result<Via<'a>, ParseError> {
         let (memo, bytes) = self.memo();
-        memo.via(bytes, || {
+        memo.via.get(bytes, || {
             self.vias()
                 .next()
                 .unwrap_or(Err(ParseError::Missing(Name::Via)))
@@ -25,12 +26,14 @@ impl<'a> Message<'a> {
     }
 
     /// The From header (§20.20).
+    #[inline]
     pub fn from(&self) -> Result<NameAddr<'a>, ParseError> {
         self.address(Name::From)?
             .ok_or(ParseError::Missing(Name::From))
     }
 
     /// The To header (§20.39).
+    #[inline]
     pub fn to(&self) -> Result<NameAddr<'a>, ParseError> {
         self.address(Name::To)?.ok_or(ParseError::Missing(Name::To))
     }
@@ -47,22 +50,21 @@ impl<'a> Message<'a> {
 
     /// Call-ID (§20.8).
     pub fn call_id(&self) -> Result<&'a [u8], ParseError> {
-        let value = self
-            .get(Name::CallId)
-            .ok_or(ParseError::Missing(Name::CallId))?;
-        if fields::is_call_id(value) {
-            Ok(value)
-        } else {
-            Err(ParseError::Malformed(Name::CallId))
-        }
+        let (memo, bytes) = self.memo();
+        memo.call_id.get(bytes, || {
+            self.read(Name::CallId, |id| fields::is_call_id(id).then_some(id))?
+                .ok_or(ParseError::Missing(Name::CallId))
+        })
     }
 
     /// CSeq (§20.16).
     pub fn cseq(&self) -> Result<(u32, Method<'a>), ParseError> {
-        let value = self
-            .get(Name::CSeq)
-            .ok_or(ParseError::Missing(Name::CSeq))?;
-        fields::cseq(value).ok_or(ParseError::Malformed(Name::CSeq))
+        let (memo, bytes) = self.memo();
+        let (number, method) = memo.cseq.get(bytes, || {
+            self.read(Name::CSeq, fields::cseq)?
+                .ok_or(ParseError::Missing(Name::CSeq))
+        })?;
+        Ok((number, Method::from_bytes(method)))
     }
 
     /// The Request-URI, read (§19.1).
@@ -79,10 +81,12 @@ impl<'a> Message<'a> {
 
     /// The first Contact that is an address: the remote target of a dialog (§12.1).
     pub fn contact(&self) -> Result<Option<NameAddr<'a>>, ParseError> {
-        match self.contacts().next().transpose()? {
+        let (memo, bytes) = self.memo();
+        let first = || match self.contacts().next().transpose()? {
             Some(Contact::Address(address)) => Ok(Some(address)),
             Some(Contact::All) | None => Ok(None),
-        }
+        };
+        memo.contact.get(bytes, first)
     }
 
     /// The Route set, next hop first (§20.34).
@@ -102,9 +106,15 @@ impl<'a> Message<'a> {
     }
 
     /// A header whose single value is an address.
+    #[inline]
     pub fn address(&self, name: Name) -> Result<Option<NameAddr<'a>>, ParseError> {
         let (memo, bytes) = self.memo();
-        memo.address(name, bytes, || self.read(name, NameAddr::parse))
+        let parse = || self.read(name, NameAddr::parse);
+        match name {
+            Name::From => memo.from.get(bytes, parse),
+            Name::To => memo.to.get(bytes, parse),
+            _ => parse(),
+        }
     }
 
     /// Max-Forwards, 0 to 255 (§20.22).

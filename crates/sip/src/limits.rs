@@ -22,7 +22,7 @@ pub const START_LINE_BYTES_MAX: usize = 8 * 1024;
 pub const VALUES_MAX: usize = 64;
 
 /// The number of header lines that an index holds without allocating.
-pub(crate) const HEADERS_INLINE: usize = 48;
+pub(crate) const HEADERS_INLINE: usize = 32;
 
 /// The most parts of a multipart body that are looked at.
 pub const PARTS_MAX: usize = 16;

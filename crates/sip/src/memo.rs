@@ -1,18 +1,23 @@
-//! The top Via, From and To of a message, kept as offsets once they are parsed. Each is read many times on its way to a dialog.
+//! The fields of a message that are read many times on its way to a dialog, kept as offsets once they are parsed.
 
-use std::sync::OnceLock;
+use std::cell::Cell;
+use std::fmt;
 
 use crate::grammar::cut;
 use crate::params::Params;
 use crate::via::{Rport, Via};
-use crate::{Name, NameAddr, ParseError};
+use crate::{NameAddr, ParseError};
 
 /// The results of parsing, for the bytes of one message.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Memo {
-    via: OnceLock<Result<ViaSpans, ParseError>>,
-    from: OnceLock<Result<Option<AddressSpans>, ParseError>>,
-    to: OnceLock<Result<Option<AddressSpans>, ParseError>>,
+    pub(crate) via: Kept<Result<ViaSpans, ParseError>>,
+    pub(crate) from: Kept<Result<Option<AddressSpans>, ParseError>>,
+    pub(crate) to: Kept<Result<Option<AddressSpans>, ParseError>>,
+    pub(crate) contact: Kept<Result<Option<AddressSpans>, ParseError>>,
+    pub(crate) call_id: Kept<Result<Span, ParseError>>,
+    pub(crate) cseq: Kept<Result<CseqSpans, ParseError>>,
+    pub(crate) session_description: Kept<Option<Span>>,
 }
 
 /// The cache does not affect the equality of messages.
@@ -24,43 +29,81 @@ impl PartialEq for Memo {
 
 impl Eq for Memo {}
 
-impl Memo {
-    /// The top Via; `parse` is called the first time.
-    pub(crate) fn via<'a>(
-        &self,
-        bytes: &'a [u8],
-        parse: impl FnOnce() -> Result<Via<'a>, ParseError>,
-    ) -> Result<Via<'a>, ParseError> {
-        let spans = self
-            .via
-            .get_or_init(|| parse().map(|via| ViaSpans::of(bytes, &via)));
-        spans.map(|span| span.read(bytes))
-    }
-
-    /// The same for From and To. Other addresses are parsed each time.
-    pub(crate) fn address<'a>(
-        &self,
-        name: Name,
-        bytes: &'a [u8],
-        parse: impl FnOnce() -> Result<Option<NameAddr<'a>>, ParseError>,
-    ) -> Result<Option<NameAddr<'a>>, ParseError> {
-        let cell = match name {
-            Name::From => &self.from,
-            Name::To => &self.to,
-            _ => return parse(),
-        };
-        let spans =
-            cell.get_or_init(|| Ok(parse()?.map(|address| AddressSpans::of(bytes, &address))));
-        Ok((*spans)?.map(|span| span.read(bytes)))
+impl fmt::Debug for Memo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Memo").finish_non_exhaustive()
     }
 }
 
-/// A part of a message. The header section ends within 16 bits.
-#[derive(Debug, Clone, Copy, Default)]
-struct Span(u16, u16);
+/// One field, from its first reading on.
+#[derive(Clone)]
+pub(crate) struct Kept<S: Spans>(Cell<Option<S>>);
 
-impl Span {
-    /// The span of the subslice `part`. An empty `part` need not point into `bytes`.
+impl<S: Spans> Kept<S> {
+    /// The field of the message with these bytes; `parse` is called the first time.
+    #[inline]
+    pub(crate) fn get<'a>(
+        &self,
+        bytes: &'a [u8],
+        parse: impl FnOnce() -> S::Field<'a>,
+    ) -> S::Field<'a> {
+        let spans = self.0.get().unwrap_or_else(|| {
+            let spans = S::of(bytes, parse());
+            self.0.set(Some(spans));
+            spans
+        });
+        spans.read(bytes)
+    }
+}
+
+impl<S: Spans> Default for Kept<S> {
+    fn default() -> Self {
+        Kept(Cell::new(None))
+    }
+}
+
+/// A field with offsets in the place of its slices, so that it can be stored beside the bytes.
+pub(crate) trait Spans: Copy {
+    type Field<'a>;
+
+    fn of(bytes: &[u8], field: Self::Field<'_>) -> Self;
+
+    fn read(self, bytes: &[u8]) -> Self::Field<'_>;
+}
+
+impl<S: Spans> Spans for Option<S> {
+    type Field<'a> = Option<S::Field<'a>>;
+
+    fn of(bytes: &[u8], field: Self::Field<'_>) -> Self {
+        field.map(|field| S::of(bytes, field))
+    }
+
+    #[inline]
+    fn read(self, bytes: &[u8]) -> Self::Field<'_> {
+        self.map(|spans| spans.read(bytes))
+    }
+}
+
+impl<S: Spans> Spans for Result<S, ParseError> {
+    type Field<'a> = Result<S::Field<'a>, ParseError>;
+
+    fn of(bytes: &[u8], field: Self::Field<'_>) -> Self {
+        field.map(|field| S::of(bytes, field))
+    }
+
+    #[inline]
+    fn read(self, bytes: &[u8]) -> Self::Field<'_> {
+        self.map(|spans| spans.read(bytes))
+    }
+}
+
+/// A part of a message, which ends within 16 bits.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Span(u16, u16);
+
+impl Spans for Span {
+    type Field<'a> = &'a [u8];
+
     fn of(bytes: &[u8], part: &[u8]) -> Span {
         let from = part.as_ptr().addr().wrapping_sub(bytes.as_ptr().addr());
         match (
@@ -68,17 +111,19 @@ impl Span {
             u16::try_from(from.wrapping_add(part.len())),
         ) {
             (Ok(from), Ok(to)) => Span(from, to),
+            // An empty part need not point into the bytes.
             _ => Span::default(),
         }
     }
 
+    #[inline]
     fn read(self, bytes: &[u8]) -> &[u8] {
         cut(bytes, self.0.into(), self.1.into())
     }
 }
 
 #[derive(Debug, Clone, Copy)]
-struct ViaSpans {
+pub(crate) struct ViaSpans {
     raw: Span,
     transport: Span,
     host: Span,
@@ -89,29 +134,31 @@ struct ViaSpans {
     params: Span,
 }
 
-impl ViaSpans {
-    fn of(bytes: &[u8], via: &Via<'_>) -> ViaSpans {
-        let span = |part| Span::of(bytes, part);
+impl Spans for ViaSpans {
+    type Field<'a> = Via<'a>;
+
+    fn of(bytes: &[u8], via: Via<'_>) -> ViaSpans {
         ViaSpans {
-            raw: span(via.raw),
-            transport: span(via.transport),
-            host: span(via.host),
+            raw: Span::of(bytes, via.raw),
+            transport: Span::of(bytes, via.transport),
+            host: Span::of(bytes, via.host),
             port: via.port,
-            branch: via.branch.map(span),
-            received: via.received.map(span),
+            branch: Spans::of(bytes, via.branch),
+            received: Spans::of(bytes, via.received),
             rport: via.rport,
-            params: span(via.params.as_bytes()),
+            params: Span::of(bytes, via.params.as_bytes()),
         }
     }
 
+    #[inline]
     fn read(self, bytes: &[u8]) -> Via<'_> {
         Via {
             raw: self.raw.read(bytes),
             transport: self.transport.read(bytes),
             host: self.host.read(bytes),
             port: self.port,
-            branch: self.branch.map(|span| span.read(bytes)),
-            received: self.received.map(|span| span.read(bytes)),
+            branch: self.branch.read(bytes),
+            received: self.received.read(bytes),
             rport: self.rport,
             params: Params::checked(self.params.read(bytes)),
         }
@@ -119,39 +166,62 @@ impl ViaSpans {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct AddressSpans {
+pub(crate) struct AddressSpans {
     display: Span,
     uri: Span,
     params: Span,
     bracketed: bool,
+    tag: Option<Span>,
 }
 
-impl AddressSpans {
-    fn of(bytes: &[u8], address: &NameAddr<'_>) -> AddressSpans {
-        let [display, uri, params] = [address.display, address.uri, address.params.as_bytes()]
-            .map(|part| Span::of(bytes, part));
+impl Spans for AddressSpans {
+    type Field<'a> = NameAddr<'a>;
+
+    fn of(bytes: &[u8], address: NameAddr<'_>) -> AddressSpans {
         AddressSpans {
-            display,
-            uri,
-            params,
+            display: Span::of(bytes, address.display),
+            uri: Span::of(bytes, address.uri),
+            params: Span::of(bytes, address.params.as_bytes()),
             bracketed: address.bracketed,
+            tag: Spans::of(bytes, address.tag),
         }
     }
 
+    #[inline]
     fn read(self, bytes: &[u8]) -> NameAddr<'_> {
-        let params = Params::checked(self.params.read(bytes));
         NameAddr {
             display: self.display.read(bytes),
             uri: self.uri.read(bytes),
-            params,
+            params: Params::checked(self.params.read(bytes)),
             bracketed: self.bracketed,
+            tag: self.tag.read(bytes),
         }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CseqSpans {
+    number: u32,
+    method: Span,
+}
+
+impl Spans for CseqSpans {
+    type Field<'a> = (u32, &'a [u8]);
+
+    fn of(bytes: &[u8], (number, method): (u32, &[u8])) -> CseqSpans {
+        let method = Span::of(bytes, method);
+        CseqSpans { number, method }
+    }
+
+    #[inline]
+    fn read(self, bytes: &[u8]) -> (u32, &[u8]) {
+        (self.number, self.method.read(bytes))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::{Framing, Message, Name, NameAddr, ParseError, Via};
+    use crate::{Framing, Message, Method, Name, NameAddr, ParseError, Via};
 
     #[test]
     fn a_header_is_the_same_when_read_again_and_in_a_copy_of_its_message() {
@@ -159,7 +229,8 @@ mod tests {
         let from = "\"A, B\" <sip:a@h>;tag=1";
         let to = "sip:b@h";
         let text = format!(
-            "\r\nBYE sip:b@h SIP/2.0\r\nv: {via}, SIP/2.0/UDP h\r\nt: {to}\r\nf: {from}\r\n\r\n"
+            "\r\nBYE sip:b@h SIP/2.0\r\nv: {via}, SIP/2.0/UDP h\r\nt: {to}\r\nf: {from}\r\n\
+             i: c@h\r\nCSeq: 7  BYE\r\nm: <sip:m@h>;q=1, <sip:n@h>\r\nc: application/sdp\r\n\r\nv=0"
         );
         let message = Message::parse(text.as_bytes(), Framing::Datagram).unwrap();
         let check = |message: &Message<'_>| {
@@ -168,6 +239,12 @@ mod tests {
                 [message.from().ok(), message.to().ok()],
                 [from, to].map(|text| NameAddr::parse(text.as_bytes()))
             );
+            assert_eq!(message.from_tag(), Ok(Some(&b"1"[..])));
+            assert_eq!(message.to_tag(), Ok(None));
+            assert_eq!(message.call_id(), Ok(&b"c@h"[..]));
+            assert_eq!(message.cseq(), Ok((7, Method::Bye)));
+            assert_eq!(message.contact(), Ok(NameAddr::parse(b"<sip:m@h>;q=1")));
+            assert_eq!(message.session_description(), Some(&b"v=0"[..]));
         };
         let unread = message.to_owned();
         check(&message);
@@ -186,6 +263,7 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(message.to(), Err(ParseError::Malformed(Name::To)));
             assert_eq!(message.from(), Err(ParseError::Missing(Name::From)));
+            assert_eq!(message.cseq(), Err(ParseError::Missing(Name::CSeq)));
         }
     }
 }

@@ -37,8 +37,13 @@ pub fn response_to<'o>(
         }
     }
     writer.copy(request, Name::From);
-    for line in request.lines(Name::To) {
-        let untagged = NameAddr::parse(header_value(line)).is_some_and(|to| !to.params.has(b"tag"));
+    for (index, line) in request.lines(Name::To).enumerate() {
+        // Only a request that is refused has a second To.
+        let to = match index {
+            0 => request.to().ok(),
+            _ => NameAddr::parse(header_value(line)),
+        };
+        let untagged = to.is_some_and(|to| to.tag.is_none());
         match to_tag {
             Some(tag) if untagged => {
                 writer.line(trim_end(line)).tag(tag);
@@ -79,7 +84,7 @@ impl Writer<'_> {
 fn push_via(out: &mut Vec<u8>, via: &Via<'_>, others: &[u8], source: SocketAddr) {
     let source_ip = source.ip().to_canonical();
     let wants_rport = via.rport != Rport::Absent;
-    let differs = via.host_address().map(|ip| ip.to_canonical()) != Some(source_ip);
+    let differs = || via.host_address().map(|ip| ip.to_canonical()) != Some(source_ip);
     out.extend_from_slice(b"Via: ");
     let params = via.params.as_bytes();
     if via.received.is_none() && !wants_rport {
@@ -105,7 +110,7 @@ fn push_via(out: &mut Vec<u8>, via: &Via<'_>, others: &[u8], source: SocketAddr)
         out.extend_from_slice(b";rport=");
         push_number(out, u32::from(source.port()));
     }
-    if wants_rport || differs {
+    if wants_rport || differs() {
         out.extend_from_slice(b";received=");
         push_ip(out, source_ip);
     }

@@ -101,9 +101,14 @@ impl<'a> Uri<'a> {
 }
 
 fn parse(raw: &[u8]) -> Option<Uri<'_>> {
-    let colon = memchr(b':', raw)?;
-    let scheme = scheme(cut(raw, 0, colon))?;
-    let opaque = rest(raw, colon + 1);
+    let (scheme, opaque) = match raw.strip_prefix(b"sip:") {
+        // Nearly every URI begins so.
+        Some(opaque) => (Scheme::Sip, opaque),
+        None => {
+            let colon = memchr(b':', raw)?;
+            (scheme(cut(raw, 0, colon))?, rest(raw, colon + 1))
+        }
+    };
     let mut uri = Uri {
         raw,
         scheme,
@@ -141,51 +146,34 @@ fn scheme(bytes: &[u8]) -> Option<Scheme<'_>> {
     (at(bytes, 0).is_ascii_alphabetic() && bytes.iter().all(inner)).then_some(known)
 }
 
-/// `[ userinfo ] hostport uri-parameters [ headers ]` (§19.1.1).
-fn parse_sip<'a>(uri: &mut Uri<'a>) -> Option<()> {
-    let opaque = uri.opaque;
+/// `[ userinfo ] hostport uri-parameters [ headers ]` (§19.1.1), from left to right.
+fn parse_sip(uri: &mut Uri<'_>) -> Option<()> {
+    let mut left = uri.opaque;
     // An unescaped `@` can only end the userinfo, whose user may hold `;`, `?` and `,` (§25.1).
-    let hostport = match memchr(b'@', opaque) {
-        Some(at) => {
-            let userinfo = cut(opaque, 0, at);
-            let colon = memchr(b':', userinfo);
-            let user = cut(userinfo, 0, colon.unwrap_or(at));
-            let password = colon.map(|c| rest(userinfo, c + 1));
-            if user.is_empty() || !is_escaped_text(user, is_user_byte) {
-                return None;
-            }
-            if !password.is_none_or(|p| is_escaped_text(p, is_password_byte)) {
-                return None;
-            }
-            uri.user = Some(user);
-            uri.password = password;
-            rest(opaque, at + 1)
-        }
-        None => opaque,
-    };
-    let (before, headers) = match memchr(b'?', hostport) {
-        Some(mark) => (cut(hostport, 0, mark), Some(rest(hostport, mark + 1))),
-        None => (hostport, None),
-    };
-    let end = memchr(b';', before).unwrap_or(before.len());
-    uri.headers = headers;
-    uri.params = rest(before, end);
-    if !headers.is_none_or(|h| is_escaped_text(h, is_uri_byte)) || !valid_params(uri.params) {
-        return None;
+    if let Some(at) = memchr(b'@', left) {
+        let userinfo = cut(left, 0, at);
+        let (user, after_user) = split_escaped_text(userinfo, is_user_byte);
+        uri.user = Some(user);
+        uri.password = match after_user {
+            _ if user.is_empty() => return None,
+            [] => None,
+            [b':', password @ ..] if is_escaped_text(password, is_password_byte) => Some(password),
+            _ => return None,
+        };
+        left = rest(left, at + 1);
     }
-    let hostport = cut(before, 0, end);
-    let host_end = if at(hostport, 0) == b'[' {
-        memchr(b']', hostport)? + 1
-    } else {
-        memchr(b':', hostport).unwrap_or(hostport.len())
-    };
-    uri.host = cut(hostport, 0, host_end);
-    uri.port = match rest(hostport, host_end) {
-        [] => None,
-        [b':', digits @ ..] => Some(port(digits)?),
-        _ => return None,
-    };
-    is_host(uri.host).then_some(())
+    (uri.host, left) = split_host(left)?;
+    if let [b':', after_colon @ ..] = left {
+        let end = skip_while(after_colon, 0, |b| b.is_ascii_digit());
+        uri.port = Some(port(cut(after_colon, 0, end))?);
+        left = rest(after_colon, end);
+    }
+    let end = skip_while(left, 0, |b| b != b'?');
+    uri.params = cut(left, 0, end);
+    uri.headers = left.get(end + 1..);
+    let has_valid_headers = uri.headers.is_none_or(|h| is_escaped_text(h, is_uri_byte));
+    let has_valid_params = matches!(uri.params, [] | [b';', ..]) && valid_params(uri.params);
+    (has_valid_headers && has_valid_params).then_some(())
 }
 
 /// `telephone-subscriber` (RFC 3966 §3): a global or a local number, visual separators included.
@@ -216,24 +204,30 @@ fn valid_params(params: &[u8]) -> bool {
 /// Whether each `%` precedes two hexadecimal digits, and `allow` accepts every other byte.
 #[inline]
 fn is_escaped_text(bytes: &[u8], allow: impl Fn(u8) -> bool) -> bool {
+    split_escaped_text(bytes, allow).1.is_empty()
+}
+
+/// The longest such text at the beginning, and what follows it.
+#[inline]
+fn split_escaped_text(bytes: &[u8], allow: impl Fn(u8) -> bool) -> (&[u8], &[u8]) {
     let mut i = 0;
     loop {
         i = skip_while(bytes, i, |b| b != b'%' && allow(b));
         match rest(bytes, i) {
-            [] => return true,
             [b'%', a, b, ..] if a.is_ascii_hexdigit() && b.is_ascii_hexdigit() => i += 3,
-            _ => return false,
+            left => return (cut(bytes, 0, i), left),
         }
     }
 }
 
-/// A name, an IPv4 address or a bracketed IPv6 address.
-pub(crate) fn is_host(bytes: &[u8]) -> bool {
-    match bytes {
-        [] => false,
-        [b'[', ..] => ip_address(bytes).is_some(),
-        _ => skip_while(bytes, 0, is_host_byte) == bytes.len(),
+/// The name, IPv4 address or bracketed IPv6 address at the beginning, and what follows it.
+pub(crate) fn split_host(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    if at(bytes, 0) == b'[' {
+        let (host, left) = bytes.split_at_checked(memchr(b']', bytes)? + 1)?;
+        return ip_address(host).map(|_| (host, left));
     }
+    let (host, left) = bytes.split_at_checked(skip_while(bytes, 0, is_host_byte))?;
+    (!host.is_empty()).then_some((host, left))
 }
 
 /// An IPv4 address, or an IPv6 address in brackets or without.

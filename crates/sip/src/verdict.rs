@@ -216,6 +216,22 @@ pub fn request(message: &Message<'_>, rules: &Rules) -> Verdict {
     }
 }
 
+/// Judges a request by other rules than those by which [`request`] has accepted it. Repeats only the checks that
+/// depend on rules.
+pub fn accepted_request(message: &Message<'_>, rules: &Rules) -> Verdict {
+    let check = || {
+        let method = message.method().ok_or(Cause::NotSip)?;
+        if rules.strict_headers {
+            check_strict(message, method)?;
+        }
+        check_require(message, method, rules)
+    };
+    match check() {
+        Ok(()) => Verdict::Accept,
+        Err(cause) => refuse(message, cause),
+    }
+}
+
 /// Judges a response that could be parsed. A response is never answered (RFC 3261 §18.1.2).
 pub fn response(message: &Message<'_>) -> Verdict {
     match check_response(message) {
@@ -288,13 +304,18 @@ fn check_request(message: &Message<'_>, rules: &Rules) -> Result<(), Cause> {
     if max_forwards == Some(0) && !ends_here {
         return Err(Cause::TooManyHops);
     }
-    // §8.2.2.3: Require is not looked at in ACK and CANCEL.
+    check_require(message, method, rules)?;
+    check_body(message, method)
+}
+
+/// §8.2.2.3: Require is not looked at in ACK and CANCEL.
+fn check_require(message: &Message<'_>, method: Method<'_>, rules: &Rules) -> Result<(), Cause> {
     if !matches!(method, Method::Ack | Method::Cancel)
         && unsupported(message, rules.extensions).next().is_some()
     {
         return Err(Cause::Extension);
     }
-    check_body(message, method)
+    Ok(())
 }
 
 fn check_response(message: &Message<'_>) -> Result<(), Cause> {
@@ -542,6 +563,23 @@ mod tests {
                 verdict_of(&message("INVITE", extra, "v=0"), &STRICT),
                 expected
             );
+        }
+    }
+
+    #[test]
+    fn an_accepted_request_gets_the_verdict_of_other_rules() {
+        for (extra, expected) in [
+            ("", "reject 400 Missing Max-Forwards"),
+            ("Max-Forwards: 70\r\n", "accept"),
+            (
+                "Max-Forwards: 70\r\nRequire: timer\r\n",
+                "reject 420 Bad Extension",
+            ),
+        ] {
+            let bytes = message("BYE", extra, "");
+            let message = Message::parse(&bytes, Framing::Datagram).expect("well formed");
+            assert_eq!(request(&message, &LAX), Verdict::Accept);
+            assert_eq!(accepted_request(&message, &STRICT).to_string(), expected);
         }
     }
 

@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::grammar::{at, cut, is_host_byte, port, rest, skip_space, skip_token, skip_while, trim};
+use crate::grammar::{at, cut, port, rest, skip_space, skip_token, skip_while, trim};
 use crate::params::Params;
-use crate::uri::{ip_address, is_host};
+use crate::uri::{ip_address, split_host};
 
 /// One Via value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,22 +142,14 @@ fn sent_protocol(raw: &[u8]) -> Option<(&[u8], usize)> {
 
 /// `sent-by = host [ COLON port ]`, and what follows.
 fn sent_by(bytes: &[u8]) -> Option<(&[u8], Option<u16>, &[u8])> {
-    let host_end = if at(bytes, 0) == b'[' {
-        memchr::memchr(b']', bytes)? + 1
-    } else {
-        skip_while(bytes, 0, is_host_byte)
-    };
-    let host = cut(bytes, 0, host_end);
-    if !is_host(host) {
-        return None;
+    let (host, left) = split_host(bytes)?;
+    let colon = skip_space(left, 0);
+    if at(left, colon) != b':' {
+        return Some((host, None, left));
     }
-    let colon = skip_space(bytes, host_end);
-    if at(bytes, colon) != b':' {
-        return Some((host, None, rest(bytes, host_end)));
-    }
-    let from = skip_space(bytes, colon + 1);
-    let to = skip_while(bytes, from, |b| b.is_ascii_digit());
-    Some((host, Some(port(cut(bytes, from, to))?), rest(bytes, to)))
+    let from = skip_space(left, colon + 1);
+    let to = skip_while(left, from, |b| b.is_ascii_digit());
+    Some((host, Some(port(cut(left, from, to))?), rest(left, to)))
 }
 
 /// The UDP destination of a response: the request's source address, with its source port if rport was requested, else
