@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dialog::{LocalCseq, Peer, Provisionals, Role, Session};
+use dialog::{LocalCseq, Peer, Provisionals, Role, Session, Text};
 use machine::{ClusterTime, WallTime};
 use record::{
     AttemptEnd, Attestation, CallId, Epoch, Flow, HangupBy, HomeId, InviteKey, LegQuality, Mark,
@@ -79,8 +79,8 @@ frozen! { Challenged = record::Challenged {
 } + host }
 
 frozen! { DialogState = dialog::DialogState {
-    role: Role, confirmed: bool, secure: bool, call_id: Arc<str>, local_tag: Arc<str>, remote_tag: Arc<str>, local: Arc<str>,
-    remote: Arc<str>, remote_target: Arc<str>, route_set: Box<[Arc<str>]>, cseq: LocalCseq, remote_cseq: Option<u32>,
+    role: Role, confirmed: bool, secure: bool, call_id: Text, local_tag: Text, remote_tag: Text, local: Text,
+    remote: Text, remote_target: Text, route_set: Box<[Text]>, cseq: LocalCseq, remote_cseq: Option<u32>,
     invite_cseq: u32, invite_offered: bool, invite_exchanged: bool, provisional: Provisionals, session: Option<Session>,
     min_se_s: u32, peer: Peer
 } }

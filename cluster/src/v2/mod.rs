@@ -114,7 +114,7 @@ use frozen;
 pub(crate) use {frozen_enum, unchanged};
 
 unchanged! {
-    bool, u8, u16, u32, u64, String, Arc<str>, Box<[Arc<str>]>, [u32; 2], (String, String), BTreeMap<String, String>,
+    bool, u8, u16, u32, u64, String, dialog::Text, Box<[dialog::Text]>, [u32; 2], (String, String), BTreeMap<String, String>,
     std::time::Duration, std::net::IpAddr, std::net::SocketAddr, bytes::Bytes, machine::WallTime, machine::ClusterTime
 }
 

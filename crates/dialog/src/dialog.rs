@@ -1,7 +1,5 @@
 //! The dialog state machine: creation (RFC 3261 §12.1), timers and termination.
 
-use std::sync::Arc;
-
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +10,7 @@ use sip::{Message, Method, Name};
 use smallvec::SmallVec;
 
 use crate::offer::{Invite, Meaning, Offer, OfferMethod};
-use crate::state::{Peer, Provisionals, uri_of};
+use crate::state::{Peer, Provisionals, Text};
 use crate::{
     DialogState, LocalCseq, MIN_SE_S, NeedsReservation, PeerError, Refresher, Reject, Role,
     Session, SessionHeaders, SessionPolicy, SessionRequest, fields,
@@ -129,7 +127,7 @@ pub struct Dialog {
     last_cseq: u32,
     pub(crate) unacknowledged: Option<Unacknowledged>,
     /// The Contact of the peer's request; it becomes the remote target with our 2xx.
-    pub(crate) target_offered: Option<Arc<str>>,
+    pub(crate) target_offered: Option<Text>,
     /// The session timer for our 2xx to the peer's request.
     pub(crate) session_offered: Option<Session>,
     /// The session timer that our request asked for.
@@ -163,17 +161,26 @@ impl Dialog {
         let session = settings.session.answer(&headers)?;
         let mut peer = Peer::default();
         fields::update_capabilities(&mut peer, invite);
+        // Some callers give no Contact; their From is the best guess, and better than no call.
+        let target = target.unwrap_or_else(|| fields::request_uri(from.uri));
+        let [call_id, local_tag, remote_tag, local, remote, remote_target] = fields::shared([
+            &[fields::call_id(invite)?],
+            &[local_tag],
+            &[from.tag],
+            &to.address(),
+            &from.address(),
+            &[&target],
+        ]);
         let state = DialogState {
             role: Role::Uas,
             confirmed: false,
             secure: invite.uri().is_some_and(is_sips),
-            call_id: fields::call_id(invite)?.into(),
-            local_tag: local_tag.into(),
-            remote_tag: from.tag,
-            local: to.address,
-            // Some callers give no Contact; their From is the best guess, and better than no call.
-            remote_target: target.unwrap_or_else(|| fields::request_uri(uri_of(&from.address))),
-            remote: from.address,
+            call_id,
+            local_tag,
+            remote_tag,
+            local,
+            remote,
+            remote_target,
             route_set: fields::record_route(invite)?.into_boxed_slice(),
             cseq: LocalCseq::starting_at(first_cseq),
             remote_cseq: Some(cseq),
@@ -219,16 +226,25 @@ impl Dialog {
         if to.tag.is_empty() && response.status().is_none_or(|status| status < 200) {
             return Err(PeerError::NoToTag);
         }
+        let target = fields::contact(response)?;
+        let [call_id, local_tag, remote_tag, local, remote, remote_target] = fields::shared([
+            &[invite.call_id],
+            &[invite.local_tag],
+            &[to.tag],
+            &[invite.local],
+            &[invite.remote],
+            &[target.as_deref().unwrap_or(invite.request_uri)],
+        ]);
         let state = DialogState {
             role: Role::Uac,
             confirmed: false,
             secure: invite.secure,
-            call_id: invite.call_id.into(),
-            local_tag: invite.local_tag.into(),
-            remote_tag: to.tag,
-            local: invite.local.into(),
-            remote: invite.remote.into(),
-            remote_target: fields::contact(response)?.unwrap_or_else(|| invite.request_uri.into()),
+            call_id,
+            local_tag,
+            remote_tag,
+            local,
+            remote,
+            remote_target,
             route_set: fields::record_route(response)?.into_iter().rev().collect(),
             cseq: invite.numbers,
             remote_cseq: None,
@@ -613,10 +629,7 @@ mod tests {
             )
         );
         assert_eq!(&*state.remote_target, "sip:alice@192.0.2.1:5070");
-        assert_eq!(
-            *state.route_set,
-            ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]
-        );
+        assert_eq!(*state.route_set, ["<sip:p1;lr>", "<sip:p2;lr>"]);
         assert_eq!(
             (state.remote_cseq, state.invite_cseq, state.role),
             (Some(7), 7, Role::Uas)
@@ -638,10 +651,7 @@ mod tests {
             (&*state.local, &*state.remote),
             ("<sip:us@us.example>", "<sip:bob@b.example>")
         );
-        assert_eq!(
-            *state.route_set,
-            ["<sip:p1;lr>".into(), "<sip:p2;lr>".into()]
-        );
+        assert_eq!(*state.route_set, ["<sip:p1;lr>", "<sip:p2;lr>"]);
         assert!(!state.confirmed);
         assert_eq!(dialog.take_cseq(), Ok(11));
     }
@@ -660,7 +670,7 @@ mod tests {
             answer(&mut dialog, at(3), 200, "INVITE", 10, extra),
             Ok(Answered::Success)
         );
-        assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>".into()]);
+        assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>"]);
         assert_eq!(&*dialog.state().remote_target, "sip:bob@192.0.2.77");
         assert!(dialog.state().confirmed);
         // A re-INVITE changes the target, never the route set (§12.2).
@@ -670,7 +680,7 @@ mod tests {
             answer(&mut dialog, at(4), 200, "INVITE", 11, extra),
             Ok(Answered::Success)
         );
-        assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>".into()]);
+        assert_eq!(*dialog.state().route_set, ["<sip:p9;lr>"]);
         assert_eq!(&*dialog.state().remote_target, "sip:bob@192.0.2.78");
     }
 

@@ -1,46 +1,54 @@
 //! Extracts dialog fields from a message: parties, CSeq, target, routes, capabilities.
 
-use std::sync::Arc;
+use std::borrow::Cow;
 
+use arcstr::ArcStr;
 use sip::{Message, Name, NameAddr, ParseError};
 use smallvec::SmallVec;
 
 use crate::PeerError;
-use crate::state::Peer;
+use crate::state::{Peer, Text};
 
 /// One side of a dialog, from From or To.
-pub(crate) struct Party {
-    /// `"name" <uri>`.
-    pub(crate) address: Arc<str>,
+pub(crate) struct Party<'a> {
+    display: Cow<'a, str>,
+    pub(crate) uri: &'a str,
     /// Empty where there is none.
-    pub(crate) tag: Arc<str>,
+    pub(crate) tag: &'a str,
+}
+
+impl Party<'_> {
+    /// The pieces of `"name" <uri>`.
+    pub(crate) fn address(&self) -> [&str; 4] {
+        let open = if self.display.is_empty() { "<" } else { " <" };
+        [&self.display, open, self.uri, ">"]
+    }
 }
 
 /// From or To.
-pub(crate) fn party(message: &Message<'_>, name: Name) -> Result<Party, PeerError> {
+pub(crate) fn party<'a>(message: &Message<'a>, name: Name) -> Result<Party<'a>, PeerError> {
     let read = message.address(name)?.ok_or(ParseError::Missing(name))?;
-    let uri = text(read.uri, name)?;
-    // Most addresses fit on the stack, and only what is kept is allocated.
-    let mut address = SmallVec::<[u8; 128]>::with_capacity(read.display.len() + uri.len() + 3);
     // A display name that is not UTF-8 is left out: it identifies nothing, and we could not repeat it safely.
-    if let Ok(display) = std::str::from_utf8(read.display)
-        && !display.is_empty()
-    {
-        let mut utf8 = [0; 4];
-        for character in display.chars().map(unfolded) {
-            address.extend_from_slice(character.encode_utf8(&mut utf8).as_bytes());
-        }
-        address.push(b' ');
-    }
-    address.push(b'<');
-    address.extend_from_slice(uri.as_bytes());
-    address.push(b'>');
-    let address = text_folded(&address, name)?;
-    let tag = text(read.tag().unwrap_or_default(), name)?.into();
+    let display = std::str::from_utf8(read.display).unwrap_or_default();
     Ok(Party {
-        address: address.into(),
-        tag,
+        display: unfolded(display),
+        uri: text(read.uri, name)?,
+        tag: text(read.tag().unwrap_or_default(), name)?,
     })
+}
+
+/// Copies texts, each given in pieces, into one allocation that they share.
+pub(crate) fn shared<const N: usize>(texts: [&[&str]; N]) -> [Text; N] {
+    let mut bytes = SmallVec::<[u8; 512]>::new();
+    let ranges = texts.map(|pieces| {
+        let start = bytes.len();
+        for piece in pieces {
+            bytes.extend_from_slice(piece.as_bytes());
+        }
+        start..bytes.len()
+    });
+    let all = ArcStr::from(std::str::from_utf8(&bytes).expect("the pieces are text"));
+    ranges.map(|range| all.substr(range))
 }
 
 /// The tag of From or To, empty where there is none.
@@ -59,7 +67,7 @@ pub(crate) fn call_id<'a>(message: &Message<'a>) -> Result<&'a str, PeerError> {
 }
 
 /// The URI of Contact, fit to be a Request-URI: without header fields and method (RFC 3261 §19.1.1).
-pub(crate) fn contact(message: &Message<'_>) -> Result<Option<Arc<str>>, PeerError> {
+pub(crate) fn contact<'a>(message: &Message<'a>) -> Result<Option<Cow<'a, str>>, PeerError> {
     if message.get(Name::Contact).is_none() {
         return Ok(None);
     }
@@ -71,7 +79,7 @@ pub(crate) fn contact(message: &Message<'_>) -> Result<Option<Arc<str>>, PeerErr
 }
 
 /// Strips the parts that a Request-URI may not contain (RFC 3261 §19.1.1, table 1).
-pub(crate) fn request_uri(uri: &str) -> Arc<str> {
+pub(crate) fn request_uri(uri: &str) -> Cow<'_, str> {
     let sip = uri.get(..4).is_some_and(|scheme| {
         scheme.eq_ignore_ascii_case("sip:") || scheme.eq_ignore_ascii_case("sips")
     });
@@ -103,12 +111,12 @@ pub(crate) fn request_uri(uri: &str) -> Arc<str> {
 }
 
 /// The values of Record-Route, in their order.
-pub(crate) fn record_route(message: &Message<'_>) -> Result<Vec<Arc<str>>, PeerError> {
+pub(crate) fn record_route(message: &Message<'_>) -> Result<Vec<Text>, PeerError> {
     let mut routes = Vec::new();
     for value in message.values(Name::RecordRoute) {
         NameAddr::parse(value).ok_or(ParseError::Malformed(Name::RecordRoute))?;
         let value = text_folded(value, Name::RecordRoute)?;
-        routes.push(value.chars().map(unfolded).collect::<String>().into());
+        routes.push(unfolded(value).into());
     }
     Ok(routes)
 }
@@ -130,7 +138,7 @@ pub(crate) fn update_capabilities(peer: &mut Peer, message: &Message<'_>) {
 /// Rejects line endings: stored text is written into later messages.
 fn text(bytes: &[u8], name: Name) -> Result<&str, PeerError> {
     let text = text_folded(bytes, name)?;
-    if text.bytes().any(|b| b == b'\r' || b == b'\n') {
+    if has_line_end(text) {
         Err(PeerError::NotText(name))
     } else {
         Ok(text)
@@ -142,8 +150,15 @@ fn text_folded(bytes: &[u8], name: Name) -> Result<&str, PeerError> {
 }
 
 /// A fold means a space (RFC 3261 §7.3.1).
-fn unfolded(c: char) -> char {
-    if matches!(c, '\r' | '\n') { ' ' } else { c }
+fn unfolded(text: &str) -> Cow<'_, str> {
+    if has_line_end(text) {
+        return text.replace(['\r', '\n'], " ").into();
+    }
+    text.into()
+}
+
+fn has_line_end(text: &str) -> bool {
+    memchr::memchr2(b'\r', b'\n', text.as_bytes()).is_some()
 }
 
 #[cfg(test)]
@@ -176,7 +191,7 @@ mod tests {
         );
         let party = party(&parse(&text), Name::From).expect("an address");
         assert_eq!(
-            (&*party.address, &*party.tag),
+            (&*party.address().concat(), party.tag),
             ("\"A   B\" <sip:a@x>", "a1")
         );
         let mut bytes = invite("").into_bytes();
@@ -187,9 +202,10 @@ mod tests {
         bytes[name + 1] = 0xe9; // Latin-1, as old exchanges send it.
         let message = Message::parse(&bytes, sip::Framing::Datagram).expect("well formed");
         assert_eq!(
-            &*super::party(&message, Name::From)
+            super::party(&message, Name::From)
                 .expect("an address")
-                .address,
+                .address()
+                .concat(),
             "<sip:alice@a.example>"
         );
     }
@@ -202,9 +218,10 @@ mod tests {
             "sip:alice@a.example;tag=a1",
         );
         assert_eq!(
-            &*party(&parse(&text), Name::From)
+            party(&parse(&text), Name::From)
                 .expect("an address")
-                .address,
+                .address()
+                .concat(),
             "<sip:alice@a.example>"
         );
     }

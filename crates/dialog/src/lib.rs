@@ -53,5 +53,5 @@ pub use session::{
     MIN_SE_S, Refresher, RefresherParam, Session, SessionHeaders, SessionMode, SessionPolicy,
     SessionRequest,
 };
-pub use state::{DialogState, Peer, Provisionals, Role};
+pub use state::{DialogState, Peer, Provisionals, Role, Text};
 pub use write::{Body, InDialog, write_cancel, write_refusal_ack};

@@ -203,7 +203,7 @@ impl Dialog {
         self.learn_capabilities(request);
         self.state.min_se_s = self.state.min_se_s.max(headers.min_se_s.unwrap_or(0));
         self.session_offered = session;
-        self.target_offered = target;
+        self.target_offered = target.map(Into::into);
         Ok(())
     }
 

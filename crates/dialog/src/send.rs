@@ -242,8 +242,10 @@ impl Dialog {
     /// A 2xx to a target and session refresh request of ours.
     fn refreshed(&mut self, now: Instant, response: &Message<'_>) -> Result<(), PeerError> {
         // A Contact that can't be read leaves the target as it was: the call is answered all the same.
-        if let Ok(Some(target)) = fields::contact(response) {
-            self.state.remote_target = target;
+        if let Ok(Some(target)) = fields::contact(response)
+            && *target != *self.state.remote_target
+        {
+            self.state.remote_target = target.into();
         }
         if self.state.confirmed {
             let requested = self.session_requested.take();

@@ -1,11 +1,12 @@
 //! Dialog state as plain data, which outlives the node that holds it (RFC 3261 §12).
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
 
 use crate::{LocalCseq, Session};
+
+/// An identifier or address of a dialog. Those of a new dialog are parts of one shared string.
+pub type Text = arcstr::Substr;
 
 /// Our role in the initial INVITE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,26 +31,26 @@ pub struct DialogState {
     pub secure: bool,
     /// Call-ID.
     #[serde(index = 4)]
-    pub call_id: Arc<str>,
+    pub call_id: Text,
     /// Our tag.
     #[serde(index = 5)]
-    pub local_tag: Arc<str>,
+    pub local_tag: Text,
     /// The peer's tag; empty where the peer gave none (RFC 2543).
     #[serde(index = 6)]
-    pub remote_tag: Arc<str>,
+    pub remote_tag: Text,
     /// Our From, or To where the peer called: `"name" <uri>`, no tag.
     #[serde(index = 7)]
-    pub local: Arc<str>,
+    pub local: Text,
     /// The peer's, in the same form.
     #[serde(index = 8)]
-    pub remote: Arc<str>,
+    pub remote: Text,
     /// The URI that requests go to (from the peer's Contact).
     #[serde(index = 9)]
-    pub remote_target: Arc<str>,
+    pub remote_target: Text,
     /// The Route values of our requests, in the order in which they are written: as recorded where the peer
     /// called, reversed where we did.
     #[serde(index = 10)]
-    pub route_set: Box<[Arc<str>]>,
+    pub route_set: Box<[Text]>,
     /// The CSeq numbers of our requests.
     #[serde(index = 11)]
     pub cseq: LocalCseq,
@@ -193,8 +194,8 @@ mod tests {
         );
     }
 
-    fn any_text() -> impl Strategy<Value = Arc<str>> {
-        "[ -~é]{0,40}".prop_map(Arc::<str>::from)
+    fn any_text() -> impl Strategy<Value = Text> {
+        "[ -~é]{0,40}".prop_map(Text::from)
     }
 
     fn any_session() -> impl Strategy<Value = Option<Session>> {

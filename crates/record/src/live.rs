@@ -492,8 +492,8 @@ impl CallRecord {
         match &self.phase {
             Phase::Answered { confirm, .. } => Some(
                 self.replaced_call_id
-                    .as_ref()
-                    .unwrap_or(&confirm.egress.dialog.call_id),
+                    .as_deref()
+                    .unwrap_or(&*confirm.egress.dialog.call_id),
             ),
             Phase::Ringing { early, .. } => early.last().map(|progress| &*progress.dialog.call_id),
         }
@@ -706,7 +706,8 @@ impl CallRecord {
         let old = std::mem::replace(current, leg.clone());
         if let (Phase::Answered { confirm, .. }, Side::Egress) = (&mut self.phase, side) {
             confirm.delayed_offer = false;
-            self.replaced_call_id.get_or_insert(old.dialog.call_id);
+            self.replaced_call_id
+                .get_or_insert_with(|| old.dialog.call_id.as_str().into());
         }
         if let Some(tried) = self.attempts.last_mut()
             && tried.member.is_some()

@@ -1,7 +1,6 @@
 //! The inputs and outputs of a call.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -93,7 +92,7 @@ pub enum Input {
     /// The results of the lookups that were pending at the call's arrival.
     Found(Box<Findings>),
     /// The answer to `Output::LocatePeer`.
-    PeerLocated(Arc<str>, Vec<Hop>),
+    PeerLocated(dialog::Text, Vec<Hop>),
     /// An operator, or a node that drains, ends the call.
     Hangup(&'static str),
     /// An order of the API.
@@ -182,7 +181,7 @@ pub enum Output {
     /// Find the hosts of the name in a peer's Route or Contact; the answer comes back as `Input::PeerLocated`.
     LocatePeer {
         /// As the peer wrote it.
-        name: Arc<str>,
+        name: dialog::Text,
         /// The name.
         wanted: Wanted,
         /// Decides among weights.

@@ -1,7 +1,6 @@
 //! The answered legs of a call, and the bridge between two of its ends.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -248,8 +247,8 @@ impl Leg {
     }
 
     /// DNS has answered.
-    pub(super) fn located(&mut self, profile: &CallProfile, name: &Arc<str>, hops: &[Hop]) {
-        if self.next_hop_name.entry.as_ref() == Some(name) {
+    pub(super) fn located(&mut self, profile: &CallProfile, name: &str, hops: &[Hop]) {
+        if self.next_hop_name.entry.as_deref() == Some(name) {
             self.next_hop_name.hop = profile
                 .source(self.side(), self.flow)
                 .choose(profile.context(), hops)

@@ -9,7 +9,6 @@ pub(crate) mod release;
 pub(crate) mod takeover;
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use dialog::{Dialog, RefreshBy};
@@ -446,7 +445,7 @@ impl Dialogs {
     }
 
     /// DNS has answered for the name in a peer's Route or Contact.
-    pub fn peer_located(&mut self, profile: &CallProfile, name: &Arc<str>, hops: &[Hop]) {
+    pub fn peer_located(&mut self, profile: &CallProfile, name: &str, hops: &[Hop]) {
         for side in Side::BOTH {
             if let Some(leg) = self.legs.get_mut(side) {
                 leg.located(profile, name, hops);

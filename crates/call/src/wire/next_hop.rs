@@ -3,9 +3,8 @@
 
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
 
-use dialog::DialogState;
+use dialog::{DialogState, Text};
 use machine::museum::planted;
 use record::{Connection, Flow};
 use sip::{Message, Rport, Scheme, Uri, Via};
@@ -304,7 +303,7 @@ impl Realm {
 /// A side's first Route, or else its Contact, and the resolved host of the name in it.
 #[derive(Debug, Default)]
 pub(crate) struct NextHopName {
-    pub entry: Option<Arc<str>>,
+    pub entry: Option<Text>,
     /// Absent for an address, and until DNS has answered.
     pub hop: Option<Box<Hop>>,
 }
@@ -319,7 +318,7 @@ impl NextHopName {
     }
 
     /// Takes a dialog's present Route or Contact, and returns it if it is new.
-    pub fn update(&mut self, dialog: &DialogState) -> Option<Arc<str>> {
+    pub fn update(&mut self, dialog: &DialogState) -> Option<Text> {
         let name = next_hop_name(dialog);
         if self.entry.as_ref() == Some(name) {
             return None;
@@ -331,7 +330,7 @@ impl NextHopName {
 }
 
 /// The entry that decides a dialog's next hop: the first Route, or else the remote target.
-pub(crate) fn next_hop_name(dialog: &DialogState) -> &Arc<str> {
+pub(crate) fn next_hop_name(dialog: &DialogState) -> &Text {
     dialog.route_set.first().unwrap_or(&dialog.remote_target)
 }
 

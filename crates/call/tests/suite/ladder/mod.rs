@@ -103,7 +103,7 @@ pub struct World {
     /// The outcome of the next Attempts and of Admit: which targets have free slots.
     pub free: Vec<bool>,
     /// The names in peers' Routes and Contacts that were to be looked up.
-    pub sought: Vec<(Arc<str>, trunk::Wanted)>,
+    pub sought: Vec<(dialog::Text, trunk::Wanted)>,
     /// The playbacks to the caller.
     pub playbacks: Vec<Option<env::Playback>>,
     /// What web services were asked.
