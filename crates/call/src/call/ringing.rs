@@ -510,7 +510,7 @@ impl Call {
         let (caller, callee) = legs.ok_or(ConnectError::NoDialog)?;
         if let Some(invitation) = invitation {
             let state = caller.dialog().state();
-            let mut extra = Vec::with_capacity(64);
+            let mut extra = Vec::new();
             if let Some(session) = &state.session {
                 session.write_answer(&mut extra, state.peer.timer);
             }

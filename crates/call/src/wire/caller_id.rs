@@ -5,18 +5,18 @@ use trunk::settings::Settings;
 use trunk::{Caller, Presented};
 
 /// The caller ID in an outgoing INVITE.
-pub(crate) struct CallerId {
+pub(crate) struct CallerId<'a> {
     /// Its number and name.
-    pub presented: Presented,
+    pub presented: Presented<'a>,
     /// Whether P-Asserted-Identity has the name, too.
     pub has_asserted_name: bool,
     /// Parameters of the URIs, each with its leading semicolon.
     pub parameters: String,
 }
 
-impl CallerId {
+impl<'a> CallerId<'a> {
     /// The caller ID presented to a callee with these settings.
-    pub fn to(callee: &Settings, admit: &Admit, caller: &Caller, is_carrier: bool) -> CallerId {
+    pub fn to(callee: &Settings, admit: &Admit, caller: &'a Caller, is_carrier: bool) -> Self {
         let mut presented = callee.identity.present(caller, is_carrier);
         let mut parameters = String::new();
         if !is_carrier
@@ -31,7 +31,7 @@ impl CallerId {
             if let Some(verstat) = crate::wire::verstat::parameter_for(details, &callee.identity) {
                 // A parameter of the number, where that is asserted (3GPP TS 24.229 §7.2A.20); else in From.
                 let number = presented.pai.as_mut().unwrap_or(&mut presented.from_user);
-                *number += &format!(";verstat={verstat}");
+                *number.to_mut() += &format!(";verstat={verstat}");
             }
         }
         CallerId {

@@ -66,17 +66,17 @@ pub struct Caller {
 
 /// The caller identity of an outgoing request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Presented {
+pub struct Presented<'a> {
     /// From's user, unescaped; `anonymous` where hidden.
-    pub from_user: String,
+    pub from_user: Cow<'a, str>,
     /// The display name, of From and of P-Asserted-Identity.
-    pub from_display: Option<String>,
+    pub from_display: Option<&'a str>,
     /// Whether From is anonymous: its host is then `anonymous.invalid` (RFC 3323 §4.1.1.3).
     pub anonymous: bool,
     /// The user of a P-Asserted-Identity, where one is sent.
-    pub pai: Option<String>,
+    pub pai: Option<Cow<'a, str>>,
     /// The user of a Remote-Party-ID, where one is sent.
-    pub rpid: Option<String>,
+    pub rpid: Option<Cow<'a, str>>,
     /// Whether `Privacy: id` is sent.
     pub privacy_id: bool,
 }
@@ -435,12 +435,10 @@ impl Resources {
 impl Identity {
     /// The caller identity of a request to a party with this policy. A withheld number is sent only inside the trust
     /// domain, that is, to a carrier (RFC 3325 §7).
-    pub fn present(&self, caller: &Caller, is_trusted: bool) -> Presented {
+    pub fn present<'a>(&self, caller: &'a Caller, is_trusted: bool) -> Presented<'a> {
         let number = match self.number_format {
-            NumberFormat::PlusE164 => international(&caller.number)
-                .map(Cow::into_owned)
-                .unwrap_or_default(),
-            NumberFormat::E164 | NumberFormat::Any => caller.number.clone(),
+            NumberFormat::PlusE164 => international(&caller.number).unwrap_or_default(),
+            NumberFormat::E164 | NumberFormat::Any => Cow::Borrowed(&*caller.number),
         };
         let hidden = caller.private || number.is_empty();
         let asserts = |header: IdentityHeader| {
@@ -452,8 +450,12 @@ impl Identity {
             rpid: asserts(IdentityHeader::Rpid),
             privacy_id: caller.private,
             anonymous: hidden,
-            from_display: if hidden { None } else { caller.display.clone() },
-            from_user: if hidden { ANONYMOUS.to_owned() } else { number },
+            from_display: if hidden {
+                None
+            } else {
+                caller.display.as_deref()
+            },
+            from_user: if hidden { ANONYMOUS.into() } else { number },
         }
     }
 
@@ -486,8 +488,10 @@ impl Identity {
         let Some((header, number)) = found else {
             return (IdentityHeader::From, Cow::Borrowed(""));
         };
-        let in_form = in_format(&number, self.number_format).map(Cow::into_owned);
-        (header, in_form.map_or(number, Cow::Owned))
+        match in_format(&number, self.number_format) {
+            Some(in_form) if in_form != number => (header, Cow::Owned(in_form.into_owned())),
+            _ => (header, number),
+        }
     }
 }
 

@@ -152,7 +152,7 @@ fn without_a_list_a_trunk_shows_its_own_numbers() {
     let caller = bare.caller_from_trunk(&own, &foreign).unwrap();
     let shown = Identity::default().present(&caller, true);
     assert_eq!(
-        (shown.from_user.as_str(), shown.anonymous, shown.pai),
+        (&*shown.from_user, shown.anonymous, shown.pai),
         ("anonymous", true, None)
     );
 }
@@ -187,7 +187,7 @@ fn fl1_a_caller_from_a_gateway_is_shown_unchanged() {
     assert_eq!(caller.number, "0201234567");
     let shown = Identity::default().present(&caller, false);
     assert_eq!(
-        (shown.from_user.as_str(), shown.pai.as_deref()),
+        (&*shown.from_user, shown.pai.as_deref()),
         ("0201234567", Some("0201234567"))
     );
 }
@@ -280,9 +280,10 @@ fn kw26_privacy_hides_the_number_outside_the_trust_domain() {
             ..hidden
         }
     );
-    let open = identity.present(&caller(|_| {}, &all()).unwrap(), false);
+    let public = caller(|_| {}, &all()).unwrap();
+    let open = identity.present(&public, false);
     assert_eq!(
-        (open.from_user.as_str(), open.anonymous, open.privacy_id),
+        (&*open.from_user, open.anonymous, open.privacy_id),
         (PAI, false, false)
     );
 }
@@ -293,7 +294,7 @@ fn fr11_the_profile_selects_the_headers_with_the_number() {
     let caller = caller(|_| {}, &all()).unwrap();
     let both = Identity::default().present(&caller, false);
     assert_eq!(
-        (both.from_user.as_str(), both.pai.as_deref(), both.rpid),
+        (&*both.from_user, both.pai.as_deref(), both.rpid),
         (PAI, Some(PAI), None)
     );
     let one = Identity {
@@ -301,7 +302,7 @@ fn fr11_the_profile_selects_the_headers_with_the_number() {
         ..Identity::default()
     }
     .present(&caller, false);
-    assert_eq!((one.from_user.as_str(), one.pai), (PAI, None));
+    assert_eq!((&*one.from_user, one.pai), (PAI, None));
     let rpid = Identity {
         send: vec![IdentityHeader::Rpid],
         ..Identity::default()

@@ -1,6 +1,7 @@
 //! The party of one leg, with its number and the settings that the leg began with.
 
 use record::AddedLeg;
+use smol_str::SmolStr;
 use trunk::{Caller, Party, PartyResource};
 
 /// Who is at one side of a call.
@@ -9,7 +10,7 @@ pub(crate) struct LegParty {
     /// The party with which the side was set up. The callee is known from the first attempt on.
     original: Option<Party>,
     /// Empty if it is unknown, or if a caller has no right to its own.
-    number: Box<str>,
+    number: SmolStr,
     /// Digests of the number and the name that the side has last asserted.
     connected: [u32; 2],
     /// Whether it names its public address, and a NAT changes its ports.
@@ -44,7 +45,7 @@ impl LegParty {
         LegParty {
             original: self.original.clone(),
             number: if leads_to_call {
-                Box::default()
+                SmolStr::default()
             } else {
                 self.number.clone()
             },

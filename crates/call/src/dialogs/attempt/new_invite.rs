@@ -198,10 +198,10 @@ impl<'a> NewInvite<'a> {
     fn user_in_from<'u>(
         &'u self,
         settings: &'u Settings,
-        caller_id: &'u CallerId,
+        caller_id: &'u CallerId<'_>,
     ) -> Option<Cow<'u, str>> {
         let number =
-            (!caller_id.presented.anonymous).then_some(caller_id.presented.from_user.as_str());
+            (!caller_id.presented.anonymous).then_some(caller_id.presented.from_user.as_ref());
         self.user(
             settings.outbound.from_user.as_deref(),
             NumberIn::From,
@@ -217,7 +217,7 @@ impl<'a> NewInvite<'a> {
         }
     }
 
-    fn push_from(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId)>) {
+    fn push_from(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId<'_>)>) {
         out.extend_from_slice(b"From: ");
         match caller_id.and_then(|(settings, caller_id)| {
             Some((caller_id, self.user_in_from(settings, caller_id)?))
@@ -225,7 +225,7 @@ impl<'a> NewInvite<'a> {
             Some((caller_id, user)) => {
                 self.addresses().push(
                     out,
-                    caller_id.presented.from_display.as_deref(),
+                    caller_id.presented.from_display,
                     &user,
                     &caller_id.parameters,
                 );
@@ -242,7 +242,7 @@ impl<'a> NewInvite<'a> {
     }
 
     /// Writes Contact, with the originating trunk group as its user if there is one (RFC 4904 §6.1).
-    fn push_contact(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId)>) {
+    fn push_contact(&self, out: &mut Vec<u8>, caller_id: Option<(&Settings, &CallerId<'_>)>) {
         let start = out.len();
         self.profile.push_contact(
             out,
@@ -275,7 +275,7 @@ impl<'a> NewInvite<'a> {
         }
     }
 
-    fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, caller_id: &CallerId) {
+    fn push_identity(&self, out: &mut Vec<u8>, settings: &Settings, caller_id: &CallerId<'_>) {
         let presented = &caller_id.presented;
         let outbound = &settings.outbound;
         let addresses = self.addresses();
@@ -292,7 +292,7 @@ impl<'a> NewInvite<'a> {
             presented.pai.as_deref(),
         ) {
             let display = if caller_id.has_asserted_name {
-                presented.from_display.as_deref()
+                presented.from_display
             } else {
                 None
             };

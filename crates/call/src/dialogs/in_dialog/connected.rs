@@ -46,7 +46,7 @@ pub(crate) fn push_lines(
     let is_named =
         !is_carrier && (from_trunk || settings.identity.display_name == DisplayName::Pass);
     let display = if is_named {
-        presented.from_display.as_deref()
+        presented.from_display
     } else {
         None
     };
