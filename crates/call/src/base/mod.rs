@@ -2,6 +2,7 @@
 
 pub(crate) mod call_context;
 pub(crate) mod credentials;
+pub(crate) mod deadline;
 mod disclosure;
 pub(crate) mod hangup;
 pub(crate) mod io;

@@ -22,6 +22,7 @@ use sip::Method;
 use trunk::Resources;
 
 use crate::base::call_context::{CallContext, CallState, Waiting};
+use crate::base::deadline::earliest;
 use crate::base::hangup::Hangup;
 use crate::base::io::{Arrival, Input, Output, TakePorts};
 use crate::base::profile::CallProfile;
@@ -268,7 +269,7 @@ impl Call {
                 .as_ref()
                 .and_then(|application| application.poll_timeout(&self.cx)),
         ];
-        deadlines.into_iter().flatten().min()
+        earliest(&deadlines)
     }
 
     /// Whether the call is ending or over while an abandoned INVITE has no final response. That INVITE is in no record,

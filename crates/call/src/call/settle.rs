@@ -49,6 +49,19 @@ impl Call {
         self.transferring().drive_waiting_join(final_status);
     }
 
+    fn repeat_earlier_requests(&mut self) {
+        let exchanges = self.dialogs.exchanges();
+        // A single request can't overtake another.
+        if exchanges.len() < 2 && self.transfers.is_none() {
+            return;
+        }
+        let of_transfers = self
+            .transfers
+            .iter()
+            .flat_map(|transfers| transfers.requests());
+        request_order::repeat_earlier(&mut self.cx, exchanges.requests().chain(of_transfers));
+    }
+
     /// Ends the handling of an input or timer, and the call once no work is left.
     pub(super) fn settle(&mut self) {
         while let Some(request) = self.deferred.poll(&self.cx, &self.dialogs) {
@@ -66,14 +79,7 @@ impl Call {
         {
             self.end_setup();
         }
-        let of_transfers = self
-            .transfers
-            .iter()
-            .flat_map(|transfers| transfers.requests());
-        request_order::repeat_earlier(
-            &mut self.cx,
-            self.dialogs.exchanges().requests().chain(of_transfers),
-        );
+        self.repeat_earlier_requests();
         if let Some(ok) = self
             .invitation
             .as_deref()

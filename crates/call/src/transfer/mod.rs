@@ -36,6 +36,7 @@ use sip::{Message, Method, OwnedMessage};
 use swap::Stale;
 
 use crate::base::call_context::{CallContext, Waiting};
+use crate::base::deadline::earliest;
 use crate::base::hangup::Hangup;
 use crate::dialogs::Dialogs;
 use crate::dialogs::in_dialog::exchange::{Kind, SentRequest};
@@ -93,7 +94,7 @@ impl Transfers {
                 .min(),
             self.former.iter().filter_map(Former::poll_timeout).min(),
         ];
-        deadlines.into_iter().flatten().min()
+        earliest(&deadlines)
     }
 
     /// The side whose replacement by the leg to another party's call is being committed.

@@ -167,9 +167,10 @@ pub type Tag = [u8; 33];
 
 /// Puts parts one after another.
 fn fill(out: &mut [u8], parts: [&[u8]; 3]) {
-    let bytes = parts.into_iter().flatten();
-    for (to, from) in out.iter_mut().zip(bytes) {
-        *to = *from;
+    let mut at = 0;
+    for part in parts {
+        out[at..at + part.len()].copy_from_slice(part);
+        at += part.len();
     }
 }
 

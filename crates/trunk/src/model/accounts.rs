@@ -21,6 +21,15 @@ impl<'a> Accounts<'a> {
         self.members_at(trunk, number).next()?.account.as_deref()
     }
 
+    /// Whether a trunk has an account, of its own or of a member.
+    pub fn has_any(self, trunk: &Name) -> bool {
+        // Each input of a call asks this, and even an empty range of the index is costly to make.
+        if self.0.index.targets.members_by_account.is_empty() {
+            return self.get(trunk, 1).is_some();
+        }
+        self.numbers(trunk).next().is_some()
+    }
+
     /// The numbers of all accounts of a trunk.
     pub fn numbers(self, trunk: &Name) -> impl Iterator<Item = u16> {
         let own = self

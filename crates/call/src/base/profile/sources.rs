@@ -226,10 +226,7 @@ impl CallProfile {
                 account: Some(_), ..
             } => true,
             // A PBX may register, although its calls are admitted by its address.
-            Party::Trunk { name, .. } => trunk::Accounts(self.resources())
-                .numbers(name)
-                .next()
-                .is_some(),
+            Party::Trunk { name, .. } => trunk::Accounts(self.resources()).has_any(name),
             Party::Gateway { name } => self.gateway(name).is_some_and(|gateway| gateway.register),
         })
     }

@@ -10,6 +10,7 @@ use sip::{Framing, Message, Method, OwnedMessage};
 use transaction::{Answer2xx, ClientInput, InviteClient, NonInviteClient, Output as Tx, Times};
 
 use crate::base::call_context::CallContext;
+use crate::base::deadline::earliest;
 use crate::base::profile::CallProfile;
 use crate::dialogs::attempt::invite::refusal_ack;
 use crate::dialogs::in_dialog::any_transaction::{Client, Server};
@@ -321,10 +322,7 @@ impl Exchange {
             .sent
             .as_ref()
             .and_then(|sent| sent.poll.as_ref()?.poll_timeout());
-        [server, ok, client, again, retry, redelivery, poll]
-            .into_iter()
-            .flatten()
-            .min()
+        earliest(&[server, ok, client, again, retry, redelivery, poll])
     }
 
     /// Whether our 2xx to a re-INVITE is being retransmitted.

@@ -7,6 +7,7 @@ use record::Side;
 
 use super::{CurrentAttempt, Dialer, DialerEvent};
 use crate::base::call_context::CallContext;
+use crate::base::deadline::earliest;
 use crate::media::Media;
 
 impl Dialer {
@@ -20,10 +21,7 @@ impl Dialer {
         if !self.is_calling(cx) {
             return transaction;
         }
-        [transaction, attempt.respond_by, attempt.ring_until]
-            .into_iter()
-            .flatten()
-            .min()
+        earliest(&[transaction, attempt.respond_by, attempt.ring_until])
     }
 
     /// Fires the timers of the current attempt that are due.
