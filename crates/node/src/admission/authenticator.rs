@@ -141,8 +141,8 @@ impl Authenticator {
             }
         };
         let identified = identify(&origin);
-        let is_named = is_named(incoming.context, &incoming.flow);
-        let is_banned = !is_named && self.is_banned(origin.source.ip());
+        let is_named = || is_named(incoming.context, &incoming.flow);
+        let is_banned = self.is_banned(origin.source.ip()) && !is_named();
         if is_banned && !self.is_exempt_from_ban(incoming, claim.map(|_| &origin)) {
             refusals::note(&self.site, incoming, Rule::Banned, "");
             return Identification::Banned;
@@ -192,7 +192,7 @@ impl Authenticator {
                     self.challenge_again(incoming, &identify(&origin.unnamed()), &trunk, false)
                 }
                 Checked::Wrong { failed, salt } => {
-                    self.count_wrong_password(&origin, is_named, salt);
+                    self.count_wrong_password(&origin, is_named(), salt);
                     let offered = offered(&identify(&origin.unnamed()), &trunk);
                     self.wrong_credentials(incoming, &offered, failed)
                 }

@@ -61,9 +61,20 @@ impl Responder {
         self.answer(incoming, bytes);
     }
 
-    /// Whether a request satisfies the rules of the protocol or of a trunk. If not, it is rejected or dropped here.
+    /// Whether a request satisfies the rules of the protocol. If not, it is rejected or dropped here.
     pub(crate) fn accepts(&self, incoming: &Incoming<'_>, rules: &Rules) -> bool {
-        let verdict = verdict::request(&incoming.message, rules);
+        self.enforce(incoming, rules, verdict::request(&incoming.message, rules))
+    }
+
+    /// The same for the rules of its trunk, and a request that [`Responder::accepts`] has passed.
+    pub(crate) fn accepts_from(&self, incoming: &Incoming<'_>, access: &Access) -> bool {
+        let rules = rules_of(access);
+        let verdict = verdict::accepted_request(&incoming.message, &rules);
+        self.enforce(incoming, &rules, verdict)
+    }
+
+    /// Rejects or drops a request unless the verdict accepts it. Returns whether it does.
+    fn enforce(&self, incoming: &Incoming<'_>, rules: &Rules, verdict: Verdict) -> bool {
         if let Verdict::Reject(verdict::Reject { cause, .. }) | Verdict::Drop(cause) = &verdict {
             refusals::note(&self.site, incoming, Rule::Malformed, &cause.to_string());
         }
@@ -193,7 +204,7 @@ impl Responder {
 }
 
 /// The rules that a trunk imposes on requests beyond the protocol.
-pub(crate) fn rules_of(access: &Access) -> Rules {
+fn rules_of(access: &Access) -> Rules {
     let listed = Extensions::from_tokens(access.extensions.iter().map(String::as_bytes));
     let implied = if access.serves("REFER") {
         Extensions::TRANSFER

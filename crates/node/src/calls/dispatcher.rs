@@ -103,15 +103,18 @@ impl Dispatcher {
 
     /// The call that this INVITE began.
     pub(crate) fn by_key(&self, key: &InviteKey) -> Option<CallId> {
+        self.by_key_or_recorded(key, self.main.site.cluster.call_of(key))
+    }
+
+    /// The same, given the call that the replicated state has for the key.
+    pub(crate) fn by_key_or_recorded(
+        &self,
+        key: &InviteKey,
+        recorded: Option<CallId>,
+    ) -> Option<CallId> {
         let known = lock(&self.common.directory).by_key(key);
         // Only the record has the key of a caller's second INVITE.
-        known.or_else(|| {
-            self.main
-                .site
-                .cluster
-                .call_of(key)
-                .filter(|call| self.has(*call))
-        })
+        known.or_else(|| recorded.filter(|call| self.has(*call)))
     }
 
     /// The unanswered calls whose INVITEs have the Call-ID, From tag and CSeq of one of these keys.

@@ -18,7 +18,7 @@ use crate::admission::authenticator::{Admission, Authenticator, Identification, 
 use crate::admission::overload::Overload;
 use crate::admission::port_checks::{Doubt, PortChecks, Reached};
 use crate::admission::refusals;
-use crate::admission::responder::{Responder, rules_of};
+use crate::admission::responder::Responder;
 use crate::lock;
 use crate::observe::metrics::{Drop, add};
 use crate::observe::refused_sources::Rule;
@@ -138,7 +138,7 @@ impl AccountRegistrations {
             let trunk = name.clone();
             return self.reject(incoming, &Reject::RegisterRefused { trunk });
         }
-        if !self.responder.accepts(incoming, &rules_of(access)) {
+        if !self.responder.accepts_from(incoming, access) {
             return;
         }
         let Some(credentials) = trunk::Accounts(&incoming.context.resources).get(name, *account)

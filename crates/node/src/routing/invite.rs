@@ -15,7 +15,7 @@ use crate::admission::authenticator::{Admission, Authenticator, Identification, 
 use crate::admission::candidates::{Candidates, is_callback};
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
-use crate::admission::responder::{Responder, rules_of};
+use crate::admission::responder::Responder;
 use crate::calls::NewCall;
 use crate::calls::actor::call::Msg;
 use crate::calls::dispatcher::Dispatcher;
@@ -53,6 +53,8 @@ pub(crate) struct Invites {
 /// What is known of an INVITE on its way through the checks. One that a call or another node returns passes them again.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pass {
+    /// The call that the replicated state has for it.
+    pub(super) recorded: Option<CallId>,
     /// Whether the call of its caller's first INVITE has declined it.
     pub(super) is_declined: bool,
     /// The number of homes to which it has been handed.
@@ -114,7 +116,8 @@ impl Invites {
         let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) else {
             return self.site.metrics.dropped(Drop::Malformed);
         };
-        if self.is_retransmission(incoming, &key) {
+        pass.recorded = self.site.cluster.call_of(&key);
+        if self.is_retransmission(incoming, &key, pass.recorded) {
             return;
         }
         if incoming.flow.is_internal() {
@@ -326,17 +329,22 @@ impl Invites {
 
     /// Whether this is a retransmission. If so, it has been handed to its call or answered from the cache, here or on
     /// another node.
-    fn is_retransmission(&self, incoming: &Incoming<'_>, key: &InviteKey) -> bool {
+    fn is_retransmission(
+        &self,
+        incoming: &Incoming<'_>,
+        key: &InviteKey,
+        recorded: Option<CallId>,
+    ) -> bool {
         if planted("copy-admitted") {
             return false;
         }
         if planted("copy-answered") {
             return false;
         }
-        let Some(call) = self.calls.by_key(key) else {
+        let Some(call) = self.calls.by_key_or_recorded(key, recorded) else {
             return self.responder.replay(incoming) == SourceStatus::Known
                 || self.repeats_handed(key, incoming)
-                || self.forwarding.forward_retransmission(Some(*key), incoming)
+                || self.forwarding.forward_retransmission(recorded, incoming)
                 || self.forwarding.forward_to_ended(Some(*key), incoming);
         };
         let may_refuse =
@@ -465,7 +473,7 @@ impl Invites {
 
     /// Applies the last check, the rules of the identified caller's trunk, and chooses the call's home.
     fn begin(&self, incoming: &Incoming<'_>, key: InviteKey, admission: Admission, pass: Pass) {
-        if let Some(call) = self.site.cluster.call_of(&key)
+        if let Some(call) = pass.recorded
             && !self.site.cluster.is_live(call)
         {
             // A late copy of an answered call's INVITE must not be refused by rules that have changed since.
@@ -486,7 +494,7 @@ impl Invites {
             if !access.methods.iter().any(|method| method == "INVITE") {
                 return self.responder.refuse_method(incoming, Some(access));
             }
-            if !self.responder.accepts(incoming, &rules_of(access)) {
+            if !self.responder.accepts_from(incoming, access) {
                 return;
             }
         }

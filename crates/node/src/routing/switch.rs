@@ -379,11 +379,12 @@ impl Switch {
         {
             self.release_later_invite(key);
         }
-        match key.and_then(|key| self.calls.by_key(&key)) {
+        let recorded = key.and_then(|key| self.site.cluster.call_of(&key));
+        match key.and_then(|key| self.calls.by_key_or_recorded(&key, recorded)) {
             Some(call) => incoming.deliver(&self.calls, call),
             None if self.responder.replay(incoming) == SourceStatus::Known => {}
             None if self.invites.cancel_handed(key, incoming) => {}
-            None if self.forwarding.forward_retransmission(key, incoming) => {}
+            None if self.forwarding.forward_retransmission(recorded, incoming) => {}
             None if self.forwarding.forward_to_ended(key, incoming) => {}
             // RFC 3261 §9.2: nothing to cancel.
             None => self.responder.refuse_with_status(incoming, 481),

@@ -231,23 +231,25 @@ impl Forwarding {
         lock(&self.remote_calls).expire(self.site.now(), self.site.config.times.give_up());
     }
 
-    /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds the call.
+    /// Forwards a retransmitted INVITE, or its CANCEL, to the node that holds its `call`, if it has one.
     pub(crate) fn forward_retransmission(
         &self,
-        key: Option<InviteKey>,
+        call: Option<CallId>,
         incoming: &Incoming<'_>,
     ) -> bool {
-        let call = key.and_then(|key| self.site.cluster.call_of(&key));
         call.is_some_and(|call| self.forward(call, self.site.cluster.locate(call), incoming))
     }
 
     /// Forwards a copy of the INVITE or the CANCEL of a spread call that has ended. Its node may have the response.
     pub(crate) fn forward_to_ended(&self, key: Option<InviteKey>, incoming: &Incoming<'_>) -> bool {
+        if !incoming.home.spreads() {
+            return false;
+        }
         let cluster = &self.site.cluster;
         let Some(call) = key.and_then(|key| cluster.decided_call(&key)) else {
             return false;
         };
-        incoming.home.spreads() && self.forward_late(call, cluster.locate(call), incoming)
+        self.forward_late(call, cluster.locate(call), incoming)
     }
 
     /// The node that has the local address of a flow, and the flow as that node knows it.
