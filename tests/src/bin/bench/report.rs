@@ -127,7 +127,12 @@ pub fn print(columns: &BTreeMap<Candidate, Column>) {
             .find(|(candidate, _)| candidate.kind.is_kamailio())
             .and_then(|(_, column)| at(column));
         row("the same, divided by Kamailio's", &|column| {
-            let ratio = at(column)?.cpu_s_per_thousand / kamailio.as_ref()?.cpu_s_per_thousand;
+            let (own, kamailio) = (at(column)?, kamailio.as_ref()?);
+            // The CPU time is divided by the completed calls, so lost ones would falsify the ratio.
+            if own.lost + kamailio.lost > 0 {
+                return Some("none: calls lost".to_owned());
+            }
+            let ratio = own.cpu_s_per_thousand / kamailio.cpu_s_per_thousand;
             Some(format!("{ratio:.2}"))
         });
         row(
