@@ -149,7 +149,12 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         program: Option<PathBuf>,
         /// Optimise the program with a profile, as for a release. Without a file, trains a new one.
-        #[arg(long, value_name = "PROFILE", conflicts_with = "program")]
+        #[arg(
+            long,
+            value_name = "PROFILE",
+            require_equals = true,
+            conflicts_with = "program"
+        )]
         pgo: Option<Option<PathBuf>>,
     },
     /// Runs the demo with its sample traffic, and saves the manual's picture of the console.
