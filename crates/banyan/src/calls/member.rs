@@ -211,8 +211,14 @@ fn set(
     if state.calls > 0 {
         text += &format!("; calls in progress: {}", state.calls);
     } else if state.activity == cluster::Activity::Unreachable.word() {
+        // The doctor of a trunk does not look at the registrations of its agents.
+        let registrations = if state.target.starts_with("account:") {
+            "`banyan get registrations` and "
+        } else {
+            ""
+        };
         text += &format!(
-            ", but {} is not reachable: see `banyan doctor {}`",
+            ", but {} is not reachable: see {registrations}`banyan doctor {}`",
             state.target, state.trunk
         );
     }
