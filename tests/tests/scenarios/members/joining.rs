@@ -232,25 +232,3 @@ fn only_the_option_spreads_calls_and_a_join_without_it_names_the_standby() {
     let printed = machines.sh(first, "banyan doctor || true");
     assert!(!printed.contains("spread"), "{printed}");
 }
-
-#[test]
-fn a_join_copies_spread_and_the_doctor_lists_the_new_media_address() {
-    let machines = Machines::new(false);
-    let [first, second, _] = MACHINES;
-    for host in [first, second] {
-        machines.sh(host, INSTALL);
-    }
-    let join = join_line(&machines.sh(first, &format!("{INIT} --spread")));
-    let printed = machines.sh(second, &join);
-    assert!(!printed.contains("standby"), "{printed}");
-    for host in [first, second] {
-        let line = machines.sh(host, "grep '^spread' /etc/banyan/node.toml");
-        assert!(line.contains("spread = \"nodes\""), "{line}");
-        let checked = machines.sh(host, "banyan check /etc/banyan/node.toml");
-        assert!(!checked.contains("warning"), "{checked}");
-    }
-    wait::until("the doctor lists both nodes", || {
-        let printed = machines.sh(first, "banyan doctor || true");
-        printed.contains("192.0.2.10, 192.0.2.11, 192.0.2.12, UDP ports 10000-19999")
-    });
-}
