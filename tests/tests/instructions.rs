@@ -10,7 +10,7 @@ use std::{env, fs};
 use tests::ladder::plain::{NUMBER, cluster, peers};
 
 /// The last count, with the suite's build. Lower it after a gain; raise it only for a reason that the commit gives.
-const RECORDED: f64 = 3_440_000.0;
+const RECORDED: f64 = 3_220_000.0;
 const TOLERANCE: f64 = 0.1;
 const CALLS: u32 = 20;
 /// The virtual time of each phase. It is the same with calls and without, and so is the nodes' periodic work.
