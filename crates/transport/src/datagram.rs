@@ -89,8 +89,9 @@ impl Pacing {
 }
 
 const WINDOW: Duration = Duration::from_millis(100);
-/// From this many datagrams in a window on, a socket is busy: about 330 calls a second.
-const BUSY: usize = 200;
+/// From this many datagrams in a window on, a socket is busy: about 670 calls a second. At 500 calls a second,
+/// reading at intervals saves no measurable CPU time, and adds 2 ms to the post-dial delay.
+const BUSY: usize = 400;
 /// A third of the interval at which a busy node commits. Half of it would add a millisecond to the post-dial delay.
 const INTERVAL: Duration = Duration::from_millis(2);
 
@@ -103,14 +104,29 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_is_read_at_intervals_only_while_it_has_2_000_datagrams_a_second() {
+    fn a_socket_is_read_at_intervals_only_while_it_has_4_000_datagrams_a_second() {
         let mut pacing = Pacing::default();
-        assert_eq!(pacing.after(at(0), 199), Read::OnArrival);
-        assert_eq!(pacing.after(at(100), 200), Read::OnArrival);
+        assert_eq!(pacing.after(at(0), 399), Read::OnArrival);
+        assert_eq!(pacing.after(at(100), 400), Read::OnArrival);
         assert_eq!(pacing.after(at(200), 1), Read::At(at(202)));
         assert_eq!(pacing.after(at(202), 64), Read::Now);
         assert_eq!(pacing.after(at(203), 0), Read::At(at(204)));
         assert_eq!(pacing.after(at(300), 0), Read::OnArrival);
+    }
+
+    /// How the socket is read after a second of calls at this rate. A plain call brings six datagrams.
+    fn read_at_rate(calls_per_s: u64) -> Read {
+        let mut pacing = Pacing::default();
+        for call in 0..calls_per_s {
+            pacing.after(at(call * 1_000 / calls_per_s), 6);
+        }
+        pacing.after(at(1_000), 6)
+    }
+
+    #[test]
+    fn reads_are_on_arrival_at_500_calls_a_second_and_batched_at_2_000() {
+        assert_eq!(read_at_rate(500), Read::OnArrival);
+        assert_eq!(read_at_rate(2_000), Read::At(at(1_002)));
     }
 
     #[test]
