@@ -243,6 +243,8 @@ gates! {
         refuses_deleted_trunks,
         /// Whether groups learn from their calls: the setbacks of PBXs, and the misses, own calls and days of agents.
         follows_members,
+        /// Whether the activation of a stage checks what differs from the resources, and not what its rows have touched.
+        checks_staged_differences,
         /// Whether the provider can store a brand.
         has_brand,
         /// Whether users can have second factors and invitations.

@@ -525,7 +525,7 @@ impl State {
     }
 
     fn take_staged(&mut self, item: stage::Item, draft: &Draft) -> Option<()> {
-        self.stage.as_mut()?.take(item, draft.resources()).ok()
+        self.stage.as_mut()?.restore(item, draft.resources()).ok()
     }
 
     fn take_call(&mut self, record: Arc<CallRecord>) -> Option<()> {

@@ -65,7 +65,17 @@ impl Stage {
         self.head.digest
     }
 
-    pub(super) fn take(&mut self, item: Item, live: &Resources) -> Result<(), ApplyError> {
+    /// Takes an item of a snapshot.
+    pub(super) fn restore(&mut self, item: Item, live: &Resources) -> Result<(), ApplyError> {
+        self.take(item, live, Draft::restore)
+    }
+
+    fn take(
+        &mut self,
+        item: Item,
+        live: &Resources,
+        put: fn(&mut Draft, Row) -> Result<(), ApplyError>,
+    ) -> Result<(), ApplyError> {
         let row = match item {
             Item::Row(row) => row,
             Item::Kept(kept) => {
@@ -81,7 +91,7 @@ impl Stage {
         {
             self.accounts.insert(new.name.clone());
         }
-        self.draft.put(row)
+        put(&mut self.draft, row)
     }
 
     /// The items that make this stage again from the resources.
@@ -226,7 +236,7 @@ impl Staging<'_> {
             let (item, used) =
                 codec::decode_prefix(bytes).map_err(|_| Outcome::Refused(Refused::DamagedChunk))?;
             stage
-                .take(item, &self.state.resources)
+                .take(item, &self.state.resources, Draft::put)
                 .map_err(|error| Outcome::Put(Err(error)))?;
             bytes = bytes.get(used..).unwrap_or_default();
         }
@@ -244,7 +254,12 @@ impl Staging<'_> {
             }
             Activation::Always | Activation::At(_) | Activation::IfEmpty => {}
         }
-        let mut resources = match stage.draft.finish() {
+        let finished = if self.state.version().checks_staged_differences() {
+            stage.draft.finish_against(&before)
+        } else {
+            stage.draft.finish()
+        };
+        let mut resources = match finished {
             Ok(resources) => resources,
             Err(error) => return Outcome::Put(Err(error)),
         };

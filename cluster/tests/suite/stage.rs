@@ -1,7 +1,10 @@
 //! Large changes: staged in chunks, invisible until activated, and whole or absent after every fault.
 
 use cluster::{Activation, Command, Outcome, Refused, StageOrder, State};
-use trunk::{Account, ApplyError, Kind, Money, Number, Rate, Resource, Row, Secret, Tariff};
+use trunk::{
+    Account, ApplyError, Kind, Member, Money, Number, Rate, Resource, Row, Secret, TargetSpec,
+    Tariff,
+};
 
 use crate::support::{name, trunk};
 use crate::test_cluster::TestCluster;
@@ -210,6 +213,33 @@ fn a_snapshot_holds_an_open_stage_and_has_no_large_chunk() {
         ends.push((cluster.state.digest(), cluster.state.full_digest()));
     }
     assert_eq!(ends[0], ends[1]);
+}
+
+#[test]
+fn a_snapshot_keeps_the_account_numbers_of_staged_members() {
+    let member = |text: &str| {
+        Resource::Member(Box::new(Member {
+            name: name(text),
+            trunk: name("t"),
+            target: TargetSpec::Account(1),
+            account: Some(Box::new(Account {
+                username: text.to_owned(),
+                password: Secret::given("x"),
+                auth_username: None,
+            })),
+            ..Member::default()
+        }))
+    };
+    let mut running = test_cluster();
+    // Each gets the first number: one in the draft, and one in the resources.
+    staged(&mut running, vec![member("a")]);
+    put(&mut running, member("b"));
+    let chunks: Vec<Vec<u8>> = running.state.clone().into_snapshot(Vec::new()).collect();
+    let mut restored = running.clone();
+    restored.state = State::from_snapshot(&chunks.concat()).unwrap().1;
+    assert_eq!(activate(&mut running), Outcome::Done);
+    assert_eq!(activate(&mut restored), Outcome::Done);
+    assert_eq!(restored.state.resources(), running.state.resources());
 }
 
 #[test]

@@ -6,8 +6,10 @@ use crate::billing::tariff::history::RateHistory;
 use crate::model::blocklists::ListChange;
 use crate::model::resource::{Rate, Resource};
 use crate::model::resources::{ApplyError, DeleteError, Resources};
+use crate::model::tariff_dependencies::changed_terms;
 use crate::value::kind::Kind;
 use crate::value::name::Name;
+use crate::value::table::changed_keys;
 
 /// A part of a change, of bounded size.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +76,16 @@ impl Draft {
         Ok(())
     }
 
+    /// Adds a row that was taken from a draft. Its resource has its passwords and its account's number already, and that
+    /// number may be one that a later row gives up.
+    pub fn restore(&mut self, row: Row) -> Result<(), ApplyError> {
+        let Row::Resource(resource) = row else {
+            return self.put(row);
+        };
+        self.0.insert(resource);
+        Ok(())
+    }
+
     /// Removes a resource, unless others refer to it.
     pub fn delete(&mut self, kind: Kind, name: &str) -> Result<(), DeleteError> {
         self.0.remove_unless_named(kind, name)
@@ -83,6 +95,21 @@ impl Draft {
     pub fn finish(&self) -> Result<Resources, ApplyError> {
         self.0.check()?;
         Ok(self.clone().into_unchecked())
+    }
+
+    /// Like [`Draft::finish`], but checks the tariffs and routing that differ from `live`, whichever rows have led to the draft.
+    /// Stored resources may fail a newer check, and a snapshot does not keep the rows that have changed nothing.
+    pub fn finish_against(&self, live: &Resources) -> Result<Resources, ApplyError> {
+        let mut draft = self.clone();
+        let new = &self.0;
+        let has_new_routing = changed_keys(&live.gateways, &new.gateways)
+            .chain(changed_keys(&live.routes, &new.routes))
+            .chain(changed_keys(&live.tariffs, &new.tariffs))
+            .next()
+            .is_some();
+        draft.0.index.routing_changes.set_changed(has_new_routing);
+        draft.0.index.unchecked_terms = changed_terms(live, new).collect();
+        draft.finish()
     }
 
     /// The resources of a draft that was read from storage: they were checked when they were new.

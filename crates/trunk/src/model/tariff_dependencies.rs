@@ -38,11 +38,19 @@ pub enum TariffError {
 
 /// The tariffs whose prices may differ between two snapshots.
 pub fn changed_tariffs(before: &Resources, after: &Resources) -> BTreeSet<Name> {
+    affected(after, changed_terms(before, after).collect())
+}
+
+/// The tariffs and schedules that differ between two snapshots.
+pub(crate) fn changed_terms<'a>(
+    before: &'a Resources,
+    after: &'a Resources,
+) -> impl Iterator<Item = (Kind, Name)> {
     let tariffs =
         changed_keys(&before.tariffs, &after.tariffs).map(|name| (Kind::Tariff, name.clone()));
     let schedules = changed_keys(&before.schedules, &after.schedules)
         .map(|name| (Kind::Schedule, name.clone()));
-    affected(after, tariffs.chain(schedules).collect())
+    tariffs.chain(schedules)
 }
 
 /// Checks the tariffs that the changes since the last check affect.

@@ -233,6 +233,44 @@ fn routing_resource(dice: &mut Dice) -> Resource {
 }
 
 #[test]
+fn a_draft_is_checked_for_its_differences_and_not_for_its_rows() {
+    let name = |text: &str| Name::new(text).unwrap();
+    let tariff = |text: &str, currency: &str| {
+        Row::Resource(Resource::Tariff(Tariff {
+            name: name(text),
+            currency: currency.to_owned(),
+            base: (text == "derived").then(|| name("euro")),
+            ..Tariff::default()
+        }))
+    };
+    let gateway = |text: &str| {
+        Row::Resource(Resource::Gateway(Box::new(Gateway {
+            tariff: Some(name(text)),
+            ..Gateway::new(name(text))
+        })))
+    };
+    // Stored data is not checked: a tariff has another currency than its base, and so have their gateways.
+    let mut stored = Draft::default();
+    let tariffs = [tariff("euro", "EUR"), tariff("derived", "USD")];
+    for row in tariffs.into_iter().chain(["euro", "derived"].map(gateway)) {
+        stored.put(row).unwrap();
+    }
+    let live = stored.into_unchecked();
+
+    let mut draft = Draft::of(&live);
+    draft.put(tariff("derived", "CHF")).unwrap();
+    assert!(matches!(
+        draft.finish_against(&live),
+        Err(ApplyError::Tariff { .. })
+    ));
+    draft.put(tariff("derived", "USD")).unwrap();
+    assert!(draft.finish().is_err(), "its rows have touched the tariff");
+    assert_eq!(draft.finish_against(&live), Ok(live.clone()));
+    draft.put(tariff("third", "EUR")).unwrap();
+    assert!(draft.finish_against(&live).is_err(), "routing has changed");
+}
+
+#[test]
 fn a_change_of_routing_has_the_conflicts_and_the_carriers_that_a_full_search_finds() {
     let mut dice = Dice(7);
     let mut resources = Resources::default();

@@ -52,12 +52,15 @@ fn is_allowed(field: &str) -> bool {
 }
 
 /// The parts of paths that may differ.
-const ALLOWED: [&str; 7] = [
+const ALLOWED: [&str; 9] = [
     // Each batch sets it before its first command.
     ".balances.matching",
     // A stage's activation takes these from the present resources.
     ".stage.draft.version",
     ".stage.draft.former_tenants",
+    // It checks what differs from them.
+    ".stage.draft.index.unchecked_terms",
+    ".stage.draft.index.routing_changes",
     // Caches, which change no result.
     ".index.recent_settings",
     ".index.probes.changes",

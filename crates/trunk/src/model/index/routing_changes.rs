@@ -43,6 +43,10 @@ impl RoutingChanges {
         self.is_changed |= matches!(kind, Kind::Gateway | Kind::Route | Kind::Tariff);
     }
 
+    pub(crate) const fn set_changed(&mut self, is_changed: bool) {
+        self.is_changed = is_changed;
+    }
+
     /// Whether routing has changed and has a conflict, also an older one.
     pub(crate) fn has_conflict(&self, resources: &Resources) -> bool {
         if !self.is_changed {
