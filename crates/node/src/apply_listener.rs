@@ -7,6 +7,7 @@ use call::{CallId, CallRecord, Input, NodeId};
 use cluster::{Applied, Batch, Command, Delta, FrameSink, Outcome};
 use machine::museum::planted;
 
+use crate::calls::Recall;
 use crate::calls::actor::call::Msg;
 use crate::lock;
 use crate::messages::NodeMessage;
@@ -156,7 +157,7 @@ impl Applied for ApplyListener {
         let Some(parts) = self.parts() else { return };
         for command in &batch.commands {
             if let Command::Call { call, .. } = command {
-                parts.calls.recall(*call);
+                parts.calls.recall(*call, Recall::UnknownOutcome);
             }
         }
     }

@@ -13,7 +13,7 @@ use ractor::SpawnErr;
 use crate::calls::actor::call::Msg;
 use crate::calls::emergency::Settled;
 use crate::calls::thread_shares::ThreadShares;
-use crate::calls::{Calls, Common, NewCall};
+use crate::calls::{Calls, Common, NewCall, Recall};
 use crate::lock;
 use crate::observe::encoder::Encoder;
 use crate::observe::metrics::add;
@@ -221,17 +221,17 @@ impl Dispatcher {
             }
             Settled::Recorded => {
                 tracing::info!(call = %id, "the emergency call that began without a majority is now replicated");
-                self.recall(id);
+                self.recall(id, Recall::Recorded);
             }
             Settled::Lost => self.main.abandon(id),
             Settled::Pending | Settled::Over => {}
         }
     }
 
-    /// The outcome of a call's command is unknown: rebuilds the call from its record, or drops it if it has none.
-    pub(crate) fn recall(&self, id: CallId) {
+    /// Rebuilds a call from its record, or drops it if it has none.
+    pub(crate) fn recall(&self, id: CallId, why: Recall) {
         if let Some(calls) = self.of(id) {
-            calls.run_on_thread(move |calls| calls.recall(id));
+            calls.run_on_thread(move |calls| calls.recall(id, why));
         }
     }
 

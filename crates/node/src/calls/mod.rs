@@ -143,6 +143,15 @@ enum Job {
 
 type Work = Box<dyn FnOnce(&Arc<Calls>) + Send>;
 
+/// Why a running call is rebuilt from its record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Recall {
+    /// A snapshot has brought one of its commands.
+    UnknownOutcome,
+    /// It began without a majority, and all its commands are now applied.
+    Recorded,
+}
+
 impl Calls {
     /// Creates an empty table for the main thread, or for `own_thread`.
     pub(crate) fn new(
@@ -483,24 +492,26 @@ impl Calls {
             };
             (actor.get_id(), std::mem::replace(&mut live.restored, true))
         };
+        self.after_pending_proposals(move |calls| {
+            if calls.is_with(id, failed) && (has_failed_before || !calls.restart_from_record(id)) {
+                calls.release(id);
+            }
+        });
+    }
+
+    /// Runs `work` once all that was proposed so far is applied.
+    fn after_pending_proposals(self: &Arc<Calls>, work: impl FnOnce(&Arc<Calls>) + Send + 'static) {
         let calls = self.clone();
         let task = async move {
             calls.site.cluster.barrier().await;
-            // Through the main thread's queue, behind the outcomes that were meant for the failed actor.
-            calls.run_on_thread(move |calls| {
-                if calls.is_with(id, failed)
-                    && (has_failed_before || !calls.restart_from_record(id))
-                {
-                    calls.release(id);
-                }
-            });
+            // Through the main thread's queue, behind the outcomes that were meant for a former actor.
+            calls.run_on_thread(work);
         };
         self.site.spawn("restore", task);
     }
 
-    /// The outcome of a call's command is unknown: rebuilds the call from its record as in a takeover, or drops it if
-    /// it has none.
-    pub(crate) fn recall(self: &Arc<Calls>, id: CallId) {
+    /// Rebuilds a call from its record as in a takeover, or drops it if it has none.
+    pub(crate) fn recall(self: &Arc<Calls>, id: CallId, why: Recall) {
         if self.actor(id).is_none() {
             // A passivated call gets an actor to replace.
             self.send(id, Msg::Wake);
@@ -508,10 +519,17 @@ impl Calls {
         let Some(actor) = self.actor(id) else { return };
         let calls = self.clone();
         let task = async move {
-            // The old actor must send nothing more. Its pending command is in the record, or never will be.
+            // The old actor must send nothing more.
             let _ = actor.stop_and_wait(None, None).await;
-            if calls.is_with(id, actor.get_id()) && !calls.restart_from_record(id) {
-                calls.forget(id, Vec::new());
+            let restart = move |calls: &Arc<Calls>| {
+                if calls.is_with(id, actor.get_id()) && !calls.restart_from_record(id) {
+                    calls.forget(id, Vec::new());
+                }
+            };
+            match why {
+                // Its later commands may still be on their way, and a new actor would take their outcomes for its own.
+                Recall::UnknownOutcome => calls.after_pending_proposals(restart),
+                Recall::Recorded => restart(&calls),
             }
         };
         self.thread.spawn("recall", Box::pin(task));
