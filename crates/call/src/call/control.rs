@@ -171,6 +171,11 @@ impl Call {
         {
             return;
         }
+        // The other call may have inherited the pause, and would pass it back. The API repeats the resume.
+        let is_joining = self.transfers.as_ref().is_some_and(|all| all.is_joining());
+        if is_joining && matches!(order.action, Action::Pause(false)) {
+            return;
+        }
         if self
             .runner()
             .is_some_and(|mut runner| runner.defer_order(order))

@@ -31,6 +31,7 @@ enum State {
         again: Instant,
         silent: Instant,
         end: Instant,
+        is_ringing: bool,
     },
     Cancelling {
         again: Instant,
@@ -71,6 +72,12 @@ impl InternalInvite {
         matches!(self.state, State::New)
     }
 
+    /// Whether it joins another call, and does not wait for that call's answer.
+    pub fn is_about_to_join(&self) -> bool {
+        let is_ringing = matches!(self.state, State::Calling { is_ringing, .. } if is_ringing);
+        !is_ringing && super::replaced_call(&self.invite.view()).is_some()
+    }
+
     pub fn has_call_id(&self, message: &Message<'_>) -> bool {
         message
             .call_id()
@@ -96,6 +103,7 @@ impl InternalInvite {
                 again: now,
                 silent: now + SILENCE_MAX,
                 end: now + RINGS_MAX,
+                is_ringing: false,
             };
         }
         match &mut self.state {
@@ -136,7 +144,16 @@ impl InternalInvite {
             return;
         };
         match (&mut self.state, status) {
-            (State::Calling { again, silent, .. }, ..200) => {
+            (
+                State::Calling {
+                    again,
+                    silent,
+                    is_ringing,
+                    ..
+                },
+                ..200,
+            ) => {
+                *is_ringing = (180..REPEAT_NOW).contains(&status);
                 *again = if status == REPEAT_NOW && self.invite.view().find(b"Replaces").is_some() {
                     cx.now()
                 } else {

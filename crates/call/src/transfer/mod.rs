@@ -106,6 +106,12 @@ impl Transfers {
         }
     }
 
+    /// Whether this call and another are being joined, which takes a few commits.
+    pub fn is_joining(&self) -> bool {
+        let invite = self.internal_invite.as_ref();
+        self.joined().is_some() || invite.is_some_and(InternalInvite::is_about_to_join)
+    }
+
     /// Whether an internal INVITE has no result yet.
     pub const fn is_dialling(&self) -> bool {
         self.internal_invite.is_some()

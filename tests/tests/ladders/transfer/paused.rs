@@ -99,3 +99,21 @@ fn a_resume_while_the_target_answers_covers_both_calls() {
         assert_eq!(unpaused(&ladder), 2, "{delay_ms} ms after the answer");
     }
 }
+
+#[test]
+fn a_resume_during_an_attended_transfer_covers_both_calls() {
+    for delay_ms in [0, 3, 6, 12] {
+        let ladder = recorded_cluster();
+        let peers = Peers::of(&ladder);
+        let (customer, agent) = peers.incoming();
+        let api = ladder.api();
+        let id = api.of_calls("id").remove(0);
+        pause(&ladder, 0);
+        let (consultation, target) = peers.outgoing(TARGET);
+        refer_replacing(agent, consultation).send();
+        ladder.wait(Duration::from_millis(delay_ms));
+        api.order(&id, "recording", &serde_json::json!({ "action": "resume" }));
+        settle(&ladder, [customer, agent, consultation, target], 3);
+        assert_eq!(unpaused(&ladder), 2, "{delay_ms} ms after the REFER");
+    }
+}
