@@ -231,6 +231,7 @@ impl Caller {
     fn on_message(&mut self, now: Instant, message: &Message, flow: Flow) {
         match message.status() {
             None => {
+                self.session.is_calling = self.invite.is_some();
                 let event = self.session.on_request(now, message, flow);
                 self.on_session(now, event);
             }

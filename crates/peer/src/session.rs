@@ -76,6 +76,8 @@ pub(crate) struct Session {
     pub(crate) violation: Option<Violation>,
     /// Our BYE or re-INVITE.
     pub(crate) request: Option<Pending>,
+    /// Whether our INVITE that began the dialog has no final response.
+    pub(crate) is_calling: bool,
     /// Our final response to INVITE or re-INVITE.
     pub(crate) answer: Option<Pending>,
     /// Our 2xx carried the offer, so its ACK must bring the answer.
@@ -138,6 +140,7 @@ impl Session {
             outputs: VecDeque::new(),
             violation: None,
             request: None,
+            is_calling: false,
             answer: None,
             offered_late: false,
             challenges_bye: false,
@@ -615,12 +618,9 @@ impl Session {
     }
 
     fn on_reinvite(&mut self, now: Instant, request: &Message, flow: Flow) {
-        // RFC 3261 §14.2: our own re-INVITE is under way.
-        if self
-            .request
-            .as_ref()
-            .is_some_and(|pending| pending.method == Method::Invite)
-        {
+        // RFC 3261 §14.2: our own INVITE or re-INVITE is under way.
+        let pending = self.request.as_ref();
+        if self.is_calling || pending.is_some_and(|pending| pending.method == Method::Invite) {
             return self.refuse_reinvite(now, request, flow, 491);
         }
         if self.challenges_reinvite {
