@@ -425,13 +425,14 @@ impl Wire {
             connection: None,
         };
         self.note_sent(process, hop, &bytes);
-        let Some(to) = self.through_nat(to) else {
+        let lose = |from, to, fault| {
             self.trace
                 .datagram(now, ("lost", process.node()), from, to, &bytes);
             self.effects.transmitted(now, to, &bytes, None);
-            return self
-                .effects
-                .harm(crate::world::fault::Kind::NatRebinding, &bytes);
+            self.effects.harm(fault, &bytes);
+        };
+        let Some(to) = self.through_nat(to) else {
+            return lose(from, to, crate::world::fault::Kind::NatRebinding);
         };
         let Some((from, to)) = self.route(from, to) else {
             return self
@@ -439,12 +440,7 @@ impl Wire {
                 .datagram(now, ("lost", process.node()), from, to, &bytes);
         };
         if self.crosses_dead_link(process, to) {
-            self.trace
-                .datagram(now, ("lost", process.node()), from, to, &bytes);
-            self.effects.transmitted(now, to, &bytes, None);
-            return self
-                .effects
-                .harm(crate::world::fault::Kind::DeadLink, &bytes);
+            return lose(from, to, crate::world::fault::Kind::DeadLink);
         }
         let mut packet_faults = lock(&self.packet_faults);
         if packet_faults.is_clear() {
@@ -546,6 +542,14 @@ impl Wire {
         .into_iter()
         .filter_map(|at| receiver_at(&state.listeners, at, &self.guards))
         .any(|(node, _)| node == process.node())
+    }
+
+    /// Whether a process is a running node that has an address, and listens there.
+    pub(crate) fn is_held_by_node(&self, process: &Process, ip: IpAddr) -> bool {
+        process.node() != 0
+            && !process.is_over()
+            && self.guards.has(process.node(), ip)
+            && self.owns_address(process, ip)
     }
 
     /// Removes the listener with this number from an address.

@@ -430,14 +430,6 @@ impl MemoryStream {
             .launch(pipe.last + Duration::from_nanos(1), segment);
     }
 
-    /// Whether this end belongs to a running node that has the address.
-    fn is_held_by_node(&self) -> bool {
-        self.process.node() != 0
-            && !self.process.is_over()
-            && self.wire.guards.has(self.process.node(), self.local.ip())
-            && self.wire.owns_address(&self.process, self.local.ip())
-    }
-
     /// Records that the node closed a peer's connection because of its data, unless the node also releases the address.
     fn record_close_for_data(&self) {
         let process = self.process.clone();
@@ -445,7 +437,7 @@ impl MemoryStream {
         let local = self.local.ip();
         let remote = self.remote;
         let judge = move || {
-            if !process.is_over() && wire.guards.has(process.node(), local) {
+            if wire.is_held_by_node(&process, local) {
                 wire.effects.record_close_for_data(remote);
             }
         };
@@ -522,7 +514,7 @@ impl Drop for MemoryStream {
         let mut connection = lock(&connection);
         // A node closes a connection with bad data as soon as it has read it.
         let has_read = self.read_at == Some(self.wire.clock.now());
-        if self.is_held_by_node()
+        if self.wire.is_held_by_node(&self.process, self.local.ip())
             && has_read
             && connection.state == State::Intact
             && !connection.pipes[self.side].ended

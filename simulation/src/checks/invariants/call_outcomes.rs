@@ -450,11 +450,10 @@ fn has_given_up(history: &CallHistory) -> bool {
 /// would move it.
 fn is_stuck_on_stopping_node(cx: &Context<'_>) -> bool {
     let forbids = cx.plan.variety.trunk_forbids || cx.plan.variety.gateways_forbid;
-    let stops = cx
-        .plan
-        .faults
-        .iter()
-        .any(|fault| matches!(fault.kind, Kind::Restart | Kind::RollingUpgrade));
+    let is_stop = |kind| matches!(kind, Kind::Restart | Kind::RollingUpgrade);
+    // An operator also restarts a node after some mistakes.
+    let planned = cx.plan.faults.iter().map(|fault| fault.kind);
+    let stops = planned.chain(cx.effects.counts().into_keys()).any(is_stop);
     cx.node.is_some() && forbids && stops
 }
 

@@ -133,6 +133,7 @@ fn bounds(
     if let Some(over) = ends.into_iter().flatten().max() {
         let unheard = effects
             .lost_message(number, left, over)
+            .or(bye_loss)
             .map_or(Duration::ZERO, |_| TRANSACTION_TIMEOUT);
         latest = latest.min(effects.unavailability_at(over).end + unheard + effects.delay(number));
     }

@@ -37,7 +37,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".cx.outputs .cx.waiting .cached_responses .exchanges .queued .deferred .abandoned.invites .acceptance"),
     (Rule::Any, ".invitation.server .invitation.state .is_cancelled .invite.client .cancel .poll .withheld .has_response"),
     (Rule::Any, ".respond_by .ack .ack_awaited .unacknowledged .acknowledged .rehoming .fallback .is_offer_owed .query"),
-    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .former .internal_invite.state"),
+    (Rule::Any, ".has_refused_offer .first_failure.response .notifiers.state .notifiers.retries .former .internal_invite.state"),
     (Rule::Any, ".recorders.state .recorders.request .retry_acks .recorders.challenges .is_proceeding .subscription.status"),
     (Rule::While("state: Over"), ".notifiers"),
     (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),

@@ -456,15 +456,17 @@ impl CentreOracle {
 
 /// The number of other calls that have a channel at these members, or a claim on one. A caller keeps its place in the
 /// pause after a failed attempt, so one that may be ahead has a claim if it was attempted since a time, and still waits or has
-/// gone to another member since then.
+/// gone to another member since then. A call that had a channel at that time counts too.
 fn claims(call: &Call, calls: &Calls, members: Range<usize>, since: Instant) -> usize {
     let has_claim = |other: &&Call| {
         let was_waiting =
             other.is_waiting() || other.legs.iter().any(|leg| leg.phone.began > since);
         let is_ahead = was_waiting && other.caller.began < call.caller.began + IN_TRANSIT;
         let legs = other.legs.iter();
-        legs.filter(|leg| members.contains(&leg.member))
-            .any(|leg| ended_at(&leg.phone).is_none_or(|end| is_ahead && end > since))
+        legs.filter(|leg| members.contains(&leg.member)).any(|leg| {
+            let counts = is_ahead || leg.phone.began <= since;
+            ended_at(&leg.phone).is_none_or(|end| counts && end > since)
+        })
     };
     calls.all.iter().filter(has_claim).count()
 }

@@ -104,7 +104,7 @@ fn judge_events_and_copies(
         );
     }
 
-    let mut copies = live_copies(conversation, cx, recorder);
+    let mut copies = live_copies(conversation, cx, records, recorder);
     let is_own_file = |name: &str| {
         records
             .iter()
@@ -236,6 +236,7 @@ fn judge_links(conversation: &mut Conversation, records: &[&Value]) {
 fn live_copies(
     conversation: &mut Conversation,
     cx: &Context<'_>,
+    records: &[&Value],
     recorder: &Recorder,
 ) -> Vec<Recording> {
     let mut copies = Vec::new();
@@ -250,11 +251,12 @@ fn live_copies(
         .conditions
         .had_fault(&[Kind::Corruption], conversation.began, closed)
         .then_some(Exception::Storm);
-    for session in recorder
-        .sessions
-        .iter()
-        .filter(|session| session.conversation == Some(conversation.script.id))
-    {
+    for session in &recorder.sessions {
+        // The metadata of an emergency call with its trunk's default caller ID names no conversation.
+        let has_record = records.iter().any(|record| record["id"] == session.call);
+        if !has_record && session.conversation != Some(conversation.script.id) {
+            continue;
+        }
         if session.is_acknowledged && !calls.insert(&session.call) {
             conversation.verdict.fail_unless(
                 outage(CopyKind::Siprec).or(corruption),
