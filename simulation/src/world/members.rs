@@ -134,6 +134,12 @@ impl Members {
             .collect()
     }
 
+    /// The node that is up and has applied most.
+    pub fn newest(&self) -> Option<NodeHandle> {
+        let alive = self.alive().into_iter();
+        alive.max_by_key(|node| node.cluster().applied())
+    }
+
     /// The ids of the nodes that are up or starting, and not halted.
     pub fn up(&self) -> Vec<u64> {
         let up = self

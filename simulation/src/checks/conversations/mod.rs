@@ -17,7 +17,6 @@ use std::time::Duration;
 use cluster::{APPLY_VERSION, CdrFilter, MemberStatus, State};
 use env::Clock as _;
 use machine::{Instant, WallTime};
-use node::NodeHandle;
 use trunk::Name;
 
 pub use centre::CentreFigures;
@@ -314,16 +313,11 @@ impl<'a> Tick<'a> {
         }
     }
 
-    /// The node that has applied most.
-    fn most_current_node(&self) -> Option<NodeHandle> {
-        let nodes = self.members.alive().into_iter();
-        nodes.max_by_key(|node| node.cluster().applied())
-    }
-
     /// What that node reports of a group's member.
     fn member_status(&self, name: &str) -> Option<MemberStatus> {
         let name = Name::new(name).expect("words and numbers");
-        self.most_current_node()?
+        self.members
+            .newest()?
             .cluster()
             .read(|state| state.member_status(&name))
     }

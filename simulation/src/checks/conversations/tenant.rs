@@ -268,7 +268,7 @@ impl Tenant {
         let most: usize = bounds.iter().map(|(_, most)| most).sum();
         let range = fewest..=most;
         let scope = Scope::Trunk(self.name());
-        let node = tick.most_current_node()?;
+        let node = tick.members.newest()?;
         let used = node
             .cluster()
             .read(|state| state.slots().filter(|(known, ..)| **known == scope).count());

@@ -74,10 +74,7 @@ impl Invariant for DrainedIsEmpty {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view
-            .nodes
-            .iter()
-            .max_by_key(|node| node.cluster().applied())?;
+        let newest = view.newest()?;
         let lags = |node: &NodeHandle| node.cluster().applied() < newest.cluster().applied();
         if !view.nodes.iter().any(lags) {
             self.in_sync_at = Some(view.at);

@@ -63,10 +63,7 @@ fn beyond(leader: &NodeHandle, node: &NodeHandle, left: Duration) -> Option<Dura
 
 impl Invariant for NoLongLease {
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
-        let newest = view
-            .nodes
-            .iter()
-            .max_by_key(|node| node.cluster().applied())?;
+        let newest = view.newest()?;
         let leads = |handle: &&NodeHandle| {
             handle.cluster().leads().is_some() && view.up.contains(&handle.cluster().node().0)
         };

@@ -115,10 +115,7 @@ impl Invariant for SilentMinority {
                 .any(|handle| handle.cluster().node().0 == *node)
         });
         self.since.retain(|node, _| view.up.contains(node));
-        let furthest = view
-            .nodes
-            .iter()
-            .max_by_key(|node| node.cluster().applied());
+        let furthest = view.newest();
         let newest = furthest
             .and_then(|node| self.voters.get(&node.cluster().node().0))
             .cloned();

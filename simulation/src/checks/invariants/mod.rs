@@ -165,6 +165,14 @@ pub struct View<'a> {
     pub links: &'a Links,
 }
 
+impl<'a> View<'a> {
+    /// The node that has applied most.
+    fn newest(&self) -> Option<&'a NodeHandle> {
+        let nodes = self.nodes.iter();
+        nodes.max_by_key(|node| node.cluster().applied())
+    }
+}
+
 /// A condition that must always hold.
 pub trait Invariant: Send {
     /// Checks a datagram as it is sent. Returns the violation, if any.

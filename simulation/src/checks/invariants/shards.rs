@@ -147,11 +147,7 @@ impl Invariant for EqualShards {
                 }
             });
         }
-        let newest = view
-            .nodes
-            .iter()
-            .max_by_key(|node| node.cluster().applied())?
-            .cluster();
+        let newest = view.newest()?.cluster();
         for (id, index) in fresh
             .into_iter()
             .filter(|(_, index)| *index > 0 && !self.disks_forget)

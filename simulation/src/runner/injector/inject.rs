@@ -634,9 +634,7 @@ fn load_deck(injector: &mut Injector<'_>, index: usize) {
 
 /// The trunk's current number of calls, according to the newest replica.
 fn active_calls(injector: &Injector<'_>) -> u32 {
-    let alive = injector.members.alive();
-    let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-    newest.map_or(0, |node| {
+    injector.members.newest().map_or(0, |node| {
         node.cluster().read(|state| state.call_counts().all()) as u32
     })
 }

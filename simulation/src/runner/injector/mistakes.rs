@@ -235,11 +235,7 @@ impl Injector<'_> {
         else {
             return false;
         };
-        let newest = self
-            .members
-            .alive()
-            .into_iter()
-            .max_by_key(|node| node.cluster().applied());
+        let newest = self.members.newest();
         newest.is_some_and(|newest| {
             newest.cluster().read(|state| state.node(wrong).is_none()) && !is_gone(&newest, wrong)
         })
@@ -256,9 +252,8 @@ impl Injector<'_> {
             return;
         };
         self.world.effects.count(Kind::WrongRemoved);
-        let alive = self.members.alive();
-        let newest = alive.iter().max_by_key(|node| node.cluster().applied());
-        if !is_reported && !newest.is_some_and(|newest| is_gone(newest, call::NodeId(wrong))) {
+        let newest = self.members.newest();
+        if !is_reported && !newest.is_some_and(|newest| is_gone(&newest, call::NodeId(wrong))) {
             return self.resume(wrong);
         }
         let at = self.members.config(wrong).map(|config| config.media);

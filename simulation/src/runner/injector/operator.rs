@@ -207,10 +207,7 @@ impl Injector<'_> {
             0 => None,
             count => Some(others.swap_remove(self.rng.below(count) as usize)),
         };
-        let alive = self.members.alive();
-        let newest = alive
-            .into_iter()
-            .max_by_key(|node| node.cluster().applied());
+        let newest = self.members.newest();
         let leaving = self.members.handle(node).cloned();
         let clock = self.world.clock.clone();
         self.pending.push(Box::pin(async move {

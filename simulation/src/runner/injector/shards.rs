@@ -14,11 +14,7 @@ use crate::world::fault::{Fault, Kind};
 
 /// Begins a fault, if its victim has a shard.
 pub(super) fn begin(injector: &mut Injector<'_>, index: usize, fault: &Fault, victim: u64) {
-    let newest = injector
-        .members
-        .alive()
-        .into_iter()
-        .max_by_key(|node| node.cluster().applied());
+    let newest = injector.members.newest();
     let of_victim = |state: &cluster::State| {
         let id = state.shards().used_by(NodeId(victim))?;
         Some((

@@ -80,16 +80,7 @@ impl Links {
         };
         // Frames behind a delayed frame wait too: a stream keeps its order.
         if is_open && lane.held.is_empty() {
-            self.queue_event(
-                state,
-                to,
-                LinkEvent::Frame {
-                    from,
-                    purpose,
-                    bytes,
-                },
-                connection,
-            );
+            self.queue_event(state, to, frame(from, purpose, bytes), connection);
         } else {
             lane.held.push_back(bytes);
             state.held_up += 1;
@@ -106,16 +97,7 @@ impl Links {
                 return;
             };
             for bytes in std::mem::take(&mut lane.held) {
-                self.queue_event(
-                    state,
-                    to,
-                    LinkEvent::Frame {
-                        from,
-                        purpose,
-                        bytes,
-                    },
-                    connection,
-                );
+                self.queue_event(state, to, frame(from, purpose, bytes), connection);
             }
         }
     }
@@ -246,6 +228,14 @@ impl Frames for MemoryFrames {
     fn is_up(&self, node: u64) -> bool {
         let state = self.links.lock();
         state.is_alive(self.node, Some(self.incarnation)) && state.up(self.node, node).is_some()
+    }
+}
+
+const fn frame(from: u64, purpose: Purpose, bytes: Vec<u8>) -> LinkEvent {
+    LinkEvent::Frame {
+        from,
+        purpose,
+        bytes,
     }
 }
 

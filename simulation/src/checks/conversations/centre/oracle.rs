@@ -511,14 +511,14 @@ fn has_left(tick: &Tick<'_>, address: IpAddr) -> bool {
         return true;
     };
     let id = owner.cluster().node();
-    tick.most_current_node().is_some_and(|node| {
+    tick.members.newest().is_some_and(|node| {
         let cluster = node.cluster();
         cluster.read(|state| state.node(id).is_none_or(|entry| !entry.alive))
     })
 }
 
 fn calls_in_cluster(tick: &Tick<'_>) -> BTreeSet<u32> {
-    let Some(node) = tick.most_current_node() else {
+    let Some(node) = tick.members.newest() else {
         return BTreeSet::new();
     };
     let live = node.cluster().read(cluster::State::live);
