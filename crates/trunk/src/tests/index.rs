@@ -236,12 +236,13 @@ fn routing_resource(dice: &mut Dice) -> Resource {
 fn a_draft_is_checked_for_its_differences_and_not_for_its_rows() {
     let name = |text: &str| Name::new(text).unwrap();
     let tariff = |text: &str, currency: &str| {
-        Row::Resource(Resource::Tariff(Tariff {
+        let mut tariff = Tariff {
             name: name(text),
             currency: currency.to_owned(),
-            base: (text == "derived").then(|| name("euro")),
             ..Tariff::default()
-        }))
+        };
+        tariff.base = (text == "derived").then(|| name("euro"));
+        Row::Resource(Resource::Tariff(tariff))
     };
     let gateway = |text: &str| {
         Row::Resource(Resource::Gateway(Box::new(Gateway {
