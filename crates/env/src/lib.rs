@@ -15,6 +15,7 @@ mod playback;
 mod relay;
 mod spawn;
 mod srtp;
+mod timer;
 
 pub use addresses::{
     Addresses, HardwareAddress, HookAction, HookCheck, HookPhase, HookState, Keeping,
@@ -30,3 +31,4 @@ pub use playback::*;
 pub use relay::*;
 pub use spawn::{BoxFuture, Spawn, Task};
 pub use srtp::*;
+pub use timer::Timer;

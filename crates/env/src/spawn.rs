@@ -2,9 +2,12 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Instant;
+
+use crate::timer::{BoxedTimer, Timer};
 
 /// A boxed future that may move between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -21,6 +24,13 @@ pub trait Spawn: Send + Sync + 'static {
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task>;
     /// Waits until `at` on the node's clock.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
+    /// A timer for a loop that sleeps often.
+    fn timer(self: Arc<Self>) -> Box<dyn Timer> {
+        Box::new(BoxedTimer {
+            spawn: self,
+            sleep: None,
+        })
+    }
     /// Runs work that may take seconds, without holding up the tasks. In virtual time it takes none, and is done at once.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         work();

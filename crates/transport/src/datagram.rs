@@ -28,6 +28,7 @@ pub async fn receive(
 ) -> io::Result<()> {
     let mut batch = Batch::default();
     let mut pacing = Pacing::default();
+    let mut timer = spawn.timer();
     let mut next = Read::OnArrival;
     loop {
         batch.clear();
@@ -42,7 +43,7 @@ pub async fn receive(
         }
         on_batch(batch.len());
         match next {
-            Read::At(at) => spawn.sleep_until(at).await,
+            Read::At(at) => timer.sleep_until(at).await,
             Read::OnArrival | Read::Now => tokio::task::yield_now().await,
         }
     }

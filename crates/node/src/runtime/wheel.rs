@@ -63,18 +63,16 @@ impl Wheel {
         spawn: Arc<dyn Spawn>,
         fire: impl Fn(CallId) + Send,
     ) {
+        let mut timer = spawn.timer();
         loop {
             let next = self.fire_due(clock.now(), &fire);
-            let mut sleep = next.map(|at| spawn.sleep_until(at + SLACK));
+            timer.set(next.map(|at| at + SLACK));
             poll_fn(|cx| {
                 self.waker.register(cx.waker());
                 if self.is_before(next) {
                     return Poll::Ready(());
                 }
-                match &mut sleep {
-                    Some(sleep) => sleep.as_mut().poll(cx),
-                    None => Poll::Pending,
-                }
+                timer.poll(cx)
             })
             .await;
         }

@@ -1,17 +1,20 @@
 //! Tasks and timers on tokio, and randomness from the operating system.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use env::{BoxFuture, Entropy, Spawn, Task};
+use env::{BoxFuture, Entropy, Spawn, Task, Timer};
 use machine::Instant;
 use rand::TryRng;
 use rand::rngs::SysRng;
 use syscall::ThreadClock;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
+use tokio::time::Sleep;
 
 use crate::world::clock::SystemClock;
 
@@ -43,6 +46,25 @@ impl Task for TokioTask {
     }
 }
 
+struct TokioTimer {
+    clock: Arc<SystemClock>,
+    sleep: Pin<Box<Option<Sleep>>>,
+}
+
+impl Timer for TokioTimer {
+    fn set(&mut self, at: Option<Instant>) {
+        let sleep = at.map(|at| tokio::time::sleep_until(self.clock.to_tokio(at)));
+        self.sleep.set(sleep);
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match self.sleep.as_mut().as_pin_mut() {
+            Some(sleep) => sleep.poll(cx),
+            None => Poll::Pending,
+        }
+    }
+}
+
 impl Spawn for TokioSpawn {
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> Box<dyn Task> {
         Box::new(TokioTask(self.runtime.spawn(task).abort_handle()))
@@ -50,6 +72,13 @@ impl Spawn for TokioSpawn {
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep_until(self.clock.to_tokio(at)))
+    }
+
+    fn timer(self: Arc<Self>) -> Box<dyn Timer> {
+        Box::new(TokioTimer {
+            clock: self.clock.clone(),
+            sleep: Box::pin(None),
+        })
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
