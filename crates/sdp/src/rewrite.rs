@@ -104,6 +104,20 @@ impl Session<'_> {
     /// # Errors
     /// A stream has no port, or no audio or fax stream is left because no codec is allowed.
     pub fn rewritten(&self, rewrite: &Rewrite<'_>) -> Result<Vec<u8>, RewriteError> {
+        let mut out = Vec::with_capacity(self.body().len() + 64);
+        self.rewrite_into(rewrite, &mut out)?;
+        Ok(out)
+    }
+
+    /// Writes [`Session::rewritten`] into an empty buffer.
+    ///
+    /// # Errors
+    /// As [`Session::rewritten`].
+    pub fn rewrite_into(
+        &self,
+        rewrite: &Rewrite<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), RewriteError> {
         let mut is_irregular = self.is_irregular;
         if planted("odd-lines-passed-on") {
             is_irregular = false;
@@ -113,10 +127,9 @@ impl Session<'_> {
             if let Ok(normal) = Session::parse(&normal)
                 && !normal.is_irregular
             {
-                return normal.rewritten(rewrite);
+                return normal.rewrite_into(rewrite, out);
             }
         }
-        let out = Vec::with_capacity(self.body().len() + 64);
         let mut writer = Writer {
             rewrite,
             out,
@@ -139,7 +152,7 @@ impl Session<'_> {
         if writer.lacks_codec && !writer.has_audio_or_fax {
             return Err(RewriteError::NoCommonCodec);
         }
-        Ok(writer.out)
+        Ok(())
     }
 }
 
@@ -175,7 +188,7 @@ impl<'s, 'a> Stream<'s, 'a> {
 
 struct Writer<'r, 's, 'a> {
     rewrite: &'r Rewrite<'r>,
-    out: Vec<u8>,
+    out: &'r mut Vec<u8>,
     media: Option<Stream<'s, 'a>>,
     /// An audio stream was refused because none of its codecs is allowed.
     lacks_codec: bool,
@@ -298,7 +311,7 @@ impl<'s, 'a> Writer<'_, 's, 'a> {
         };
         let keys = keys.clone();
         for crypto in keys {
-            crypto.write(&mut self.out);
+            crypto.write(self.out);
         }
     }
 
@@ -332,7 +345,7 @@ impl<'s, 'a> Writer<'_, 's, 'a> {
         if media.is_active()
             && (lacks_codec || lacks_address || self.rewrite.refused.contains(index))
         {
-            refuse(media, &mut self.out);
+            refuse(media, self.out);
             if let Some(stream) = &mut self.media {
                 stream.refused = true;
             }

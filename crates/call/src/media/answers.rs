@@ -133,11 +133,7 @@ impl Media {
         if self.ports.is_none() || answer.is_empty() || offer.is_empty() {
             return Some(answer);
         }
-        let fitted = match (sdp::Session::parse(offer), sdp::Session::parse(&answer)) {
-            (Ok(offer), Ok(read)) => sdp::fitted(&offer, &read).ok()?,
-            _ => return None,
-        };
-        Some(fitted.map_or(answer, Bytes::from))
+        fitted(&Session::parse(offer).ok()?, answer)
     }
 
     /// An answer that rejects every stream of an offer (RFC 3261 §13.2.1, RFC 3264 §6).
@@ -161,4 +157,10 @@ impl Media {
             })
             .ok()
     }
+}
+
+/// [`Media::fit`] for an offer that is parsed already, and an answer that is not empty.
+pub(super) fn fitted(offer: &Session<'_>, answer: Bytes) -> Option<Bytes> {
+    let fitted = sdp::fitted(offer, &Session::parse(&answer).ok()?).ok()?;
+    Some(fitted.map_or(answer, Bytes::from))
 }

@@ -10,6 +10,7 @@ use sip::{Message, OwnedMessage};
 use crate::base::call_context::CallContext;
 use crate::base::profile::CallProfile;
 use crate::base::sides::Sides;
+use crate::media::answers::fitted;
 use crate::media::security::SdpRole;
 use crate::media::{Described, Media};
 use crate::wire::description::description;
@@ -81,7 +82,7 @@ impl Media {
         if is_old || known.is_some_and(|session| session.callee == theirs) {
             return false;
         }
-        let theirs = Bytes::copy_from_slice(theirs);
+        let theirs = copied(theirs);
         let Some(theirs) = self.fit_callee_answer(early.index, theirs) else {
             return false;
         };
@@ -106,8 +107,10 @@ impl Media {
         let sent = self.sdp_sent_to_callee(index);
         let caller = self.caller_sdp(index);
         // Most offers are the caller's with another port. The relay needs that SDP anyway, so ours need not be parsed.
-        let is_callers = sdp::Session::parse(&caller).is_ok_and(|offer| offer.has_stream_of(&sent));
-        self.fit(if is_callers { &caller } else { &sent }, answer)
+        match sdp::Session::parse(&caller) {
+            Ok(offer) if !answer.is_empty() && offer.has_stream_of(&sent) => fitted(&offer, answer),
+            _ => self.fit(&sent, answer),
+        }
     }
 
     /// Keeps the SDP of both ends in the record of a changed session, so that a new owner can detect the change.
@@ -218,7 +221,7 @@ impl Media {
         let caller = if to_callee == caller {
             to_callee.clone()
         } else {
-            Bytes::copy_from_slice(&caller)
+            copied(&caller)
         };
         // An answer in the callee's ACK is repeated as it was.
         let to_callee = if delayed {
@@ -263,8 +266,8 @@ impl Media {
             delayed = false;
         }
         let callee = match received.filter(|sdp| **sdp != *known) {
-            Some(sdp) if delayed => Bytes::copy_from_slice(sdp),
-            Some(sdp) => self.fit_callee_answer(index, Bytes::copy_from_slice(sdp))?,
+            Some(sdp) if delayed => copied(sdp),
+            Some(sdp) => self.fit_callee_answer(index, copied(sdp))?,
             None => known,
         };
         let to_callee = if delayed {
@@ -343,6 +346,16 @@ impl Media {
         self.describe(profile, Side::Egress, caller, SdpRole::Answer(callee))
             .unwrap_or_default()
     }
+}
+
+/// A copy that does not keep its message in memory, and needs no further allocation when it is cloned.
+fn copied(sdp: &[u8]) -> Bytes {
+    if sdp.is_empty() {
+        return Bytes::new();
+    }
+    let mut copy = sip::Buffer::new();
+    copy.extend_from_slice(sdp);
+    copy.into()
 }
 
 fn without_origin(sdp: &[u8]) -> impl Iterator<Item = &[u8]> {

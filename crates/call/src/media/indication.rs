@@ -47,11 +47,11 @@ impl Media {
     }
 
     /// An SDP for a side, with the present state in place of any other.
-    pub(super) fn indicated(&self, side: Side, sdp: Vec<u8>) -> Bytes {
+    pub(super) fn indicated(&self, side: Side, sdp: sip::Buffer) -> Bytes {
         let Some(indication) = self.indication_for(side) else {
             return sdp.into();
         };
-        let mut out = Vec::with_capacity(sdp.len() + 20);
+        let mut out = sip::Buffer::new();
         let mut is_written = false;
         for line in sdp
             .split_inclusive(|byte| *byte == b'\n')

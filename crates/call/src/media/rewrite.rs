@@ -240,12 +240,14 @@ impl Media {
         *self.has_written.of_mut(to) = true;
         let version = self.next_version(to);
         let anchor = self.anchor(profile, to);
-        let written = match session.rewritten(&Rewrite {
+        let rewrite = Rewrite {
             origin: anchor.map(|_| self.origin(profile, to, version)),
             anchor,
             ..rewrite
-        }) {
-            Ok(bytes) => Ok(self.indicated(to, bytes)),
+        };
+        let mut sdp = sip::Buffer::new();
+        let written = match session.rewrite_into(&rewrite, &mut sdp) {
+            Ok(()) => Ok(self.indicated(to, sdp)),
             Err(RewriteError::NoCommonCodec) => Err(reject::no_common_codec(session)),
             Err(other) => Err(reject::media(format!("media.ports: {other}"))),
         }?;
