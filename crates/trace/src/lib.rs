@@ -45,4 +45,4 @@ pub use picker::{Known, Passed, Picker};
 pub use record::{Head, MessageDirection, Records, push_record};
 pub use reserve::Reserve;
 pub use ring::Ring;
-pub use search::{Found, Search, belongs_to_call, names_of, search_names};
+pub use search::{Found, Search, belongs_to_call, is_of_call, names_of, search_names};

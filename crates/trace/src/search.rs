@@ -318,7 +318,13 @@ pub fn names_of(message: &[u8]) -> Vec<Vec<u8>> {
     call_id.into_iter().chain(ids).collect()
 }
 
-/// Whether a message is one of a call, or may be. Probes, registrations and noise would push calls out of memory.
+/// Whether a message is one of a call, or may be. Probes and registrations would push calls out of memory.
+pub fn is_of_call(message: &sip::Message<'_>) -> bool {
+    let method = message.method().or_else(|| Some(message.cseq().ok()?.1));
+    !matches!(method, Some(sip::Method::Options | sip::Method::Register))
+}
+
+/// Like [`is_of_call`], for bytes that are not parsed. Noise belongs to no call.
 pub fn belongs_to_call(message: &[u8]) -> bool {
     const NON_CALL_METHODS: [&[u8]; 2] = [b"OPTIONS", b"REGISTER"];
     static CSEQ: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"CSeq"));
@@ -539,6 +545,11 @@ mod tests {
             (String::new(), false),
         ] {
             assert_eq!(belongs_to_call(message.as_bytes()), expected, "{message}");
+            let whole = format!("{message}\r\n");
+            if message.contains("SIP/2.0") {
+                let parsed = sip::Message::parse(whole.as_bytes(), sip::Framing::Datagram);
+                assert_eq!(is_of_call(&parsed.unwrap()), expected, "{message}");
+            }
         }
     }
 }
