@@ -76,17 +76,20 @@ impl SocketPool {
     /// Watches these ports of an address, which are in ascending order, and no others. Returns those that need a pair from
     /// [`SocketPool::add_watched`].
     pub(super) fn watch(&mut self, ip: IpAddr, ports: &[u16]) -> Vec<SocketAddr> {
-        // Both have the same order, so one pass finds the few differences.
-        let mut wanted = ports.iter().copied().peekable();
-        let mut added = Vec::new();
-        self.watched.retain(|(port, at), _| {
-            while let Some(skipped) = wanted.next_if(|wanted| *at == ip && wanted < port) {
-                added.push(skipped);
-            }
-            *at != ip || wanted.next_if_eq(port).is_some()
-        });
+        let is_wanted = |port: &u16| ports.binary_search(port).is_ok();
+        self.watched
+            .retain(|(port, at), _| *at != ip || is_wanted(port));
+        let kept: Vec<u16> = self
+            .watched
+            .keys()
+            .filter(|(_, at)| *at == ip)
+            .map(|(port, _)| *port)
+            .collect();
         let mut missing = Vec::new();
-        for port in added.into_iter().chain(wanted) {
+        for &port in ports {
+            if kept.binary_search(&port).is_ok() {
+                continue;
+            }
             let local = SocketAddr::new(ip, port);
             match self.take_idle(local) {
                 Some(pair) => self.add_watched(pair),

@@ -22,8 +22,10 @@ pub(crate) struct PortWatch {
     taken: usize,
     /// Whether calls have taken or released pairs since then.
     has_changed: bool,
-    /// The number of watched pairs.
-    watched: usize,
+    /// The pairs that were next in the pool when it was last searched.
+    watched: Vec<PortPair>,
+    /// Whether the pool must be searched again.
+    is_outdated: bool,
     /// The refreshes that are still due after the last change.
     refreshes_left: u8,
 }
@@ -36,7 +38,8 @@ impl PortWatch {
             ranges: BTreeSet::new(),
             taken: 0,
             has_changed: false,
-            watched: 0,
+            watched: Vec::new(),
+            is_outdated: true,
             refreshes_left: SETTLING_REFRESHES,
         }
     }
@@ -50,6 +53,7 @@ impl PortWatch {
 
     /// Notes that the pool's next ports may be others now.
     pub(crate) const fn outdate(&mut self) {
+        self.is_outdated = true;
         self.refreshes_left = SETTLING_REFRESHES;
     }
 
@@ -91,6 +95,16 @@ impl PortWatch {
         if self.refreshes_left == 0 {
             return;
         }
+        self.refreshes_left -= 1;
+        // While the watch has a lead, only a stream at one of its pairs is a reason to reach further.
+        let is_receiving = |pair: &PortPair| self.is_receiving(now, *pair);
+        if self.is_outdated || !self.has_lead(now, pool) || self.watched.iter().any(is_receiving) {
+            self.rebuild(now, pool);
+        }
+    }
+
+    /// Searches the pool for its next pairs, and has the relay watch them.
+    fn rebuild(&mut self, now: Instant, pool: &mut PortPool) {
         let lead = LEAD_REFRESHES * std::mem::take(&mut self.taken);
         let is_receiving = |pair| self.is_receiving(now, pair);
         let mut pairs = pool.upcoming(
@@ -103,14 +117,18 @@ impl PortWatch {
             let count = lead.clamp(RANGE_PAIRS_MIN, PAIRS_MIN);
             pairs.extend(pool.upcoming(now, &(range.first..=range.last), count, is_receiving));
         }
-        let ports: Vec<u16> = pairs.into_iter().map(PortPair::rtp).collect();
-        let mut is_settled = std::mem::replace(&mut self.watched, ports.len()) == ports.len();
+        let ports: Vec<u16> = pairs.iter().map(|pair| pair.rtp()).collect();
+        if self.watched.len() != pairs.len() {
+            self.refreshes_left = SETTLING_REFRESHES;
+        }
+        self.watched = pairs;
+        let mut is_complete = true;
         for ip in &self.ips {
             // The session of a call that has just ended may still have its sockets.
-            is_settled &= self.relay.watch(*ip, &ports);
+            is_complete &= self.relay.watch(*ip, &ports);
         }
-        if is_settled {
-            self.refreshes_left -= 1;
+        if is_complete {
+            self.is_outdated = false;
         } else {
             self.outdate();
         }
