@@ -129,7 +129,7 @@ impl Applied for ApplyListener {
 
     fn queue_turn(&mut self, call: CallId) {
         if let Some(parts) = self.parts() {
-            parts.calls.send(call, Msg::input(Input::QueueTurn));
+            parts.calls.send(call, Msg::Input(Input::QueueTurn));
         }
     }
 
@@ -192,7 +192,7 @@ impl FrameSink for ApplyListener {
             NodeMessage::TraceQuery(of, query) => answer(parts.clone(), from, of, query),
             NodeMessage::TraceReply(id, reply) => reporter.queries.store_reply(id, from, reply),
             NodeMessage::Control(call, order) => {
-                calls.send(call, Msg::input(Input::Control(order)));
+                calls.send(call, Msg::Input(Input::Control(order)));
             }
             NodeMessage::Hooks(reports) => reporter.hooks.receive(from, reports),
             NodeMessage::Addresses(all, sockets) => reporter.set_addresses(from, all, sockets),

@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use ::media::PortPair;
 use call::{CallId, HomeId, InviteKey};
 use ractor::{ActorId, ActorRef};
 use trunk::Name;
 
-use crate::calls::actor::call::Msg;
+use crate::calls::actor::inbox::{Inbox, Next, SpareBuffers};
 use crate::calls::actor::media::{MediaHandle, Session};
 use crate::calls::actor::passivation::Runner;
 use crate::calls::emergency::Committer;
 use crate::calls::tenant_shares::CallPermits;
 use crate::site::home::Home;
+use crate::site::home_ports::Pairs;
 
 /// One live call.
 pub(crate) struct Live {
@@ -36,11 +36,11 @@ pub(crate) struct Live {
     /// Whether its actor failed before: it is restored once.
     pub(crate) restored: bool,
     /// The port pairs that it holds.
-    pub(crate) ports: Vec<PortPair>,
+    pub(crate) ports: Pairs,
     /// Those that it holds at the node's own home, if its home is another.
-    pub(crate) borrowed: Vec<(Arc<Home>, Vec<PortPair>)>,
+    pub(crate) borrowed: Vec<(Arc<Home>, Pairs)>,
     /// Its use of its tenant's shares, if it has a tenant.
-    pub(crate) permits: Option<Box<CallPermits>>,
+    pub(crate) permits: Option<CallPermits>,
 }
 
 /// All live calls of a thread.
@@ -50,6 +50,7 @@ pub(crate) struct CallTable {
     by_id: BTreeMap<CallId, Box<Live>>,
     /// Ended calls that wait for retransmissions, oldest first. Some may have been removed already.
     lingering: VecDeque<CallId>,
+    spare_buffers: SpareBuffers,
 }
 
 /// The maximum number of ended calls that wait for retransmissions: a peer that never sends ACK must not exhaust memory
@@ -94,7 +95,7 @@ impl CallTable {
     }
 
     /// The actor that carries a call, unless the call is passivated.
-    pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Msg>> {
+    pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Next>> {
         self.by_id.get(&id)?.runner.actor().cloned()
     }
 
@@ -106,6 +107,23 @@ impl CallTable {
     /// The call, for changing it.
     pub(crate) fn get_mut(&mut self, id: CallId) -> Option<&mut Live> {
         self.by_id.get_mut(&id).map(|live| &mut **live)
+    }
+
+    /// The call, and the buffers for its inbox.
+    pub(crate) fn get_with_buffers(
+        &mut self,
+        id: CallId,
+    ) -> Option<(&mut Live, &mut SpareBuffers)> {
+        Some((self.by_id.get_mut(&id)?, &mut self.spare_buffers))
+    }
+
+    /// The inbox of a call that has an actor, and the buffers for it.
+    pub(crate) fn inbox(&mut self, id: CallId) -> Option<(&mut Inbox, &mut SpareBuffers)> {
+        let (live, spare) = self.get_with_buffers(id)?;
+        match &mut live.runner {
+            Runner::Actor(inbox) => Some((inbox, spare)),
+            Runner::Passivated(_) | Runner::Stopped => None,
+        }
     }
 
     /// The call of this actor. A linear search, used only after a failure.

@@ -183,7 +183,7 @@ impl Dispatcher {
 
     /// An operator ends a call; false if this node does not carry it.
     pub(crate) fn hang_up(&self, id: CallId) -> bool {
-        self.send(id, Msg::input(Input::Hangup("operator")))
+        self.send(id, Msg::Input(Input::Hangup("operator")))
     }
 
     /// Assigns a call to a thread and starts its actor there.
@@ -217,7 +217,7 @@ impl Dispatcher {
     pub(crate) fn applied(&self, id: CallId, outcome: Outcome) {
         match self.common.emergencies.settle(id, &outcome) {
             Settled::Other => {
-                self.send(id, Msg::Applied(outcome));
+                self.send(id, Msg::Input(Input::Applied(outcome)));
             }
             Settled::Recorded => {
                 tracing::info!(call = %id, "the emergency call that began without a majority is now replicated");

@@ -43,7 +43,7 @@ impl KeptEnds {
                 let end = Forwarded::Ended(id, side, at);
                 site.cluster.forward(holder, end.encode());
             } else {
-                calls.send(id, Msg::input(Input::HungUp(side, at)));
+                calls.send(id, Msg::Input(Input::HungUp(side, at)));
             }
         }
     }

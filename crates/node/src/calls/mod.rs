@@ -28,6 +28,7 @@ use ractor::{ActorId, ActorProcessingErr, ActorRef};
 use trunk::Name;
 
 use crate::calls::actor::call::{Begin, Msg, State};
+use crate::calls::actor::inbox::Next;
 use crate::calls::actor::media::{self, MediaSessions};
 use crate::calls::actor::passivation::Runner;
 use crate::calls::actor::supervisor::Supervisors;
@@ -49,6 +50,7 @@ use crate::sip::response_cache::ResponseCache;
 use crate::sip::sending::outlet::Outlet;
 use crate::site::Site;
 use crate::site::home::{Home, Homes, LINGER};
+use crate::site::home_ports::Pairs;
 use crate::site::lease::Lease;
 
 /// The state that the calls of all threads share.
@@ -137,7 +139,8 @@ pub(crate) struct Calls {
 
 /// Work that the main thread posts to another thread.
 enum Job {
-    Send(CallId, Msg),
+    /// Boxed, because the queue keeps the room of its longest backlog.
+    Send(CallId, Box<Msg>),
     Do(Work),
 }
 
@@ -191,7 +194,7 @@ impl Calls {
         let calls = self.clone();
         inbox.open(&*world.spawn, &*self.thread, move |job| match job {
             Job::Send(id, msg) => {
-                calls.send(id, msg);
+                calls.send(id, *msg);
             }
             Job::Do(work) => work(&calls),
         });
@@ -218,14 +221,13 @@ impl Calls {
         let Some(inbox) = &self.inbox else {
             return self.send(id, msg);
         };
-        let is_from_outside =
-            matches!(&msg, Msg::Input(input) if matches!(**input, Input::Received { .. }));
+        let is_from_outside = matches!(msg, Msg::Input(Input::Received { .. }));
         let items_max = if is_from_outside {
             QUEUED_MAX
         } else {
             usize::MAX
         };
-        let is_posted = inbox.post_within(items_max, Job::Send(id, msg));
+        let is_posted = inbox.post_within(items_max, Job::Send(id, Box::new(msg)));
         if !is_posted {
             self.site.metrics.dropped(Drop::Ignored);
         }
@@ -241,7 +243,7 @@ impl Calls {
     }
 
     /// The actor that carries a call, unless the call is passivated.
-    pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Msg>> {
+    pub(crate) fn actor(&self, id: CallId) -> Option<ActorRef<Next>> {
         lock(&self.table).actor(id)
     }
 
@@ -296,7 +298,7 @@ impl Calls {
                     home,
                     party,
                     restored: false,
-                    ports: Vec::new(),
+                    ports: Pairs::new(),
                     borrowed: Vec::new(),
                     permits: None,
                 };
@@ -331,7 +333,7 @@ impl Calls {
         };
         match known {
             Some(outcome) => {
-                self.send(id, Msg::Applied(outcome));
+                self.send(id, Msg::Input(Input::Applied(outcome)));
             }
             None => self.site.cluster.propose(id, home.id, home.epoch, command),
         }
@@ -590,7 +592,7 @@ impl Calls {
         {
             let end = call::End {
                 status: 500,
-                reason: "the call failed twice".to_owned(),
+                reason: "the call failed twice".into(),
                 by: call::HangupBy::System,
                 at: self.site.time_of_call(&record),
                 ingress_quality: None,

@@ -42,7 +42,7 @@ pub(crate) fn enforce(site: &Site, calls: &Dispatcher) {
             LimitedBy::CapPerDay => "tenant.cap_per_day: the cap is reached",
             _ => "tenant.credit: no money is left",
         };
-        calls.send(id.original(), Msg::input(Input::Hangup(reason)));
+        calls.send(id.original(), Msg::Input(Input::Hangup(reason)));
     }
 }
 

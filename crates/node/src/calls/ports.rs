@@ -18,7 +18,7 @@ use crate::lock;
 use crate::observe::metrics::add;
 use crate::site::Site;
 use crate::site::home::Home;
-use crate::site::home_ports::WaitingCaller;
+use crate::site::home_ports::{Pairs, WaitingCaller};
 
 /// The number of attempts when another program holds a port.
 const TRIES: usize = 16;
@@ -66,7 +66,7 @@ impl<'a> PortsOf<'a> {
     }
 
     /// Binds the pairs and gives the call a media session over them; false if another program has one.
-    fn open(&self, taken: Vec<PortPair>, ports: &Ports) -> bool {
+    fn open(&self, taken: Pairs, ports: &Ports) -> bool {
         let session = self.calls.common.sessions.allocate(self.call);
         if !bind(&self.calls.site, self.home, session, 0, ports) {
             // The pairs are quarantined before they are tried again.
@@ -122,12 +122,7 @@ fn bind(site: &Site, home: &Home, session: Session, first: u8, ports: &Ports) ->
 }
 
 /// Takes pairs for `streams` streams, the caller's side first. Each side uses its own range of the home's ports.
-fn draw(
-    home: &Home,
-    now: Instant,
-    streams: usize,
-    ranges: Ranges,
-) -> Option<(Vec<PortPair>, Ports)> {
+fn draw(home: &Home, now: Instant, streams: usize, ranges: Ranges) -> Option<(Pairs, Ports)> {
     // A range may have been configured since the home came here.
     for range in ranges.sides.into_iter().flatten() {
         home.ports.watch_range(range);
@@ -378,7 +373,7 @@ impl Calls {
     }
 
     /// Adds ports to those that a call holds until it releases them or ends.
-    fn hold_ports(&self, id: CallId, ports: Vec<PortPair>) {
+    fn hold_ports(&self, id: CallId, ports: Pairs) {
         if let Some(live) = lock(&self.table).get_mut(id) {
             debug_assert!(
                 ports.iter().all(|pair| !live.ports.contains(pair)),

@@ -50,7 +50,7 @@ impl SuspendedCalls {
             .collect();
         for record in &records {
             if suspension::ends(record, &resources) && !transferred.contains(&record.id) {
-                calls.send(record.id, Msg::input(Input::Hangup(suspension::REASON)));
+                calls.send(record.id, Msg::Input(Input::Hangup(suspension::REASON)));
             }
         }
     }

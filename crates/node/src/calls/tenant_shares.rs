@@ -67,15 +67,13 @@ pub(super) fn count_for(calls: &Calls, id: CallId, tenant: &Name) {
         return;
     };
     // A call whose actor has failed is counted already.
-    live.permits.get_or_insert_with(|| {
-        Box::new(CallPermits {
-            tenant: tenant.clone(),
-            _call: pools.calls.hold(Some(tenant.clone()), 1),
-            unanswered: is_unanswered.then(|| pools.unanswered.hold(Some(tenant.clone()), 1)),
-            ports: None,
-            transcoding: None,
-            transcoded_streams: 0,
-        })
+    live.permits.get_or_insert_with(|| CallPermits {
+        tenant: tenant.clone(),
+        _call: pools.calls.hold(Some(tenant.clone()), 1),
+        unanswered: is_unanswered.then(|| pools.unanswered.hold(Some(tenant.clone()), 1)),
+        ports: None,
+        transcoding: None,
+        transcoded_streams: 0,
     });
 }
 

@@ -45,6 +45,7 @@ pub(super) fn spawn_all(parts: &Arc<Parts>) {
 
 /// Enforces the lease periodically. Never returns.
 async fn enforce_lease(parts: Arc<Parts>) {
+    let mut timer = parts.site.world.spawn.clone().timer();
     loop {
         // This runs before the lease restores the addresses, so held messages are sent one check later.
         parts.transport.check_held();
@@ -52,7 +53,7 @@ async fn enforce_lease(parts: Arc<Parts>) {
             parts.emergencies.propose_stored();
         }
         let due = parts.site.now().next_tick(parts.lease.check_interval());
-        parts.site.world.spawn.sleep_until(due).await;
+        timer.sleep_until(due).await;
     }
 }
 
@@ -61,9 +62,10 @@ async fn tick(parts: Arc<Parts>) {
     let mut events = Vec::new();
     let mut moved_sources = MovedSources::default();
     let mut measure_relay_at = parts.site.now();
+    let mut timer = parts.site.world.spawn.clone().timer();
     loop {
         let due = parts.site.now().next_tick(TICK);
-        parts.site.world.spawn.sleep_until(due).await;
+        timer.sleep_until(due).await;
         parts.overload.tick(due);
         if due >= measure_relay_at {
             parts.overload.measure_relay();
@@ -89,7 +91,7 @@ async fn tick(parts: Arc<Parts>) {
                 parts.calls.common.sessions.handle_event(event);
             }
             for call in parts.site.cluster.read(cluster::State::queue_turns) {
-                parts.calls.send(call, Msg::input(Input::QueueTurn));
+                parts.calls.send(call, Msg::Input(Input::QueueTurn));
             }
         }
     }

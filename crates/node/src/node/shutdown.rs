@@ -76,7 +76,7 @@ impl NodeHandle {
         for call in calls {
             self.parts
                 .calls
-                .send(call, Msg::input(Input::Hangup("node drains")));
+                .send(call, Msg::Input(Input::Hangup("node drains")));
         }
         self.wait_for_calls(HANGUP_TIMEOUT).await
     }

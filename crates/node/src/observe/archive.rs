@@ -94,7 +94,7 @@ impl Archive {
                 .is_some_and(|name| is_gateway_traced(resources, name));
         let known = Known {
             is_chosen,
-            call_id: cdr.call_id_a.clone(),
+            call_id: cdr.call_id_a.to_string(),
         };
         // If this is dropped, the writer falls back on the call's record.
         let _ = self.writer.try_send(Entry::Ended(cdr.id, known));
@@ -132,7 +132,7 @@ pub(crate) fn known(record: &CallRecord, resources: &Resources) -> Known {
     });
     Known {
         is_chosen,
-        call_id: record.admit.facts.call_id.clone(),
+        call_id: record.admit.facts.call_id.to_string(),
     }
 }
 

@@ -261,7 +261,7 @@ mod tests {
             proof: None,
         };
         let attempt = CdrAttempt {
-            target: "sip:192.0.2.7".to_owned(),
+            target: "sip:192.0.2.7".into(),
             status: Some(status),
             started_at: WallTime(10_000),
             ended_at: Some(WallTime(11_000)),
@@ -273,7 +273,7 @@ mod tests {
         };
         Cdr {
             gateway: Some(name("carrier")),
-            attempts: vec![attempt],
+            attempts: [attempt].into(),
             hangup_by: HangupBy::Callee,
             ..Cdr::refused(CallId(1), &refuse, NodeId(1))
         }
@@ -326,7 +326,7 @@ mod tests {
             ..rejected("office", 487)
         };
         let refused = Cdr {
-            attempts: vec![],
+            attempts: Default::default(),
             gateway: None,
             hangup_by: HangupBy::System,
             ..rejected("office", 503)

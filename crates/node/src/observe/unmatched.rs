@@ -19,8 +19,8 @@ impl Unmatched {
             return;
         }
         let caller = cdr.trunk.as_ref().or(cdr.gateway.as_ref());
-        let number = &cdr.facts.to;
-        let from = &cdr.facts.from;
+        let number = cdr.facts.to.as_str();
+        let from = cdr.facts.from.as_str();
         let caller = caller.map(ToString::to_string).unwrap_or_default();
         let status = cdr.sip_status;
         // Strings are logged in quotes, so that text from a caller can't imitate a log field.

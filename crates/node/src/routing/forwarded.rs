@@ -24,12 +24,12 @@ impl Switch {
                     && let Some(call) = sender_of(&message)
                 {
                     self.transport.forget_request(&message);
-                    self.calls.send(call, Msg::input(Input::Unreachable(flow)));
+                    self.calls.send(call, Msg::Input(Input::Unreachable(flow)));
                 }
             }
             Some(Forwarded::Closed(flow, call)) => {
                 let flow = self.forwarding.remote_flow(from, flow);
-                self.calls.send(call, Msg::input(Input::Disconnected(flow)));
+                self.calls.send(call, Msg::Input(Input::Disconnected(flow)));
             }
             Some(Forwarded::Received(flow, bytes)) => {
                 let flow = self.forwarding.remote_flow(from, flow);
@@ -44,7 +44,7 @@ impl Switch {
                 }
             }
             Some(Forwarded::Ended(call, side, at)) => {
-                self.calls.send(call, Msg::input(Input::HungUp(side, at)));
+                self.calls.send(call, Msg::Input(Input::HungUp(side, at)));
             }
             None => {
                 tracing::warn!(%from, "a forwarded message can't be read; do both nodes run the same release?");

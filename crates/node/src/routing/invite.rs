@@ -267,7 +267,7 @@ impl Invites {
                 message: second,
                 flow: incoming.flow,
             };
-            return self.calls.send(call, Msg::input(input));
+            return self.calls.send(call, Msg::Input(input));
         }
         let second = Incoming {
             message: second.view(),
@@ -352,7 +352,7 @@ impl Invites {
         if may_refuse && self.lease.is_cut_off() && self.site.cluster.record(call).is_none() {
             // The caller need not wait any longer. If a majority admits the call after all, it ends.
             self.calls
-                .send(call, Msg::input(Input::Hangup("no quorum")));
+                .send(call, Msg::Input(Input::Hangup("no quorum")));
             self.overload.refuse_unleased(incoming);
         } else {
             incoming.deliver(&self.calls, call);

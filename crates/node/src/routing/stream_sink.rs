@@ -134,7 +134,7 @@ impl Sink for StreamSink {
         }
         for request in switch.transport.resend_requests(flow) {
             if let Some(call) = sender_of_invite(&request).filter(|call| switch.calls.has(*call)) {
-                switch.calls.send(call, Msg::input(Input::InviteLost(flow)));
+                switch.calls.send(call, Msg::Input(Input::InviteLost(flow)));
             } else {
                 switch.unreachable(flow, request);
             }
@@ -144,7 +144,7 @@ impl Sink for StreamSink {
             if switch.calls.has(call) {
                 switch
                     .calls
-                    .send(call, Msg::input(Input::Disconnected(flow)));
+                    .send(call, Msg::Input(Input::Disconnected(flow)));
             } else {
                 switch.forwarding.report_closed(call, flow);
             }

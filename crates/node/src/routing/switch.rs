@@ -43,7 +43,7 @@ impl Incoming<'_> {
             flow: self.flow,
         };
         // An actor that just failed: the peer retransmits, and the restored one answers.
-        calls.send(call, Msg::input(input));
+        calls.send(call, Msg::Input(input));
     }
 }
 
@@ -111,19 +111,14 @@ impl Switch {
         bytes: &[u8],
         framing: Framing,
     ) -> SourceStatus {
-        let Some(trace_buffer) = &self.site.trace_buffer else {
-            return self.route(home, flow, bytes, framing);
-        };
         // The timestamp must precede that of an immediate response.
-        let at = trace_buffer.now();
-        let status = self.route(home, flow, bytes, framing);
-        trace_buffer.record_received(at, (flow.transport, flow.local, flow.remote), bytes, status);
-        status
-    }
-
-    fn route(&self, home: &Arc<Home>, flow: Flow, bytes: &[u8], framing: Framing) -> SourceStatus {
+        let trace = self
+            .site
+            .trace_buffer
+            .as_ref()
+            .map(|buffer| (buffer, buffer.now()));
         let context = home.context();
-        match Message::parse(bytes, framing) {
+        let (status, is_of_call) = match Message::parse(bytes, framing) {
             Ok(message) => {
                 let incoming = Incoming {
                     message,
@@ -131,14 +126,22 @@ impl Switch {
                     home,
                     context: &context,
                 };
-                if incoming.message.is_request() {
+                let status = if incoming.message.is_request() {
                     self.request(&incoming)
                 } else {
                     self.response(&incoming)
-                }
+                };
+                (status, trace::is_of_call(&incoming.message))
             }
-            Err(error) => self.malformed(home, flow, bytes, error, &context),
+            Err(error) => {
+                let status = self.malformed(home, flow, bytes, error, &context);
+                (status, trace::belongs_to_call(bytes))
+            }
+        };
+        if is_of_call && let Some((buffer, at)) = trace {
+            buffer.record_received(at, (flow.transport, flow.local, flow.remote), bytes, status);
         }
+        status
     }
 
     /// Handles bytes that do not parse: responds if that is possible and the source is known.
@@ -475,7 +478,7 @@ impl Switch {
                 self.forwarding.return_unsent(call, flow, message.bytes())
             }
             Some(call) => {
-                self.calls.send(call, Msg::input(Input::Unreachable(flow)));
+                self.calls.send(call, Msg::Input(Input::Unreachable(flow)));
             }
             None => {}
         }

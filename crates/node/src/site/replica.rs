@@ -226,7 +226,7 @@ impl Replica {
         let known = self
             .cluster
             .read(|state| Some(state.live_call(call)?.call_id().to_owned()));
-        known.or_else(|| Some(self.record(call)?.admit.facts.call_id.clone()))
+        known.or_else(|| Some(self.record(call)?.admit.facts.call_id.to_string()))
     }
 
     /// The records of all live calls of a home.

@@ -302,7 +302,7 @@ impl Reporter {
     pub(crate) fn control_anywhere(&self, call: CallId, order: &Control) -> bool {
         let order = Box::new(order.clone());
         if self.calls.has(call) {
-            return self.calls.send(call, Msg::input(Input::Control(order)));
+            return self.calls.send(call, Msg::Input(Input::Control(order)));
         }
         self.send_to_holder(call, &NodeMessage::Control(call, order))
     }

@@ -38,7 +38,7 @@ impl MovedSources {
         for (call, side) in self.pending.drain(..count) {
             switch
                 .calls
-                .send(call, Msg::input(Input::SourceMoved(side)));
+                .send(call, Msg::Input(Input::SourceMoved(side)));
         }
     }
 

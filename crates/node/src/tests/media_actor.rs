@@ -107,7 +107,7 @@ impl AudioCall {
                     break done;
                 }
                 let input = Input::Control(Box::new(order.clone()));
-                parts.calls.send(self.id, CallMsg::input(input));
+                parts.calls.send(self.id, CallMsg::Input(input));
             }
         };
         let done = timeout(PATIENCE, decided).await.expect("a decision");

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ::call::{
     Arrival, CachedResponse, Call, CallCommand, CallId, CallRecord, Change, Closing, Context,
-    Findings, Input, Outcome, Output, RelayChange,
+    Findings, Input, Output, RelayChange,
 };
 use env::BoxFuture;
 use futures::future::{Either, select};
@@ -18,6 +18,7 @@ use machine::{Instant, WallTime};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tracing::Span;
 
+use crate::calls::actor::inbox::{Next, ReplyTo};
 use crate::calls::actor::kept::KeptAddressState;
 use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
@@ -33,11 +34,13 @@ use crate::site::time::later;
 
 /// The messages of a call actor.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all messages are inputs, and a box would cost each an allocation"
+)]
 pub(crate) enum Msg {
-    /// An input of the call. Boxed, because an idle actor reserves room for several messages of the largest size.
-    Input(Box<Input>),
-    /// The input [`Input::Applied`]. Half of all messages are these, and they need no box.
-    Applied(Outcome),
+    /// An input of the call.
+    Input(Input),
     /// A deadline of the call passed.
     Due,
     /// The results of the look-ups about the caller.
@@ -48,18 +51,11 @@ pub(crate) enum Msg {
     Wake,
     /// The call's media actor has failed, and needs the record.
     MediaFailed,
-    /// Passivates the actor, unless it has been sent more than this number of messages.
-    Passivate(u32),
+    /// Passivates the actor, unless it has further messages.
+    Passivate,
     /// Fails the actor: the planted panic of the supervision test.
     #[cfg(test)]
     Panic,
-}
-
-impl Msg {
-    /// Wraps an input.
-    pub(crate) fn input(input: Input) -> Msg {
-        Msg::Input(Box::new(input))
-    }
 }
 
 /// The origin of the actor's call.
@@ -77,6 +73,7 @@ pub(crate) enum Begin {
 /// The actor.
 pub(crate) struct CallActor {
     calls: Arc<Calls>,
+    id: CallId,
     span: Span,
 }
 
@@ -85,7 +82,11 @@ impl CallActor {
     pub(crate) fn new(calls: Arc<Calls>, state: &State) -> CallActor {
         // At the highest level, so that a filter that passes any line of the call passes its span too.
         let span = tracing::error_span!(parent: None, "call", call = %state.id);
-        CallActor { calls, span }
+        CallActor {
+            calls,
+            id: state.id,
+            span,
+        }
     }
 }
 
@@ -101,7 +102,7 @@ pub(crate) struct State {
     begin: Option<(Arc<Context>, Begin)>,
     /// Inputs that arrived before the state machine existed.
     early: Vec<Input>,
-    call: Option<Box<Call>>,
+    call: Option<Call>,
     deadline: Option<Instant>,
     /// Whether a deadline passed while this node had no lease.
     has_missed_deadline: bool,
@@ -177,9 +178,7 @@ impl State {
         } else if !site.awaits_outage() {
             self.since = (now, site.time_of_call(record));
             self.before_outage = None;
-        } else if let Msg::Input(input) = msg
-            && let Input::HungUp(_, at) = **input
-        {
+        } else if let Msg::Input(Input::HungUp(_, at)) = *msg {
             // The former holder has kept the call through the outage, and knows that it has lasted until then.
             self.since = (now, later(self.since.1, now.since(self.since.0)).max(at));
         }
@@ -202,14 +201,14 @@ impl State {
 }
 
 impl Actor for CallActor {
-    type Msg = Msg;
+    type Msg = Next;
     /// `None` once the call is passivated.
     type State = Option<Box<State>>;
     type Arguments = Box<State>;
 
     async fn pre_start(
         &self,
-        _: ActorRef<Msg>,
+        _: ActorRef<Next>,
         state: Box<State>,
     ) -> Result<Self::State, ActorProcessingErr> {
         Ok(Some(state))
@@ -218,7 +217,7 @@ impl Actor for CallActor {
     // The machine is made here and not in `pre_start`: from here on the supervisor learns of a failure.
     async fn post_start(
         &self,
-        me: ActorRef<Msg>,
+        me: ActorRef<Next>,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         let state = state
@@ -241,7 +240,7 @@ impl Actor for CallActor {
                 self.spawn_task(
                     "inquiry",
                     &mut state.tasks,
-                    look_up(me.clone(), findings, slow),
+                    look_up(self.reply_to(&me), findings, slow),
                 );
             }
             None => assert!(state.call.is_some(), "a passivated call has its machine"),
@@ -255,32 +254,22 @@ impl Actor for CallActor {
 
     async fn handle(
         &self,
-        me: ActorRef<Msg>,
-        msg: Msg,
+        me: ActorRef<Next>,
+        _: Next,
         slot: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        // A passivated call has taken its state along, and this actor is stopping.
-        let Some(state) = slot else { return Ok(()) };
-        match msg {
-            msg if state.begin.is_some() => self.buffer_early(&me, state, msg),
-            Msg::Passivate(handled) if state.may_passivate() => {
-                self.calls.passivate(state.id, &me, handled, slot)
-            }
-            Msg::Passivate(_) => {}
-            Msg::Due if state.is_idling => self.end_idling(state),
-            Msg::Input(input) if state.is_early_answer(&input) => {
-                if self.await_outage(&me, state).await {
-                    self.receive(&me, state, Msg::Input(input));
-                }
-            }
-            msg => self.receive(&me, state, msg),
+        if let Some(answer) = self.handle_next(&me, slot)
+            && let Some(state) = slot
+            && self.await_outage(&me, state).await
+        {
+            self.receive(&me, state, Msg::Input(*answer));
         }
         Ok(())
     }
 
     async fn post_stop(
         &self,
-        _: ActorRef<Msg>,
+        _: ActorRef<Next>,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         if let Some(state) = state {
@@ -292,23 +281,18 @@ impl Actor for CallActor {
 
 /// Sends the results of look-ups to their call, and before them `Msg::Slow` if `slow` ends first.
 async fn look_up(
-    call: ActorRef<Msg>,
+    call: ReplyTo,
     mut findings: BoxFuture<'static, Findings>,
     slow: Option<impl Future<Output = ()> + Unpin>,
 ) {
-    // A send fails only if the call has ended.
     if let Some(slow) = slow {
         match select(&mut findings, slow).await {
-            Either::Left((found, _)) => {
-                let _ = call.send_message(Msg::Found(Box::new(found)));
-                return;
-            }
-            Either::Right(_) => {
-                let _ = call.send_message(Msg::Slow);
-            }
+            Either::Left((found, _)) => return call.send(Msg::Found(Box::new(found))),
+            Either::Right(_) => call.send(Msg::Slow),
         }
     }
-    let _ = call.send_message(Msg::Found(Box::new(findings.await)));
+    let found = findings.await;
+    call.send(Msg::Found(Box::new(found)));
 }
 
 /// The time after which a call is admitted without the results of its look-ups. It leaves 150 ms for the commit that
@@ -322,9 +306,29 @@ const LEASE_RETRY: Duration = Duration::from_millis(50);
 const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl CallActor {
+    /// Handles the next message. Returns an answer that must wait for the length of an outage; it is boxed, because every
+    /// actor has room for what it holds while it waits.
+    fn handle_next(
+        &self,
+        me: &ActorRef<Next>,
+        slot: &mut Option<Box<State>>,
+    ) -> Option<Box<Input>> {
+        // A passivated call has taken its state along, and this actor is stopping.
+        let state = slot.as_mut()?;
+        match self.calls.next_message(self.id, me.get_id())? {
+            msg if state.begin.is_some() => self.buffer_early(me, state, msg),
+            Msg::Passivate if state.may_passivate() => self.calls.passivate(self.id, me, slot),
+            Msg::Passivate => {}
+            Msg::Due if state.is_idling => self.end_idling(state),
+            Msg::Input(input) if state.is_early_answer(&input) => return Some(Box::new(input)),
+            msg => self.receive(me, state, msg),
+        }
+        None
+    }
+
     /// Waits until the length of an outage is known. If it were added after an answer, that leg would be billed for it.
     /// Returns whether the call still belongs to this actor.
-    async fn await_outage(&self, me: &ActorRef<Msg>, state: &mut State) -> bool {
+    async fn await_outage(&self, me: &ActorRef<Next>, state: &mut State) -> bool {
         let site = &self.calls.site;
         let deadline = site.now() + OUTAGE_WAIT_MAX;
         while site.awaits_outage() {
@@ -344,7 +348,7 @@ impl CallActor {
     }
 
     /// Hands a message to the state machine.
-    fn receive(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+    fn receive(&self, me: &ActorRef<Next>, state: &mut State, msg: Msg) {
         let _entered = self.span.enter();
         self.propose_withheld(state.id, &state.home, &state.committer, &mut state.withheld);
         state.count_outage(&self.calls.site, &msg);
@@ -373,22 +377,21 @@ impl CallActor {
         let is_kept = self.is_kept(state);
         if let Some(call) = &mut state.call {
             let input = match &msg {
-                Msg::Input(input) => Some(&**input),
+                Msg::Input(input) => Some(input),
                 _ => None,
             };
             if call.plans_legs(input) {
                 call.update_resources(self.calls.site.cluster.resources());
             }
-            let is_input = matches!(msg, Msg::Input(_) | Msg::Applied(_));
+            let is_input = matches!(msg, Msg::Input(_));
             match msg {
                 Msg::Input(input) if is_kept => {
                     let input = state
                         .kept
-                        .receive(*input, self.calls.common.lease.is_cut_off());
+                        .receive(input, self.calls.common.lease.is_cut_off());
                     call.handle(now, wall, input);
                 }
-                Msg::Input(input) => call.handle(now, wall, *input),
-                Msg::Applied(outcome) => call.handle(now, wall, Input::Applied(outcome)),
+                Msg::Input(input) => call.handle(now, wall, input),
                 Msg::Due => {
                     if std::mem::take(&mut state.has_missed_deadline) {
                         call.resume_after_stall(now);
@@ -401,7 +404,7 @@ impl CallActor {
                         self.send_to_media(state.id, media::Msg::Restore(Box::new(recorded)));
                     }
                 }
-                Msg::Slow | Msg::Wake | Msg::Passivate(_) => {}
+                Msg::Slow | Msg::Wake | Msg::Passivate => {}
                 #[cfg(test)]
                 Msg::Panic => std::panic::panic_any("planted"),
             }
@@ -438,7 +441,7 @@ impl CallActor {
     }
 
     /// Creates the state machine.
-    fn create_machine(&self, me: &ActorRef<Msg>, state: &mut State) {
+    fn create_machine(&self, me: &ActorRef<Next>, state: &mut State) {
         let (now, wall) = self.time(state.since);
         assert!(state.call.is_none(), "a call has one machine");
         let (context, begin) = state.begin.take().expect("a machine is made once");
@@ -481,12 +484,12 @@ impl CallActor {
                 Call::restore_closing(now, wall, time, context, &row)
             }
         };
-        state.call = Some(Box::new(call));
+        state.call = Some(call);
         self.pump(me, state);
     }
 
     /// Buffers inputs until the look-ups about the caller have completed, or are slow.
-    fn buffer_early(&self, me: &ActorRef<Msg>, state: &mut State, msg: Msg) {
+    fn buffer_early(&self, me: &ActorRef<Next>, state: &mut State, msg: Msg) {
         let _entered = self.span.enter();
         match msg {
             Msg::Found(_) | Msg::Slow => {
@@ -505,10 +508,7 @@ impl CallActor {
                 }
             }
             // Beyond the limit inputs are dropped; they are most likely retransmissions.
-            Msg::Input(input) if state.early.len() < EARLY_MAX => state.early.push(*input),
-            Msg::Applied(outcome) if state.early.len() < EARLY_MAX => {
-                state.early.push(Input::Applied(outcome))
-            }
+            Msg::Input(input) if state.early.len() < EARLY_MAX => state.early.push(input),
             _ => {}
         }
     }
@@ -538,7 +538,7 @@ impl CallActor {
     }
 
     /// Executes the machine's outputs, then arms its next deadline.
-    fn pump(&self, me: &ActorRef<Msg>, state: &mut State) {
+    fn pump(&self, me: &ActorRef<Next>, state: &mut State) {
         let is_kept = self.is_kept(state);
         let Some(call) = &mut state.call else { return };
         let mut ended = None;
@@ -642,7 +642,7 @@ impl CallActor {
     fn show_to_observer(&self, state: &State) {
         let site = &self.calls.site;
         if let Some(observer) = &site.config.call_observer
-            && let Some(call) = state.call.as_deref().filter(|call| call.is_committed())
+            && let Some(call) = state.call.as_ref().filter(|call| call.is_committed())
             && !state.committer.is_node()
             && let Some(record) = site.cluster.record(state.id)
         {
@@ -697,7 +697,7 @@ impl CallActor {
     /// Sets the call's next deadline, or stops the actor if the call has ended.
     fn arm(
         &self,
-        me: &ActorRef<Msg>,
+        me: &ActorRef<Next>,
         state: &mut State,
         next: Option<Instant>,
         ended: Option<Vec<CachedResponse>>,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use ::call::{ForeignStream, Input, LegQuality, Mark, RecordedMedia, Side};
 use env::{Attachment, Playback, RelayEntry, RelayEvent, RelaySide, SideFigures, Sound};
 use machine::museum::planted;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 use tracing::Span;
 
 use crate::calls::Calls;
@@ -53,7 +53,7 @@ pub(crate) enum Msg {
     /// The call's record, after a failure of the actor.
     Restore(Box<RecordedMedia>),
     /// Removes all streams and sends their statistics to this call actor.
-    Remove(Option<ActorRef<call::Msg>>),
+    Remove(Option<ActorId>),
     /// Makes the handler panic, for the supervision tests.
     #[cfg(test)]
     Panic,
@@ -273,12 +273,12 @@ impl MediaActor {
             RelayEvent::Resumed { .. } => return,
         };
         // The call may have ended already.
-        self.calls.send(session.call, call::Msg::input(input));
+        self.calls.send(session.call, call::Msg::Input(input));
     }
 }
 
 /// Removes a session's streams, and sends their statistics to the call's actor.
-fn remove(calls: &Calls, session: Session, call: Option<ActorRef<call::Msg>>) {
+fn remove(calls: &Calls, session: Session, actor: Option<ActorId>) {
     if calls.common.sessions.remove(session) {
         sub(&calls.site.metrics.media);
     }
@@ -292,8 +292,9 @@ fn remove(calls: &Calls, session: Session, call: Option<ActorRef<call::Msg>>) {
         ingress = ingress.or_else(|| quality(&figures.ingress));
         egress = egress.or_else(|| quality(&figures.egress));
     }
-    if let Some(call) = call {
-        let _ = call.send_message(call::Msg::input(Input::Quality { ingress, egress }));
+    if let Some(actor) = actor {
+        let quality = Input::Quality { ingress, egress };
+        calls.reply(session.call, actor, call::Msg::Input(quality));
     }
 }
 

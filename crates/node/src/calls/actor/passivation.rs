@@ -8,12 +8,13 @@ use ractor::{ActorRef, ActorRuntime};
 
 use crate::calls::Calls;
 use crate::calls::actor::call::{CallActor, Msg, State};
+use crate::calls::actor::inbox::{Inbox, Next};
 use crate::lock;
 
 /// The owner of a call's state.
 pub(crate) enum Runner {
-    /// An actor, and the number of messages that [`Calls::send`] has sent to it.
-    Actor(ActorRef<Msg>, u32),
+    /// An actor, and the messages that wait for it.
+    Actor(Inbox),
     /// The table holds the state until the next message.
     Passivated(Box<State>),
     /// No actor could be started, because the node is stopping.
@@ -22,9 +23,9 @@ pub(crate) enum Runner {
 
 impl Runner {
     /// The actor, if there is one.
-    pub(crate) const fn actor(&self) -> Option<&ActorRef<Msg>> {
-        if let Runner::Actor(actor, _) = self {
-            Some(actor)
+    pub(crate) const fn actor(&self) -> Option<&ActorRef<Next>> {
+        if let Runner::Actor(inbox) = self {
+            Some(inbox.actor())
         } else {
             None
         }
@@ -43,45 +44,46 @@ impl Calls {
             )
             .ok()
         });
-        spawned.map_or(Runner::Stopped, |(actor, _)| Runner::Actor(actor, 0))
+        spawned.map_or(Runner::Stopped, |(actor, _)| {
+            Runner::Actor(Inbox::new(actor))
+        })
     }
 
     /// Sends a message to a call of this thread, and starts its actor if it is passivated. False if there is no such call.
     pub(crate) fn send(self: &Arc<Calls>, id: CallId, msg: Msg) -> bool {
         let mut table = lock(&self.table);
-        let Some(live) = table.get_mut(id) else {
+        let Some((live, spare)) = table.get_with_buffers(id) else {
             return false;
         };
         live.runner = match std::mem::replace(&mut live.runner, Runner::Stopped) {
             Runner::Passivated(state) => self.spawn_actor(state),
             other => other,
         };
-        let Runner::Actor(actor, sent) = &mut live.runner else {
+        let Runner::Actor(inbox) = &mut live.runner else {
             return false;
         };
-        *sent = sent.wrapping_add(1);
-        actor.send_message(msg).is_ok()
+        inbox.push(msg, spare)
     }
 
     /// Sends `Msg::Passivate` to the actor of a call, behind all messages so far.
     pub(crate) fn prepare_passivation(&self, id: CallId) {
-        if let Some(Runner::Actor(actor, sent)) = lock(&self.table).get(id).map(|live| &live.runner)
-        {
-            let _ = actor.send_message(Msg::Passivate(*sent));
+        if let Some((inbox, spare)) = lock(&self.table).inbox(id) {
+            inbox.push(Msg::Passivate, spare);
         }
     }
 
-    /// Takes the state from an actor and stops it, unless a message has followed the first `handled`.
+    /// Takes the state from an actor and stops it, unless a message waits.
     pub(super) fn passivate(
         &self,
         id: CallId,
-        me: &ActorRef<Msg>,
-        handled: u32,
+        me: &ActorRef<Next>,
         state: &mut Option<Box<State>>,
     ) {
         let mut table = lock(&self.table);
         if let Some(live) = table.get_mut(id)
-            && matches!(&live.runner, Runner::Actor(actor, sent) if actor.get_id() == me.get_id() && *sent == handled)
+            && let Runner::Actor(inbox) = &live.runner
+            && inbox.actor().get_id() == me.get_id()
+            && inbox.is_empty()
             && let Some(state) = state.take()
         {
             live.runner = Runner::Passivated(state);

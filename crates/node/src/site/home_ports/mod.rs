@@ -10,6 +10,7 @@ use ::media::{PortPair, PortPool};
 use call::{CallId, Ports};
 use env::PortUse;
 use machine::Instant;
+use smallvec::SmallVec;
 use trunk::settings::PortRange;
 use trunk::{Name, Resources, Share};
 
@@ -17,6 +18,9 @@ use self::port_watch::FIRST_WATCH;
 pub(crate) use self::port_watch::PortWatch;
 use crate::lock;
 use crate::runtime::pool::{Permit, Pool};
+
+/// The port pairs of a call: two for each stream.
+pub(crate) type Pairs = SmallVec<[PortPair; 4]>;
 
 /// The port pairs of one home.
 pub(crate) struct HomePorts {
@@ -26,7 +30,7 @@ pub(crate) struct HomePorts {
     /// The time from which the next free ports have been watched for long enough.
     ready_at: Mutex<Instant>,
     /// The pairs that were taken for recorded calls whose actors have not run yet.
-    reserved: Mutex<BTreeMap<CallId, Vec<PortPair>>>,
+    reserved: Mutex<BTreeMap<CallId, Pairs>>,
     /// The pairs that each tenant's calls hold.
     tenants: Pool,
     /// The pairs that each customer's callers hold in flows, queues and voice bots.
@@ -53,14 +57,14 @@ impl HomePorts {
         count: usize,
         ranges: &[RangeInclusive<u16>],
         is_emergency: bool,
-    ) -> Option<Vec<PortPair>> {
+    ) -> Option<Pairs> {
         let mut pool = lock(&self.pool);
         let wanted = count * ranges.len();
         if !is_emergency && pool.unreserved() < wanted {
             return None;
         }
         let mut watch = lock(&self.watch);
-        let mut taken = Vec::with_capacity(wanted);
+        let mut taken = Pairs::with_capacity(wanted);
         for range in ranges
             .iter()
             .flat_map(|range| std::iter::repeat_n(range, count))
@@ -124,7 +128,7 @@ impl HomePorts {
             return;
         }
         let mut pool = lock(&self.pool);
-        let claimed: Vec<_> = ports.pairs().filter(|pair| pool.claim(*pair)).collect();
+        let claimed: Pairs = ports.pairs().filter(|pair| pool.claim(*pair)).collect();
         // All or none: a call that lacks one pair draws new ports for every stream.
         if claimed.len() < ports.ingress.len() + ports.egress.len() {
             for pair in claimed {
@@ -137,7 +141,7 @@ impl HomePorts {
     }
 
     /// Takes the pairs that are reserved for a call, which must release them.
-    pub(crate) fn take_reserved(&self, call: CallId) -> Option<Vec<PortPair>> {
+    pub(crate) fn take_reserved(&self, call: CallId) -> Option<Pairs> {
         lock(&self.reserved).remove(&call)
     }
 

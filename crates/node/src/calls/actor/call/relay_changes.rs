@@ -5,6 +5,7 @@ use env::{RelayEntry, RtpSource};
 use ractor::ActorRef;
 
 use super::{CallActor, Msg};
+use crate::calls::actor::inbox::Next;
 use crate::calls::actor::media;
 use crate::calls::emergency::Committer;
 use crate::calls::tenant_shares;
@@ -19,7 +20,7 @@ impl CallActor {
 
     pub(super) fn relay(
         &self,
-        me: &ActorRef<Msg>,
+        me: &ActorRef<Next>,
         id: CallId,
         committer: &Committer,
         change: RelayChange,
@@ -85,17 +86,18 @@ impl CallActor {
                 }
             }
             RelayChange::Remove => match self.calls.release_media(id) {
-                Some(media) => media.send(media::Msg::Remove(Some(me.clone()))),
+                Some(media) => media.send(media::Msg::Remove(Some(me.get_id()))),
                 // Nothing was relayed, so nothing was measured.
                 None => self.report_no_quality(me),
             },
         }
     }
 
-    fn report_no_quality(&self, me: &ActorRef<Msg>) {
-        let _ = me.send_message(Msg::input(Input::Quality {
+    fn report_no_quality(&self, me: &ActorRef<Next>) {
+        let quality = Input::Quality {
             ingress: None,
             egress: None,
-        }));
+        };
+        self.calls.reply(self.id, me.get_id(), Msg::Input(quality));
     }
 }

@@ -9,10 +9,20 @@ use tracing::Instrument as _;
 use trunk::{Hop, Wanted};
 
 use super::{CallActor, Msg};
+use crate::calls::actor::inbox::{Next, ReplyTo};
 use crate::sip::lookups::number_lookups::Asker;
 use crate::site::home::Home;
 
 impl CallActor {
+    /// The address to which a task sends its result.
+    pub(super) fn reply_to(&self, me: &ActorRef<Next>) -> ReplyTo {
+        ReplyTo {
+            calls: self.calls.clone(),
+            call: self.id,
+            actor: me.get_id(),
+        }
+    }
+
     /// Starts a task that sends its result to the actor, which is not passivated meanwhile.
     pub(super) fn spawn_task(
         &self,
@@ -31,44 +41,45 @@ impl CallActor {
 
     pub(super) fn locate(
         &self,
-        (me, tasks): (&ActorRef<Msg>, &mut Weak<()>),
+        (me, tasks): (&ActorRef<Next>, &mut Weak<()>),
         home: &Home,
         (wanted, draw): (Wanted, u64),
         input: impl FnOnce(Vec<Hop>) -> Input + Send + 'static,
     ) {
-        let me = me.clone();
+        let reply_to = self.reply_to(me);
         let locator = self.calls.common.locator.clone();
         let found = locator.locate(home.context(), wanted, draw);
         self.spawn_task("locate", tasks, async move {
-            let _ = me.send_message(Msg::input(input(found.await)));
+            let hops = found.await;
+            reply_to.send(Msg::Input(input(hops)));
         });
     }
 
     pub(super) fn look_up(
         &self,
-        me: &ActorRef<Msg>,
+        me: &ActorRef<Next>,
         tasks: &mut Weak<()>,
         asker: &Asker,
         queries: Vec<trunk::NumberQuery>,
     ) {
-        let me = me.clone();
+        let reply_to = self.reply_to(me);
         let started = self.calls.common.numbers.start(asker, queries);
         self.spawn_task("portability", tasks, async move {
             let numbers = match started {
                 Either::Left(cached) => cached,
                 Either::Right(pending) => pending.await,
             };
-            let _ = me.send_message(Msg::input(Input::NumbersLookedUp(numbers)));
+            reply_to.send(Msg::Input(Input::NumbersLookedUp(numbers)));
         });
     }
 
     pub(super) fn send_lookup(
         &self,
-        me: &ActorRef<Msg>,
+        me: &ActorRef<Next>,
         tasks: &mut Weak<()>,
         lookup: call::LookupRequest,
     ) {
-        let me = me.clone();
+        let reply_to = self.reply_to(me);
         let attempt = lookup.attempt;
         let site = &self.calls.site;
         let url = lookup.url.redacted();
@@ -93,7 +104,7 @@ impl CallActor {
                     None
                 }
             };
-            let _ = me.send_message(Msg::input(Input::Routed(attempt, body)));
+            reply_to.send(Msg::Input(Input::Routed(attempt, body)));
         });
     }
 }

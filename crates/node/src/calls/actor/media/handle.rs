@@ -166,7 +166,7 @@ impl MediaHandle {
     }
 
     /// Removes the streams, unless the node is stopping.
-    fn remove(&self, call: Option<ActorRef<call::Msg>>) {
+    fn remove(&self, call: Option<ActorId>) {
         if let Some(calls) = self.calls()
             && calls.supervisors.current().is_some()
         {
