@@ -10,6 +10,7 @@ use std::num::NonZeroU32;
 use machine::ClusterTime;
 use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use thiserror::Error;
 use trunk::{Applied, ApplyError, DeleteError, Kind, Money, Name, Resource, TenantId};
 
@@ -177,7 +178,7 @@ pub enum Command {
     /// A command with the ids of its tenants. Since version 17.
     ForTenants(Box<ForTenants>),
     /// These ended calls owe nothing more. That stays true when their homes move, so it has no epoch. Since version 17.
-    Closed(Vec<CallId>),
+    Closed(SmallVec<[CallId; 2]>),
     /// Drains a node until it is resumed, with options for its ringing calls. Since version 17.
     DrainWith(NodeId, DrainOptions),
     /// `Evict`, with what the history of takeovers needs. Since version 17.

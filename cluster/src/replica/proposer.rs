@@ -11,6 +11,7 @@ use futures::channel::oneshot;
 use machine::museum::planted;
 use machine::{ClusterTime, Instant};
 use record::{CallCommand, CallId, Epoch, HomeId, Incarnation, NodeId};
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::command::{Batch, Command, Encoding, Outcome, Stamped, Verdict, has_positional_form};
@@ -114,7 +115,7 @@ struct Stream {
     seq: u64,
     open: Vec<Command>,
     /// The calls for a `Closed` at the end of the next batch. They start no batch.
-    closed: Vec<CallId>,
+    closed: SmallVec<[CallId; 2]>,
     /// The same for `Opened`, each with the time since which it waits.
     opened: Vec<(Instant, HomeOpened)>,
     asks: Vec<Ask>,
@@ -196,7 +197,7 @@ impl Proposer {
             incarnation: Incarnation(0),
             seq: 0,
             open: Vec::new(),
-            closed: Vec::new(),
+            closed: SmallVec::new(),
             opened: Vec::new(),
             asks: Vec::new(),
             beat: None,
@@ -251,6 +252,11 @@ impl Proposer {
         let stream = self.lock();
         let awaits_beat = stream.beat.is_some() && !stream.urgent;
         stream.in_flight.is_none() && (stream.open.is_empty() || awaits_beat)
+    }
+
+    /// The node whose stream it is.
+    pub(crate) fn node(&self) -> NodeId {
+        self.lock().node
     }
 
     /// Which group the stream goes to.

@@ -75,7 +75,7 @@ impl Decider {
             {
                 return Decider::Main;
             }
-            let slots = record::slots_for(&admit.plan, index);
+            let slots = record::slots_for(&admit.plan, index).into_vec();
             if candidates.is_empty() && slots.iter().all(|slot| record.slots.contains(slot)) {
                 return Decider::Shard(Some(index));
             }

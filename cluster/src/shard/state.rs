@@ -189,7 +189,7 @@ impl ShardState {
                         None,
                     ),
                     ShardCallCommand::AdmitWithOwners { admit, is_free } => {
-                        let owners = admit.facts.owners.clone();
+                        let owners = admit.facts.owners.clone().map(Box::new);
                         self.admit(
                             ShardId(batch.shard),
                             *call,
@@ -400,14 +400,14 @@ impl ShardState {
             return record;
         }
         // Only a flow changes a call's slots in a shard.
-        let slots = record.ivr.is_some().then(|| record.slots.clone());
+        let slots = record.ivr.is_some().then(|| record.slots.to_vec());
         let before = CallStatus::of(record);
         change(record);
         let status = CallStatus::of(record);
-        if status != before || slots.is_some_and(|slots| slots != record.slots) {
+        if status != before || slots.is_some_and(|slots| slots[..] != record.slots[..]) {
             self.post.write(ShardEvent::Changed(
                 id,
-                record.slots.clone(),
+                record.slots.to_vec(),
                 Box::new(status),
             ));
         }

@@ -228,11 +228,11 @@ fn caller_and_callee(call: LiveCall<'_>) -> Option<(SmolStr, Name)> {
             if caller.private || caller.restricted_to.is_some() {
                 return None;
             }
-            (&caller.number, &record.attempts.first()?.party)
+            (caller.number.as_str(), &record.attempts.first()?.party)
         }
         // A summary has From as it was received, and only a gateway is trusted with that.
         LiveCall::Summary(summary) if summary.caller.trunk().is_some() => return None,
-        LiveCall::Summary(summary) => (&summary.from, &summary.callee),
+        LiveCall::Summary(summary) => (summary.from.as_str(), &summary.callee),
     };
     Some((
         number.trim_start_matches('+').into(),

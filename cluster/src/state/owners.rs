@@ -10,6 +10,7 @@ use record::{
     Tried, TrunkOwner,
 };
 use serde::{Deserialize, Serialize};
+use smallvec::smallvec;
 use trunk::{Name, Party, Resources, TenantId};
 
 use super::{ClosingCalls, LiveCall, LiveCalls};
@@ -209,7 +210,7 @@ impl Owners {
             owner = self.of_trunk(cdr.id, trunk);
             add_called(&mut owners, owner.clone(), trunk);
         }
-        owners.attempts = vec![owner; cdr.attempts.len()];
+        owners.attempts = smallvec![owner; cdr.attempts.len()];
         owners
     }
 

@@ -11,7 +11,7 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use machine::ClusterTime;
 use record::{AttemptResult, CallRecord, Cdr, End, GatewayAttempt, HangupBy, NodeId};
-use trunk::{Evidence, Name, Party, Resources};
+use trunk::{Evidence, Name, Party, Resources, SmolStr};
 
 use super::State;
 use super::digest::Mixer;
@@ -171,7 +171,7 @@ impl<'a> Counter<'a> {
         // This end only serves to classify the attempts. Its status is one that no attempt has.
         let end = End {
             status: 0,
-            reason: String::new(),
+            reason: SmolStr::default(),
             by: HangupBy::Callee,
             at: answer.at,
             ingress_quality: None,

@@ -12,8 +12,9 @@ use record::{
     Moments, NodeId, Ports, Side, Verstat,
 };
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use trunk::settings::IdentityHeader;
-use trunk::{Direction, Host, Money, Name, Party, Slot, SmolStr, Transport};
+use trunk::{Direction, Host, Money, Name, Party, Slot, SlotList, SmolStr, Transport};
 
 use super::{Frozen, frozen, frozen_enum, unchanged};
 
@@ -42,12 +43,12 @@ frozen! { Refuse = record::Refuse {
 } }
 
 frozen! { Plan = trunk::Plan {
-    called: String, direction: Direction, tenant: Option<Name>, slots: Vec<Slot>, windows: Vec<Name>, targets: Vec<Target>,
-    emergency: bool, max_duration: Duration
+    called: SmolStr, direction: Direction, tenant: Option<Name>, slots: SlotList, windows: SmallVec<[Name; 1]>,
+    targets: Vec<Target>, emergency: bool, max_duration: Duration
 } + rating }
 
 frozen! { Target = trunk::Target {
-    party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: Vec<Slot>, is_failover: bool,
+    party: Party, uri: String, host: Host, port: Option<u16>, transport: Transport, slots: SlotList, is_failover: bool,
     registered: Option<Registration>, redirected | forwarded: Redirect
 } + forwards, service, headers, restricted, from_former_source, delivered_by, agent }
 
@@ -56,11 +57,11 @@ frozen! { Registration = trunk::Registration { route: Vec<String>, user: String 
 frozen! { Forwarded = trunk::Forwarded { trunk: Name, tenant: Option<Name>, called: String, windows: Vec<Name> } + routing_number, rating }
 
 frozen! { Caller = trunk::Caller {
-    number: String, display: Option<String>, asserted: String, source: IdentityHeader, private: bool
+    number: SmolStr, display: Option<String>, asserted: SmolStr, source: IdentityHeader, private: bool
 } + restricted_to }
 
 frozen! { Facts = record::Facts {
-    call_id: String, from: String, to: String, asserted: Option<String>, presented: Option<String>, diversion: Vec<String>,
+    call_id: SmolStr, from: SmolStr, to: SmolStr, asserted: Option<SmolStr>, presented: Option<SmolStr>, diversion: Vec<String>,
     charge_number | details: Charged, tag | tag_answer: Tags, warnings: Vec<String>
 } + link, routing_number, rating, psap_callback, owners }
 
@@ -107,19 +108,19 @@ frozen! { IvrState = record::IvrState {
 } + queue, without_flow, offer, queued_at, granted_place, queue_name, lost_attempt, note }
 
 frozen! { End = record::End {
-    status: u16, reason: String, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
+    status: u16, reason: SmolStr, by: HangupBy, at: WallTime, ingress_quality: Option<LegQuality>,
     egress_quality: Option<LegQuality>, events: Vec<String>
 } + owed }
 
 frozen! { CallRecord = record::CallRecord {
-    id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: Vec<Tried>, attempt: u16,
-    session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: Vec<Slot>, ringing_at: Option<WallTime>,
+    id: CallId, home: HomeId, epoch: Epoch, admit: Arc<Admit>, attempts: SmallVec<[Tried; 1]>, attempt: u16,
+    session_expires: Option<u32>, challenge: Option<Box<Challenged>>, slots: SlotList, ringing_at: Option<WallTime>,
     phase: Phase, moments: Moments, marks: Apart<Vec<Mark>>, ivr: Apart<Option<Box<record::IvrState>>>
 } + transfers, replaced_call_id, services, reinvite, events, order, queues, foreign, dismissals, own_invites,
   retry_flow }
 
 frozen! { Tried = record::Tried {
-    target: u16, party: Party, uri: String, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
+    target: u16, party: Party, uri: SmolStr, redirected | forwarded: Redirect, started_at: WallTime, ended: Option<AttemptEnd>
 } + keys, member, delivered_by, agent, transferred_at }
 
 frozen_enum! { Phase = record::Phase {
@@ -127,15 +128,16 @@ frozen_enum! { Phase = record::Phase {
 } }
 
 frozen! { Cdr = record::Cdr {
-    id: CallId, linked: Option<CallId>, call_id_a: String, call_id_b: Option<String>, tenant: Option<Name>,
+    id: CallId, linked: Option<CallId>, call_id_a: SmolStr, call_id_b: Option<Text>, tenant: Option<Name>,
     trunk: Option<Name>, account: Option<u16>, direction: Direction, facts: Arc<Facts>, node_start: NodeId, node_end: NodeId,
     started_at: WallTime, ringing_at: Option<WallTime>, answered_at: Option<WallTime>, ended_at: WallTime, sip_status: u16,
-    reason: String, hangup_by: HangupBy, gateway: Option<Name>, attempts: Vec<CdrAttempt>, redirect: Option<Box<CdrRedirect>>,
+    reason: SmolStr, hangup_by: HangupBy, gateway: Option<Name>, attempts: SmallVec<[CdrAttempt; 1]>,
+    redirect: Option<Box<CdrRedirect>>,
     codec_a: Option<SmolStr>, codec_b: Option<SmolStr>, ingress_quality: Option<LegQuality>, egress_quality: Option<LegQuality>,
     events: Vec<String>, price: Apart<Option<Box<trunk::Price>>>
 } + callee, cost, later_tenant, owners, queues, member_trunk, transferred_at }
 
-frozen! { CdrAttempt = record::CdrAttempt { target: String, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
+frozen! { CdrAttempt = record::CdrAttempt { target: SmolStr, status: Option<u16>, started_at: WallTime, ended_at: Option<WallTime> }
 + gateway, ringing_at, forwarded_by, keys, member }
 
 frozen! { CdrRedirect = record::CdrRedirect { server: String, to: String, rule: String, forwarded: bool } }

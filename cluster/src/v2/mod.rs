@@ -12,6 +12,8 @@ mod settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 pub(crate) use calls::{CallCommand, CallRecord, Cdr, FullRecord, IvrState, Price};
 pub use commands::OldRestore;
 pub(crate) use commands::{Edit, ShardCommand, ShardEvent};
@@ -133,6 +135,18 @@ impl<T: Frozen> Frozen for Option<T> {
 
 impl<T: Frozen> Frozen for Vec<T> {
     type Live = Vec<T::Live>;
+
+    fn of(live: &Self::Live) -> Option<Self> {
+        live.iter().map(T::of).collect()
+    }
+
+    fn into_live(self) -> Self::Live {
+        self.into_iter().map(T::into_live).collect()
+    }
+}
+
+impl<T: Frozen, const N: usize> Frozen for SmallVec<[T; N]> {
+    type Live = SmallVec<[T::Live; N]>;
 
     fn of(live: &Self::Live) -> Option<Self> {
         live.iter().map(T::of).collect()

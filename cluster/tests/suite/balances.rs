@@ -77,7 +77,7 @@ impl Prepaid {
     fn call(&mut self, node: u64, to: &str) -> (CallId, Call) {
         self.calls += 1;
         let mut admit = admit(self.calls, "t", &["g"]);
-        Arc::make_mut(&mut admit.facts).to = to.to_owned();
+        Arc::make_mut(&mut admit.facts).to = to.into();
         admit.started_at = self.wall();
         let call = CallId::new(Incarnation(1), self.calls);
         let (home, _, epoch) = self.cluster.home(&format!("n{node}"));

@@ -27,7 +27,7 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         yard,
     ]);
     let mut call = admit(1, "shop", &[]);
-    let slots = vec![slot(Scope::Trunk(name("yard")), Side::Egress)];
+    let slots = smallvec::smallvec![slot(Scope::Trunk(name("yard")), Side::Egress)];
     call.plan.targets = vec![Target {
         party: Party::Trunk {
             name: name("yard"),
@@ -37,7 +37,7 @@ fn callee(supports: u32, concurrent: u32, is_private: bool) -> Value {
         ..target("g")
     }];
     call.caller.private = is_private;
-    Arc::make_mut(&mut call.facts).presented = Some("+31207654321".to_owned());
+    Arc::make_mut(&mut call.facts).presented = Some("+31207654321".into());
     bench.admit(call);
     bench.call(1, confirm(1_800_000_001_000));
     bench.call(1, end(200, 1_800_000_002_000));

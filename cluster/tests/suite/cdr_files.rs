@@ -331,8 +331,8 @@ fn ended(n: u64) -> Bench {
     ]);
     for call in 1..=n {
         let mut admit = admit(call, if call % 4 == 0 { "u" } else { "t" }, &["g"]);
-        Arc::make_mut(&mut admit.facts).from = format!("+3120765{call:04}");
-        Arc::make_mut(&mut admit.facts).to = "+31201234567".to_owned();
+        Arc::make_mut(&mut admit.facts).from = format!("+3120765{call:04}").into();
+        Arc::make_mut(&mut admit.facts).to = "+31201234567".into();
         bench.admit(admit);
         bench.call(
             call,

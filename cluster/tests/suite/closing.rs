@@ -69,7 +69,10 @@ fn an_end_frees_the_call_at_once_and_its_row_stays_until_it_is_closed() {
 
     let live = cluster.call_on("n1");
     let digest = cluster.state.digest();
-    cluster.propose(1, Command::Closed(vec![calls[0], live, calls[2]]));
+    cluster.propose(
+        1,
+        Command::Closed(smallvec::smallvec![calls[0], live, calls[2]]),
+    );
     assert_eq!(rows(&cluster.state), [calls[1]]);
     assert!(cluster.state.call(live).is_some());
     assert_ne!(cluster.state.digest(), digest);
@@ -125,7 +128,7 @@ fn a_row_keeps_a_trunk_that_is_deleted_before_or_after_the_end() {
     end_with(&mut cluster, later, owing_end());
     for call in [earlier, later] {
         assert_eq!(cluster.state.deleted_parties(call).len(), 1);
-        cluster.propose(1, Command::Closed(vec![call]));
+        cluster.propose(1, Command::Closed(smallvec::smallvec![call]));
         assert!(cluster.state.deleted_parties(call).is_empty());
     }
 }

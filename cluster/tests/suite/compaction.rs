@@ -36,7 +36,7 @@ async fn found(seed: u64, count: u64, shard_size: u8) -> Nodes {
 async fn calls(nodes: &Nodes, numbers: Range<u64>, to: &str, ended_at: i64) {
     for number in numbers {
         let mut admit = admit(number, "t", &["g"]);
-        Arc::make_mut(&mut admit.facts).to = to.to_owned();
+        Arc::make_mut(&mut admit.facts).to = to.into();
         admit.started_at = WallTime(ended_at - 2_000);
         let admitted = ask(nodes, 1, number, CallCommand::Admit(admit.into())).await;
         assert_eq!(admitted, Outcome::Target(0));

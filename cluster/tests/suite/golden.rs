@@ -239,7 +239,7 @@ fn facts_are_stored_as_they_were_before_there_were_details() {
     let has = |charge_number: Option<&str>, details: Option<Details>, expected: &[u8]| {
         let charge_number = charge_number.map(str::to_owned);
         let facts = Facts {
-            call_id: "c".to_owned(),
+            call_id: "c".into(),
             charge_number,
             details: details.map(Box::new),
             ..Facts::default()

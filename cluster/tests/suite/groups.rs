@@ -43,7 +43,7 @@ impl Centre {
         call.plan.targets = vec![Target {
             party: desk,
             uri: uri.to_owned(),
-            slots: Vec::new(),
+            slots: trunk::SlotList::new(),
             ..target("g")
         }];
         self.bench.admit(call)

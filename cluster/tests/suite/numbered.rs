@@ -97,7 +97,7 @@ fn a_rate_for_incoming_calls_of_80f8b23_has_a_mark_before_its_prefix() {
 
 #[test]
 fn an_optional_field_may_be_absent_and_an_unknown_number_is_an_error() {
-    let reason = "r".to_owned();
+    let reason = "r".into();
     let by = HangupBy::Callee;
     let at = WallTime(8);
     let end = End {

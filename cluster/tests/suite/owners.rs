@@ -53,7 +53,7 @@ fn lagging_admission() -> (Bench, Admit) {
         .clone_from(&call.plan.called);
     call.plan.tenant = Some(name("shop"));
     let owners = AdmittedOwners::new(Some(&name("shop")), [&name("t")], bench.state.resources());
-    Arc::make_mut(&mut call.facts).owners = Some(Box::new(owners));
+    Arc::make_mut(&mut call.facts).owners = Some(owners);
     (bench, call)
 }
 
@@ -93,7 +93,7 @@ fn a_closing_call_does_not_get_the_trunk_of_its_next_owner() {
     bench.put(customer("buyer"));
     assert_eq!(bench.state.owners().handed_over(id), [name("t")]);
     let row = bench.state.closing().get(id).unwrap().clone();
-    bench.apply(vec![Command::Closed(vec![id])]);
+    bench.apply(vec![Command::Closed(smallvec::smallvec![id])]);
     assert!(bench.state.owners().handed_over(id).is_empty());
 
     let from_shard = ShardCommand::FetchClosing(ShardId(1), vec![row]);

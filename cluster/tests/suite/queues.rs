@@ -48,7 +48,7 @@ fn agent() -> Target {
     };
     Target {
         party,
-        slots: vec![slot(desk(), Side::Egress)],
+        slots: smallvec::smallvec![slot(desk(), Side::Egress)],
         ..target("pbx")
     }
 }
@@ -62,7 +62,7 @@ fn incoming(number: u64, at: i64) -> Admit {
     call.plan.slots.clear();
     call.plan.targets = vec![Target {
         uri: "flow:line".to_owned(),
-        slots: Vec::new(),
+        slots: trunk::SlotList::new(),
         ..agent()
     }];
     call

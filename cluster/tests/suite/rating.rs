@@ -28,7 +28,7 @@ fn tariff() -> Resource {
 /// A call of 2.5 seconds, which began at its commit.
 fn call(bench: &mut Bench, n: u64) {
     let mut admit = admit(n, "t", &["g"]);
-    Arc::make_mut(&mut admit.facts).to = "+31201234567".to_owned();
+    Arc::make_mut(&mut admit.facts).to = "+31201234567".into();
     bench.admit(admit);
     bench.call(n, confirm(1_800_000_001_000));
     bench.call(n, end(200, 1_800_000_003_500));
@@ -90,7 +90,7 @@ fn a_rate_in_dialled_form_comes_first_from_version_16_on() {
     ]);
     let call_mobile = |bench: &mut Bench, n| {
         let mut admit = admit(n, "t", &["g"]);
-        Arc::make_mut(&mut admit.facts).to = "0612345678".to_owned();
+        Arc::make_mut(&mut admit.facts).to = "0612345678".into();
         Arc::make_mut(&mut admit.facts).rating = Some(Box::new(trunk::Rating::Canonical(
             "+31612345678".to_owned(),
         )));
@@ -265,7 +265,7 @@ fn ps7_the_amounts_of_twenty_calls_are_those_of_a_table_made_by_hand() {
     let table = AMOUNTS;
     for ((from, to, ms, _, _), n) in table.iter().zip(1..) {
         let mut admit = admit(n, from, &["g"]);
-        Arc::make_mut(&mut admit.facts).to = (*to).to_owned();
+        Arc::make_mut(&mut admit.facts).to = (*to).into();
         bench.admit(admit);
         let answered = 1_800_000_001_000;
         if *ms > 0 {

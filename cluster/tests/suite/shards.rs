@@ -118,7 +118,7 @@ async fn call(
     change: impl FnOnce(&mut Admit),
 ) -> CallOutcome {
     let mut admit = admit(number, "t", &["g", "h"]);
-    Arc::make_mut(&mut admit.facts).to = "+31201234567".to_owned();
+    Arc::make_mut(&mut admit.facts).to = "+31201234567".into();
     change(&mut admit);
     ask(nodes, node, number, CallCommand::Admit(admit.into())).await
 }
@@ -808,7 +808,7 @@ fn a_shards_call_is_reserved_and_pinned_by_its_canonical_number() {
         )
         .await;
         let national = |admit: &mut Admit| {
-            Arc::make_mut(&mut admit.facts).to = "0201234567".to_owned();
+            Arc::make_mut(&mut admit.facts).to = "0201234567".into();
             Arc::make_mut(&mut admit.facts).rating = Some(Box::new(trunk::Rating::Canonical(
                 "+31201234567".to_owned(),
             )));
@@ -865,7 +865,7 @@ fn a_late_call_in_a_shard_is_not_given_to_the_next_owner_of_the_trunk() {
         calls(&nodes, &[1], 0..10).await;
         call(&nodes, 1, 10, |admit| {
             admit.plan.tenant = Some(name("shop"));
-            Arc::make_mut(&mut admit.facts).owners = Some(Box::new(owners));
+            Arc::make_mut(&mut admit.facts).owners = Some(owners);
         })
         .await;
         pause(500).await;

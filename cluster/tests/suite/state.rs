@@ -214,7 +214,8 @@ fn a_call_in_and_out_on_one_trunk_takes_two_slots_of_it() {
     let hairpin = |n| {
         let mut hairpin = admit(n, "t", &["g"]);
         hairpin.plan.targets = vec![target("g")];
-        hairpin.plan.targets[0].slots = vec![slot(Scope::Trunk(name("t")), Side::Egress)];
+        hairpin.plan.targets[0].slots =
+            smallvec::smallvec![slot(Scope::Trunk(name("t")), Side::Egress)];
         hairpin
     };
     assert_eq!(bench.admit(hairpin(1)), Call::Target(0));
@@ -230,7 +231,7 @@ fn a_call_that_turns_back_to_its_own_full_trunk_finds_the_callee_full() {
     let mut bench = bench();
     bench.put(vec![trunk("t", |t| t.settings.limits.concurrent = Some(1))]);
     let mut back = admit(1, "t", &["h", "h"]);
-    back.plan.targets[1].slots = vec![slot(Scope::Trunk(name("t")), Side::Egress)];
+    back.plan.targets[1].slots = smallvec::smallvec![slot(Scope::Trunk(name("t")), Side::Egress)];
     assert_eq!(bench.admit(back), Call::Target(0));
     assert_eq!(
         limited(&bench.call(1, attempt(1, 1))),

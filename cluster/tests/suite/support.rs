@@ -22,6 +22,7 @@ use record::{
     Admit, CallCommand, CallId, Change, Confirm, End, Epoch, Facts, Flow, HangupBy, HomeId,
     Incarnation, InviteKey, LegState, NodeId,
 };
+use smallvec::smallvec;
 use trunk::{
     Direction, Gateway, Host, Name, Party, Plan, Resource, Scope, Side, Slot, Target, Transport,
     Trunk,
@@ -266,7 +267,7 @@ pub fn target(gateway: &str) -> Target {
         host: Host::Name(format!("{gateway}.example.com")),
         port: None,
         transport: Transport::Udp,
-        slots: vec![slot(Scope::Gateway(name(gateway)), Side::Egress)],
+        slots: smallvec![slot(Scope::Gateway(name(gateway)), Side::Egress)],
         is_failover: false,
         registered: None,
         redirected: None,
@@ -311,25 +312,25 @@ pub fn admit(n: u64, from: &str, gateways: &[&str]) -> Admit {
         },
         plan: Plan {
             rating: None,
-            called: "+31201234567".to_owned(),
+            called: "+31201234567".into(),
             direction: Direction::Out,
             tenant: None,
-            slots: vec![slot(Scope::Trunk(name(from)), Side::Ingress)],
-            windows: vec![name(from)],
+            slots: smallvec![slot(Scope::Trunk(name(from)), Side::Ingress)],
+            windows: smallvec![name(from)],
             targets: gateways.iter().map(|gateway| target(gateway)).collect(),
             emergency: false,
             max_duration: Duration::from_secs(4 * 3600),
         },
         caller: trunk::Caller {
-            number: "+31207654321".to_owned(),
+            number: "+31207654321".into(),
             display: None,
-            asserted: String::new(),
+            asserted: "".into(),
             source: trunk::settings::IdentityHeader::From,
             private: false,
             restricted_to: None,
         },
         facts: Arc::new(Facts {
-            call_id: format!("call-{n}@example.com"),
+            call_id: format!("call-{n}@example.com").into(),
             ..Facts::default()
         }),
         emergency: false,
@@ -389,7 +390,7 @@ pub fn confirm(at: i64) -> CallCommand {
 pub fn end(status: u16, at: i64) -> CallCommand {
     CallCommand::Change(Change::End(Box::new(End {
         status,
-        reason: "normal".to_owned(),
+        reason: "normal".into(),
         by: HangupBy::Caller,
         at: WallTime(at),
         ingress_quality: None,

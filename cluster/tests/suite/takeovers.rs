@@ -24,7 +24,7 @@ fn last(cluster: &TestCluster, home: &str) -> TakeoverEntry {
 fn end_for(cluster: &mut TestCluster, call: CallId, reason: &str) {
     let mut command = end(503, 1_800_000_002_000);
     if let CallCommand::Change(Change::End(end)) = &mut command {
-        end.reason = reason.to_owned();
+        end.reason = reason.into();
     }
     let home = cluster.home_of(call);
     let held = cluster.state.home(home).unwrap().clone();

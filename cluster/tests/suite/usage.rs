@@ -47,7 +47,7 @@ pub async fn call(cluster: &Cluster, n: u64, at: i64, seconds: i64) {
     let mut admit = admit(n, "t", &["g"]);
     admit.started_at = WallTime(at);
     admit.plan.tenant = Some(name("house"));
-    Arc::make_mut(&mut admit.facts).to = "+31201234567".to_owned();
+    Arc::make_mut(&mut admit.facts).to = "+31201234567".into();
     let call = CallId::new(booted.incarnation, n);
     let held = &booted.homes[0];
     for command in [

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use dialog::Text;
 use machine::WallTime;
 use machine::museum::planted;
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use smallvec::SmallVec;
 use trunk::{Direction, Name, Party, Price, Pricing, Rated, Resources, Scope, SmolStr, TenantId};
 
 use crate::callee::CdrCallee;
@@ -22,7 +24,7 @@ use crate::{
 pub struct CdrAttempt {
     /// The Request-URI.
     #[serde(index = 1)]
-    pub target: String,
+    pub target: SmolStr,
     /// The final status; absent for the one that never ended.
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
@@ -77,10 +79,10 @@ pub struct Cdr {
     pub linked: Option<CallId>,
     /// Call-ID of the caller's leg.
     #[serde(index = 3)]
-    pub call_id_a: String,
+    pub call_id_a: SmolStr,
     /// Call-ID of the callee's leg, if one was tried.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
-    pub call_id_b: Option<String>,
+    pub call_id_b: Option<Text>,
     /// The trunk's tenant.
     #[serde(index = 5, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
@@ -119,7 +121,7 @@ pub struct Cdr {
     pub sip_status: u16,
     /// Why it ended.
     #[serde(index = 17)]
-    pub reason: String,
+    pub reason: SmolStr,
     /// The initiator of the hangup.
     #[serde(index = 18)]
     pub hangup_by: HangupBy,
@@ -127,8 +129,8 @@ pub struct Cdr {
     #[serde(index = 19, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Name>,
     /// Every attempt.
-    #[serde(index = 20, skip_serializing_if = "Vec::is_empty")]
-    pub attempts: Vec<CdrAttempt>,
+    #[serde(index = 20, skip_serializing_if = "SmallVec::is_empty")]
+    pub attempts: SmallVec<[CdrAttempt; 1]>,
     /// The last redirect that was followed.
     #[serde(index = 21, skip_serializing_if = "Option::is_none")]
     pub redirect: Option<Box<CdrRedirect>>,
@@ -332,7 +334,7 @@ impl Cdr {
     pub fn ended(
         record: &CallRecord,
         end: &End,
-        call_id_b: Option<String>,
+        call_id_b: Option<Text>,
         nodes: (NodeId, NodeId),
     ) -> Cdr {
         let mut cdr = Cdr::begin(record.id, &record.admit, nodes);
@@ -341,7 +343,7 @@ impl Cdr {
             Phase::Answered { confirm, .. } if end.status < 300 => Some(confirm),
             Phase::Answered { .. } | Phase::Ringing { .. } => None,
         };
-        cdr.call_id_b = record.egress_call_id().map(str::to_owned).or(call_id_b);
+        cdr.call_id_b = record.egress_call_id().cloned().or(call_id_b);
         // The times come from the clocks of several nodes, so each is clamped to the one before it (I-30).
         cdr.ringing_at = record.ringing_at.map(|at| at.max(cdr.started_at));
         cdr.answered_at = answered.map(|confirm| {
@@ -369,7 +371,7 @@ impl Cdr {
             let by = tried.redirected.as_ref()?;
             Some(Box::new(CdrRedirect {
                 server: by.server.clone(),
-                to: tried.uri.clone(),
+                to: tried.uri.to_string(),
                 rule: by.rule.clone(),
                 forwarded: by.reauthorized,
             }))
@@ -435,7 +437,7 @@ impl Cdr {
     pub fn so_far(record: &CallRecord, now: WallTime, node: NodeId) -> Cdr {
         let end = End {
             status: 200,
-            reason: String::new(),
+            reason: SmolStr::default(),
             by: HangupBy::System,
             at: now,
             ingress_quality: None,
@@ -489,7 +491,8 @@ impl Cdr {
             .iter()
             .zip(&cdr.attempts)
             .filter(|(tried, _)| is_forwarded(tried));
-        let attempts: Vec<CdrAttempt> = attempts.map(|(_, attempt)| attempt.clone()).collect();
+        let attempts: SmallVec<[CdrAttempt; 1]> =
+            attempts.map(|(_, attempt)| attempt.clone()).collect();
         let is_last_forwarded = record.attempts.last().is_some_and(is_forwarded);
         let mut answered_at = if is_last_forwarded {
             cdr.answered_at
@@ -515,13 +518,13 @@ impl Cdr {
             _ => (cdr.ended_at, cdr.sip_status),
         };
         let mut facts = Facts {
-            to: forwarded.called.clone(),
+            to: SmolStr::new(&forwarded.called),
             routing_number: forwarded.routing_number.clone(),
             rating: forwarded.rating.clone(),
             ..Facts::clone(&cdr.facts)
         };
         if record.admit.caller.private {
-            facts.presented = Some(Facts::WITHHELD.to_owned());
+            facts.presented = Some(Facts::WITHHELD.into());
         }
         Some(Cdr {
             id: cdr.id.forwarded(),
@@ -563,7 +566,7 @@ impl Cdr {
         let refusal = limit::refusal(limited, resources, &admit.plan);
         let mut cdr = Cdr::begin(id, admit, (node, node));
         cdr.sip_status = refusal.status;
-        cdr.reason = refusal.text;
+        cdr.reason = refusal.text.into();
         if limited.egress {
             cdr.callee = CdrCallee::full(admit);
         }
@@ -581,7 +584,7 @@ impl Cdr {
         );
         cdr.tenant = refuse.tenant.clone();
         cdr.sip_status = refuse.status;
-        cdr.reason = refuse.reason.clone();
+        cdr.reason = SmolStr::new(&refuse.reason);
         cdr
     }
 
@@ -634,10 +637,10 @@ impl Cdr {
             answered_at: None,
             ended_at: at,
             sip_status: 500,
-            reason: String::new(),
+            reason: SmolStr::default(),
             hangup_by: HangupBy::System,
             gateway,
-            attempts: Vec::new(),
+            attempts: SmallVec::new(),
             redirect: None,
             codec_a: None,
             codec_b: None,

@@ -3,6 +3,7 @@
 use machine::WallTime;
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use trunk::SmolStr;
 
 use crate::Owed;
 
@@ -14,7 +15,7 @@ pub struct End {
     pub status: u16,
     /// The reason as text.
     #[serde(index = 2)]
-    pub reason: String,
+    pub reason: SmolStr,
     /// The initiator of the hangup.
     #[serde(index = 3)]
     pub by: HangupBy,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use passport::{Attestation, Verstat};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::Rating;
+use trunk::{Rating, SmolStr};
 
 use crate::Admit;
 use crate::owners::AdmittedOwners;
@@ -15,19 +15,19 @@ use crate::transfers::Link;
 pub struct Facts {
     /// Call-ID of the caller's leg.
     #[serde(index = 1)]
-    pub call_id: String,
+    pub call_id: SmolStr,
     /// The number in From, as received.
     #[serde(index = 2)]
-    pub from: String,
+    pub from: SmolStr,
     /// The number called, as received, without prefix.
     #[serde(index = 3)]
-    pub to: String,
+    pub to: SmolStr,
     /// P-Asserted-Identity or Remote-Party-ID, as received.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
-    pub asserted: Option<String>,
+    pub asserted: Option<SmolStr>,
     /// The caller ID that the callee sees.
     #[serde(index = 5, skip_serializing_if = "Option::is_none")]
-    pub presented: Option<String>,
+    pub presented: Option<SmolStr>,
     /// Diversions in order, as `number;reason`.
     #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
     pub diversion: Vec<String>,
@@ -60,7 +60,7 @@ pub struct Facts {
     pub psap_callback: Option<()>,
     /// The owners that the admitting node knew. Since version 16, in a cluster with tenants.
     #[serde(index = 63, skip_serializing_if = "Option::is_none")]
-    pub owners: Option<Box<AdmittedOwners>>,
+    pub owners: Option<AdmittedOwners>,
 }
 
 impl Facts {

@@ -206,7 +206,7 @@ mod tests {
             cdr.sip_status = words.last().unwrap().parse().unwrap();
             cdr.ended_at = WallTime(at + 3_000);
             cdr.attempts.push(CdrAttempt {
-                target: String::new(),
+                target: "".into(),
                 status: Some(cdr.sip_status),
                 started_at: WallTime(at),
                 ended_at: Some(cdr.ended_at),

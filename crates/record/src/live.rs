@@ -7,11 +7,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dialog::Text;
 use machine::museum::planted;
 use machine::{ClusterTime, WallTime};
 use serde::{Deserialize, Serialize};
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
-use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, Target};
+use smallvec::SmallVec;
+use trunk::{Forwarded, Name, Party, Plan, Redirected, Scope, Slot, SlotList, SmolStr, Target};
 
 use crate::conversation::linked_call;
 use crate::id::{CallId, Epoch, HomeId};
@@ -52,7 +54,7 @@ pub struct Tried {
     pub party: Party,
     /// The Request-URI.
     #[serde(index = 3)]
-    pub uri: String,
+    pub uri: SmolStr,
     /// The redirect that led to it.
     #[serde(index = 4, skip_serializing_if = "Option::is_none")]
     pub redirected: Option<Box<Redirected>>,
@@ -140,8 +142,8 @@ pub struct CallRecord {
     #[serde(index = 4)]
     pub admit: Arc<Admit>,
     /// Every attempt so far; the last is the current one.
-    #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
-    pub attempts: Vec<Tried>,
+    #[serde(index = 5, skip_serializing_if = "SmallVec::is_empty")]
+    pub attempts: SmallVec<[Tried; 1]>,
     /// The number of the current attempt (retries at one target count too).
     #[serde(index = 6)]
     pub attempt: u16,
@@ -152,8 +154,8 @@ pub struct CallRecord {
     #[serde(index = 8, skip_serializing_if = "Option::is_none")]
     pub challenge: Option<Box<Challenged>>,
     /// The slots that it holds now.
-    #[serde(index = 9, skip_serializing_if = "Vec::is_empty")]
-    pub slots: Vec<Slot>,
+    #[serde(index = 9, skip_serializing_if = "SmallVec::is_empty")]
+    pub slots: SlotList,
     /// When 18x was first relayed.
     #[serde(index = 10, skip_serializing_if = "Option::is_none")]
     pub ringing_at: Option<WallTime>,
@@ -174,7 +176,7 @@ pub struct CallRecord {
     pub transfers: Option<Box<TransferRecord>>,
     /// The Call-ID of the callee's original leg, once that has been replaced.
     #[serde(index = 16, skip_serializing_if = "Option::is_none")]
-    pub replaced_call_id: Option<Arc<str>>,
+    pub replaced_call_id: Option<Text>,
     /// Its recordings, listeners and orders.
     #[serde(index = 17, skip_serializing_if = "Option::is_none")]
     pub services: Option<Box<ServiceRecord>>,
@@ -218,11 +220,11 @@ impl CallRecord {
             id,
             home,
             epoch,
-            attempts: Vec::new(),
+            attempts: SmallVec::new(),
             attempt: 0,
             session_expires: None,
             challenge: None,
-            slots: Vec::new(),
+            slots: SlotList::new(),
             ringing_at: None,
             phase: Phase::Ringing {
                 early: Vec::new(),
@@ -488,14 +490,14 @@ impl CallRecord {
     }
 
     /// The Call-ID of the callee's leg, once a response of the callee named it.
-    pub fn egress_call_id(&self) -> Option<&str> {
+    pub fn egress_call_id(&self) -> Option<&Text> {
         match &self.phase {
             Phase::Answered { confirm, .. } => Some(
                 self.replaced_call_id
-                    .as_deref()
-                    .unwrap_or(&*confirm.egress.dialog.call_id),
+                    .as_ref()
+                    .unwrap_or(&confirm.egress.dialog.call_id),
             ),
-            Phase::Ringing { early, .. } => early.last().map(|progress| &*progress.dialog.call_id),
+            Phase::Ringing { early, .. } => early.last().map(|progress| &progress.dialog.call_id),
         }
     }
 
@@ -544,7 +546,7 @@ impl CallRecord {
     }
 
     /// The slots that the call would hold on `target` of its plan.
-    pub fn slots_for(&self, target: u16) -> Vec<Slot> {
+    pub fn slots_for(&self, target: u16) -> SlotList {
         slots_for(&self.admit.plan, target)
     }
 
@@ -596,7 +598,7 @@ impl CallRecord {
             self.attempts.push(Tried {
                 target,
                 party: chosen.party.clone(),
-                uri: chosen.uri.to_string(),
+                uri: SmolStr::new(&chosen.uri),
                 redirected: chosen.redirected.clone(),
                 forwarded: chosen.forwarded.clone(),
                 member: chosen.member().cloned(),
@@ -707,7 +709,7 @@ impl CallRecord {
         if let (Phase::Answered { confirm, .. }, Side::Egress) = (&mut self.phase, side) {
             confirm.delayed_offer = false;
             self.replaced_call_id
-                .get_or_insert_with(|| old.dialog.call_id.as_str().into());
+                .get_or_insert_with(|| Text::from(old.dialog.call_id.as_str()));
         }
         if let Some(tried) = self.attempts.last_mut()
             && tried.member.is_some()
@@ -750,7 +752,7 @@ impl CallRecord {
                 name: ivr.owner,
                 account: None,
             },
-            uri: format!("call:{other}"),
+            uri: format!("call:{other}").into(),
             member: None,
             delivered_by: None,
             agent: None,
@@ -866,11 +868,10 @@ impl CallRecord {
 }
 
 /// The slots that a call of `plan` holds while `target` is tried: the caller's and the target's, none twice.
-pub fn slots_for(plan: &Plan, target: u16) -> Vec<Slot> {
+pub fn slots_for(plan: &Plan, target: u16) -> SlotList {
     let target = plan.targets.get(usize::from(target));
     let of_target = target.map_or(&[][..], |target| &target.slots);
-    let mut slots = Vec::with_capacity(plan.slots.len() + of_target.len());
-    slots.extend_from_slice(&plan.slots);
+    let mut slots = plan.slots.clone();
     for slot in of_target {
         if !slots.contains(slot) {
             slots.push(slot.clone());

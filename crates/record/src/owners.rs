@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use smallvec::SmallVec;
 use trunk::{Name, Plan, Resources, Target, TenantId};
 
 use crate::AttemptEnd;
@@ -17,8 +18,8 @@ pub struct CdrOwners {
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
     pub trunk: Option<TenantId>,
     /// That of each attempt. An attempt at a gateway belongs to the tenant that pays for it.
-    #[serde(index = 3, skip_serializing_if = "Vec::is_empty")]
-    pub attempts: Vec<Option<TenantId>>,
+    #[serde(index = 3, skip_serializing_if = "SmallVec::is_empty")]
+    pub attempts: SmallVec<[Option<TenantId>; 1]>,
     /// The other tenants that were called. They are shown the CDR as an incoming call.
     #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
     pub called: Vec<CalledTenant>,

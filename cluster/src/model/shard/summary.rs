@@ -118,9 +118,9 @@ impl CallSummary {
             party: caller,
             tenant,
             facts: Facts {
-                call_id,
-                from,
-                to: to.to_owned(),
+                call_id: call_id.into(),
+                from: from.into(),
+                to: to.into(),
                 rating,
                 ..Facts::default()
             },
@@ -174,21 +174,21 @@ impl Admitted {
             callee: admit.plan.targets.first()?.party.clone(),
             tenant: admit.plan.tenant.clone(),
             direction: admit.plan.direction,
-            call_id: admit.facts.call_id.clone(),
-            from: admit.facts.from.clone(),
+            call_id: admit.facts.call_id.to_string(),
+            from: admit.facts.from.to_string(),
             to: match admit.facts.canonical() {
                 Some(canonical) => format!("{}\n{canonical}", admit.facts.to),
-                None => admit.facts.to.clone(),
+                None => admit.facts.to.to_string(),
             },
             started_at: admit.started_at,
             answered_at: None,
-            slots: record::slots_for(&admit.plan, 0),
+            slots: record::slots_for(&admit.plan, 0).into_vec(),
             ports: admit.ports.clone(),
             status: None,
         };
         Some(Admitted {
             summary: Arc::new(summary),
-            windows: admit.plan.windows.clone(),
+            windows: admit.plan.windows.to_vec(),
             proof: admit.proof,
         })
     }

@@ -139,7 +139,7 @@ fn closed_calls_share_one_command_and_start_a_batch_only_in_an_idle_stream() {
     assert!(sent(&proposer, clock.turn(500_000)).is_none());
     proposer.submit(Command::Tick, Urgency::Urgent);
     let shared = sent(&proposer, clock.now()).expect("at once");
-    let both = Command::Closed(vec![CallId(1), CallId(2)]);
+    let both = Command::Closed(smallvec::smallvec![CallId(1), CallId(2)]);
     assert_eq!(shared.batch.commands, [Command::Tick, both]);
     proposer.note_closed(CallId(3));
     assert_eq!(proposer.pending_closed().len(), 3);
@@ -147,7 +147,10 @@ fn closed_calls_share_one_command_and_start_a_batch_only_in_an_idle_stream() {
     assert!(sent(&proposer, clock.turn(2_000_000)).is_none());
     proposer.flush_closed(idle);
     let alone = sent(&proposer, clock.now()).expect("idle for 2 s");
-    assert_eq!(alone.batch.commands, [Command::Closed(vec![CallId(3)])]);
+    assert_eq!(
+        alone.batch.commands,
+        [Command::Closed(smallvec::smallvec![CallId(3)])]
+    );
 }
 
 #[test]

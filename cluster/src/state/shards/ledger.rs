@@ -472,7 +472,7 @@ impl Ledger<'_> {
 fn merged_end(record: &CallRecord) -> End {
     End {
         status: MERGED,
-        reason: "its INVITE came again, and is another call".to_owned(),
+        reason: "its INVITE came again, and is another call".into(),
         by: HangupBy::System,
         at: record.admit.started_at,
         ingress_quality: None,

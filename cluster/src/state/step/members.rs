@@ -118,7 +118,7 @@ pub(super) fn note_setback(step: &mut CallStep<'_>, record: &CallRecord, setback
 fn assured_slots(step: &CallStep<'_>, admit: &Admit, record: Option<&CallRecord>) -> Vec<Slot> {
     let mut slots = record
         .map_or(&admit.plan.slots, |record| &record.slots)
-        .clone();
+        .to_vec();
     if record.is_none() {
         slots.extend(PlacedChannel::passing_to(step.state, admit).map(|passed| passed.slot));
     }

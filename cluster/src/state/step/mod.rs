@@ -380,7 +380,7 @@ impl CallStep<'_> {
         // One atomic step: no other call can take the slot in between, and none is held twice.
         let member_slots = members::granted_member_slots(self, &admit, target, Some(record));
         let mut wanted = record::slots_for(&admit.plan, target);
-        wanted.extend_from_slice(&member_slots);
+        wanted.extend(member_slots.iter().cloned());
         let mut released: Vec<Slot> = record
             .slots
             .iter()

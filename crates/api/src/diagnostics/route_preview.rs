@@ -209,7 +209,7 @@ pub(crate) async fn get(
         if let Ok(plan) = plan {
             way.price = payer.and_then(|trunk| price(trunk, &plan, &context, routing));
             way.targets = targets(trunk, &plan, &context, routing);
-            way.called = plan.called;
+            way.called = plan.called.into();
         }
     }
     Ok(Json(way))

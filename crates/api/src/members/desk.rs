@@ -122,8 +122,8 @@ impl DeskCall {
         });
         DeskCall {
             outgoing: admit.calling_agent.as_ref() == Some(agent),
-            from: is_shown.then(|| admit.caller.number.clone()),
-            to: admit.facts.to.clone(),
+            from: is_shown.then(|| admit.caller.number.to_string()),
+            to: admit.facts.to.to_string(),
             queue: visit.map(|visit| visit.name.as_ref().unwrap_or(&visit.queue.flow).to_string()),
         }
     }

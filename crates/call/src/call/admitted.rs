@@ -86,7 +86,7 @@ impl Call {
             let status = failure.status();
             let reason = failure.reason();
             cx.await_commit();
-            return self.end(status, reason, HangupBy::System, None);
+            return self.end(status, reason.into(), HangupBy::System, None);
         }
         invitation.send_provisional(cx, 100);
         let postponed = self.postponed.take();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::{Instant, WallTime};
 use record::{End, HangupBy, LegQuality};
+use smol_str::SmolStr;
 
 use crate::base::call_context::{CallState, CallTimer};
 use crate::base::hangup::Hangup;
@@ -81,11 +82,11 @@ impl Call {
             self.acknowledge_callee(&Bytes::new());
         }
         self.dialogs.hang_up(&mut self.cx, &hangup);
-        self.end(200, hangup.reason.into_owned(), hangup.by, hangup.at);
+        self.end(200, hangup.reason.into(), hangup.by, hangup.at);
     }
 
     /// Releases the media, and proposes the end once the relay has given its statistics.
-    pub(super) fn end(&mut self, status: u16, reason: String, by: HangupBy, at: Option<WallTime>) {
+    pub(super) fn end(&mut self, status: u16, reason: SmolStr, by: HangupBy, at: Option<WallTime>) {
         let at = at.map_or(self.cx.wall(), |at| at.min(self.cx.wall()));
         let end = Box::new(End {
             status,

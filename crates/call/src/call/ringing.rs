@@ -376,7 +376,7 @@ impl Call {
         let reason = failure.reason();
         invitation.decide(failure);
         self.cx.await_commit();
-        self.end(status, reason, by, None);
+        self.end(status, reason.into(), by, None);
         if planted("refusal-before-commit") {
             self.send_failure();
         }

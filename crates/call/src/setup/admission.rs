@@ -7,7 +7,7 @@ use machine::WallTime;
 use record::{Admit, AdmittedOwners, Change, Facts, InviteKey, Link, Ports, Side};
 use sip::{Message, Name as Header, NameAddr};
 use trunk::settings::Settings;
-use trunk::{Agents, Caller, DialPlan, Lookups, Name, Party, Plan, Resources, Routing};
+use trunk::{Agents, Caller, DialPlan, Lookups, Name, Party, Plan, Resources, Routing, SmolStr};
 
 use crate::base::call_context::CallContext;
 use crate::base::io::{Arrival, TakePorts};
@@ -153,9 +153,9 @@ fn owners<'a>(
     context: &Context,
     tenant: Option<&Name>,
     trunks: impl IntoIterator<Item = &'a Name>,
-) -> Option<Box<AdmittedOwners>> {
+) -> Option<AdmittedOwners> {
     let is_stored = !context.resources.tenants.is_empty() && context.features().separates_tenants;
-    is_stored.then(|| Box::new(AdmittedOwners::new(tenant, trunks, &context.resources)))
+    is_stored.then(|| AdmittedOwners::new(tenant, trunks, &context.resources))
 }
 
 /// Takes the ports of a new call. The reserve is for the audio of emergency calls: video and text get only ports that any
@@ -289,7 +289,7 @@ fn examine(
     facts.asserted = Some(caller.asserted.clone()).filter(|asserted| !asserted.is_empty());
     facts.presented = Some(caller.number.clone()).filter(|number| !number.is_empty());
     if caller.private && arrival.party.trunk().is_none() {
-        facts.presented = Some(Facts::WITHHELD.to_owned());
+        facts.presented = Some(Facts::WITHHELD.into());
     }
     check_charge_number(resources, &arrival.party, facts);
     if assertion.is_some() {
@@ -430,10 +430,10 @@ fn warn_of_missing_payer(settings: Option<&trunk::Settings>, caller_id: &str, fa
 }
 
 /// The caller ID that a carrier would get, if any price depends on it.
-pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Party) -> String {
+pub(super) fn priced_caller(context: &Context, message: &Message<'_>, party: &Party) -> SmolStr {
     let resources = &context.resources;
     if !resources.prices_depend_on_caller() {
-        return String::new();
+        return SmolStr::default();
     }
     let caller = with_identities(message, |received| match party {
         Party::Trunk { name, .. } => {
@@ -510,10 +510,10 @@ fn tenant(resources: &Resources, party: &Party) -> Option<Name> {
 
 /// Collects the CDR fields that describe the parties.
 fn gather(message: &Message<'_>, called: &str, settings: Option<&Settings>, facts: &mut Facts) {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let text = |bytes: &[u8]| SmolStr::new(String::from_utf8_lossy(bytes));
     let number = |written: &str| match settings.map(|settings| settings.identity.number(written)) {
-        Some(number) if !number.is_empty() => number.into_owned(),
-        _ => trunk::clipped(written),
+        Some(number) if !number.is_empty() => SmolStr::new(number),
+        _ => trunk::clipped(written).into(),
     };
     facts.call_id = message.call_id().map(text).unwrap_or_default();
     facts.from = message
@@ -530,7 +530,7 @@ fn gather(message: &Message<'_>, called: &str, settings: Option<&Settings>, fact
         })
         .collect();
     let charged = message.find(b"P-Charge-Info").and_then(NameAddr::parse);
-    facts.charge_number = charged.map(|charged| number(&named(&charged)));
+    facts.charge_number = charged.map(|charged| number(&named(&charged)).into());
     if let Some((tag, warning)) = tag(message, settings) {
         facts.tag = Some(tag);
         facts.warnings.extend(warning);

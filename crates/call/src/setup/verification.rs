@@ -85,7 +85,7 @@ impl Inquiry {
                 .chain(is_alias.then(|| to.clone()))
                 .collect();
             Claim {
-                orig: caller.number,
+                orig: caller.number.into(),
                 dest,
                 to,
                 tokens: tokens(&message),

@@ -19,7 +19,7 @@ pub(crate) fn pass_called(resources: &Resources, sender: &Party, written: &str, 
             continue;
         };
         let number = trunk::split_uri(&target.uri).and_then(|(_, user, _)| user.split(';').next());
-        let mut forms = [&plan.called].into_iter().chain(&canonical);
+        let mut forms = [&*plan.called].into_iter().chain(canonical.as_deref());
         if forms.any(|form| number == Some(&trunk::escaped(&to.identity.sent(form)))) {
             to.outbound
                 .pass_parameters(of_trunk(resources, sender), written, target);

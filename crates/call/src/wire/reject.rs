@@ -299,11 +299,11 @@ mod tests {
             called: "+31201234567".into(),
             direction: trunk::Direction::Out,
             tenant: None,
-            slots: vec![
+            slots: smallvec::smallvec![
                 slot(Scope::Trunk(name("easy")), Side::Ingress),
                 slot(Scope::Gateway(name("carrier")), Side::Egress),
             ],
-            windows: Vec::new(),
+            windows: smallvec::smallvec![],
             targets: Vec::new(),
             emergency: false,
             rating: None,

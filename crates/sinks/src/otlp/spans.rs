@@ -345,9 +345,9 @@ mod tests {
             },
             tenant: None,
             facts: Facts {
-                call_id: "a@b".to_owned(),
-                from: "1".to_owned(),
-                to: "2".to_owned(),
+                call_id: "a@b".into(),
+                from: "1".into(),
+                to: "2".into(),
                 ..Facts::default()
             },
             status: 403,
@@ -376,7 +376,7 @@ mod tests {
     #[test]
     fn an_attempt_is_a_child_span_with_its_failure() {
         let attempt = |target: &str, status, from, to| CdrAttempt {
-            target: target.to_owned(),
+            target: target.into(),
             status: Some(status),
             started_at: WallTime(from),
             ended_at: Some(WallTime(to)),
@@ -390,12 +390,13 @@ mod tests {
         cdr.attempts = vec![
             attempt("sip:2:canary@192.0.2.9:5070", 503, 1_001, 1_500),
             attempt("sip:2@b.example", 486, 1_500, 2_500),
-        ];
+        ]
+        .into();
         cdr.ringing_at = Some(WallTime(1_900));
         cdr.ended_at = WallTime(2_500);
         cdr.sip_status = 486;
         cdr.hangup_by = HangupBy::Callee;
-        cdr.reason = "Busy Here".to_owned();
+        cdr.reason = "Busy Here".into();
         let spans = exported(cdr);
         let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
         let number = |key: &str, value: &str| json!({"key": key, "value": {"intValue": value}});

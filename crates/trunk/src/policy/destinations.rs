@@ -13,7 +13,7 @@ impl Destinations {
         match self.violated_rule(called) {
             None => Ok(()),
             Some(rule) => Err(Reject::Destination {
-                called: called.number.clone(),
+                called: called.number.to_string(),
                 rule,
             }),
         }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use smol_str::SmolStr;
 
 use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::Trunk;
@@ -46,13 +47,13 @@ pub struct Received<'a> {
 pub struct Caller {
     /// The number shown, in canonical form; empty where there is none.
     #[serde(index = 1)]
-    pub number: String,
+    pub number: SmolStr,
     /// The name shown.
     #[serde(index = 2, skip_serializing_if = "Option::is_none")]
     pub display: Option<String>,
     /// The number that the request asserted, before policy; for the CDR.
     #[serde(index = 3)]
-    pub asserted: String,
+    pub asserted: SmolStr,
     /// The header field that it was taken from.
     #[serde(index = 4)]
     pub source: IdentityHeader,
@@ -99,7 +100,7 @@ impl Resources {
         if let Some((given, preferred)) =
             self.preferred(trunk, received, source, &asserted, own.is_some())
         {
-            let asserted = identity.number(given.user).into_owned();
+            let asserted = identity.number(given.user).into();
             return Ok(self.caller(
                 identity,
                 received,
@@ -111,8 +112,8 @@ impl Resources {
         let presented = match own {
             Some(own) => own,
             None => match identity.on_foreign {
-                OnForeign::Pass => asserted.clone().into_owned(),
-                OnForeign::Replace => self.default_caller_id(trunk).into_owned(),
+                OnForeign::Pass => SmolStr::new(&asserted),
+                OnForeign::Replace => self.default_caller_id(trunk).into(),
                 OnForeign::Refuse if asserted.is_empty() => return Err(Reject::CallerIdMissing),
                 OnForeign::Refuse => {
                     return Err(Reject::CallerIdForeign {
@@ -126,7 +127,7 @@ impl Resources {
             identity,
             received,
             (source, given),
-            asserted.into_owned(),
+            asserted.into(),
             presented,
         ))
     }
@@ -211,7 +212,7 @@ impl Resources {
             return Some(hosted.as_called(number).to_string());
         }
         if let Some(own) = self.own_form(trunk, number) {
-            return Some(own);
+            return Some(own.into());
         }
         if trunk.identity.on_foreign != OnForeign::Pass {
             return None;
@@ -228,7 +229,7 @@ impl Resources {
         source: IdentityHeader,
         asserted: &str,
         is_own: bool,
-    ) -> Option<(Given<'a>, String)> {
+    ) -> Option<(Given<'a>, SmolStr)> {
         let is_settled = if is_own {
             source != IdentityHeader::From
         } else {
@@ -258,7 +259,7 @@ impl Resources {
         match preferred {
             // The emergency service may have to call back.
             Some(given) if nothing_else => {
-                let number = identity.number(given.user).into_owned();
+                let number = SmolStr::from(identity.number(given.user));
                 self.caller(
                     identity,
                     received,
@@ -274,12 +275,12 @@ impl Resources {
     /// The caller of a call from a gateway. Never refused for it, and never replaced: every number is foreign there.
     pub fn caller_from_gateway(&self, identity: &Identity, received: &Received<'_>) -> Caller {
         let (source, asserted) = identity.choose(received);
-        let presented = asserted.clone().into_owned();
+        let presented = SmolStr::new(&asserted);
         self.caller(
             identity,
             received,
             (source, received.given(source)),
-            asserted.into_owned(),
+            asserted.into(),
             presented,
         )
     }
@@ -316,7 +317,7 @@ impl Resources {
             trunk
         };
         let number = trunk
-            .map(|trunk| self.default_caller_id(trunk).into_owned())
+            .map(|trunk| self.default_caller_id(trunk).into())
             .unwrap_or_default();
         Some(Caller {
             number,
@@ -374,8 +375,8 @@ impl Resources {
         identity: &Identity,
         received: &Received<'_>,
         (source, given): (IdentityHeader, Option<Given<'_>>),
-        asserted: String,
-        number: String,
+        asserted: SmolStr,
+        number: SmolStr,
     ) -> Caller {
         let display = match identity.display_name {
             DisplayName::None => None,
@@ -393,7 +394,7 @@ impl Resources {
     }
 
     /// A number as the trunk's own list has it, if it may present it. It may be written in any form that the trunk dials.
-    fn own_form(&self, trunk: &Trunk, number: &str) -> Option<String> {
+    fn own_form(&self, trunk: &Trunk, number: &str) -> Option<SmolStr> {
         if number.is_empty() {
             return None;
         }
@@ -401,18 +402,18 @@ impl Resources {
             .or_else(|| self.listed_form(trunk, &DialPlan::new(self, trunk).canonical(number)?))
     }
 
-    fn listed_form(&self, trunk: &Trunk, number: &str) -> Option<String> {
+    fn listed_form(&self, trunk: &Trunk, number: &str) -> Option<SmolStr> {
         if trunk.caller_ids.is_empty() {
             return self
                 .number(number)
                 .filter(|hosted| hosted.is_of(&trunk.name))
-                .map(|hosted| hosted.as_called(number).to_string());
+                .map(|hosted| SmolStr::new(hosted.as_called(number)));
         }
         let mut listed = trunk
             .caller_ids
             .iter()
             .map(|own| trunk.identity.number(own));
-        listed.find(|own| same(own, number)).map(Cow::into_owned)
+        listed.find(|own| same(own, number)).map(SmolStr::from)
     }
 
     /// The caller ID that replaces a foreign number; empty if the trunk has no number.

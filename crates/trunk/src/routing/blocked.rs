@@ -1,5 +1,7 @@
 //! The checks of a call against the block lists.
 
+use smol_str::SmolStr;
+
 use crate::model::blocklists::{Blocklists, ListKind};
 use crate::model::reject::Reject;
 use crate::model::resources::Resources;
@@ -28,7 +30,7 @@ impl Blocklists {
         let tenant =
             called.filter(|tenant| from.trunk().is_none() || plan.tenant.as_ref() != Some(*tenant));
         let is_blocked =
-            |number: &&String| all.blocklists.blocks(ListKind::Callers, tenant, number);
+            |number: &&SmolStr| all.blocklists.blocks(ListKind::Callers, tenant, number);
         if [&caller.number, &caller.asserted].iter().any(is_blocked) {
             return Err(Reject::BlockedCaller);
         }
@@ -53,7 +55,7 @@ impl Blocklists {
         let mut forms = called.readings().chain(shortened);
         if !self.is_empty() && forms.any(|form| self.blocks(ListKind::Destinations, tenant, form)) {
             return Err(Reject::BlockedDestination {
-                called: called.number.clone(),
+                called: called.number.to_string(),
             });
         }
         Ok(())

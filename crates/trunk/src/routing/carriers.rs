@@ -99,6 +99,9 @@ enum Form {
     Other,
 }
 
+/// The gateways for a number, in the order tried.
+pub type CarriedList<'a> = SmallVec<[Carried<'a>; 4]>;
+
 type Candidates<'a> = SmallVec<[(Rank, Carried<'a>); 4]>;
 
 impl Carriers {
@@ -110,7 +113,7 @@ impl Carriers {
         routed: Routed<'_>,
         resources: &'a Resources,
         draws: &mut Draws,
-    ) -> Vec<Carried<'a>> {
+    ) -> CarriedList<'a> {
         if let Some(own) = tenant.and_then(|tenant| self.own.get(tenant)) {
             let found = own.select(routed, routed.reach == Reach::Extension, resources);
             if !found.is_empty() {
@@ -219,8 +222,8 @@ fn rank_route<'a>(
 }
 
 /// Sorts by rank, and draws by weight among gateways of equal rank.
-fn attempt_order<'a>(mut candidates: Candidates<'a>, draws: &mut Draws) -> Vec<Carried<'a>> {
-    let mut order = Vec::with_capacity(candidates.len());
+fn attempt_order<'a>(mut candidates: Candidates<'a>, draws: &mut Draws) -> CarriedList<'a> {
+    let mut order = CarriedList::with_capacity(candidates.len());
     candidates
         .sort_by(|(a, one), (b, other)| (a, &one.gateway.name).cmp(&(b, &other.gateway.name)));
     while let Some((first, _)) = candidates.first().copied() {

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use machine::museum::planted;
+use smallvec::smallvec;
 
 use crate::model::flow::Connect;
 use crate::model::reject::Reject;
@@ -18,7 +19,7 @@ use crate::routing::pstn_gate::Via;
 use crate::routing::registrations::Registered;
 use crate::routing::{Routing, at};
 use crate::value::name::Name;
-use crate::value::party::{Party, Scope, Side, Slot, Transport};
+use crate::value::party::{Party, Scope, Side, Slot, SlotList, Transport};
 use crate::value::service::ServiceUrl;
 use crate::value::target::{Host, SipTarget, TargetSpec};
 
@@ -261,7 +262,7 @@ impl<'a> Expansion<'a> {
     /// A leg to the PSTN, for which the owner of the list pays. Its failover takes none of its slots: it may be full.
     fn forward(&mut self, list: TargetList<'_>, called: &Called, via: Via<'_>) {
         let slots = if list.may_leave {
-            Vec::new()
+            SlotList::new()
         } else {
             self.slots(list.owner)
         };
@@ -457,7 +458,7 @@ impl<'a> Expansion<'a> {
             port: None,
             transport: Transport::Udp,
             slots: if may_leave || !takes_slot {
-                Vec::new()
+                SlotList::new()
             } else {
                 self.slots(owner)
             },
@@ -499,7 +500,7 @@ impl<'a> Expansion<'a> {
         // A call that fails over to another host takes none of the trunk's slots, because the trunk may be full.
         let is_other_host = may_leave && !owner.is_at(&target.host);
         let slots = if is_other_host {
-            Vec::new()
+            SlotList::new()
         } else {
             self.slots(owner)
         };
@@ -516,12 +517,12 @@ impl<'a> Expansion<'a> {
 
     /// The slots that a call to this trunk holds. The caller's slot is already counted; `limits.hairpin` decides
     /// whether a call back to the same trunk takes another.
-    fn slots(&self, owner: &Trunk) -> Vec<Slot> {
+    fn slots(&self, owner: &Trunk) -> SlotList {
         let is_hairpin = self.ingress.and_then(Party::trunk) == Some(&owner.name);
         if is_hairpin && owner.limits.hairpin < 2 {
-            return Vec::new();
+            return SlotList::new();
         }
-        vec![Slot {
+        smallvec![Slot {
             scope: Scope::Trunk(owner.name.clone()),
             side: Side::Egress,
         }]

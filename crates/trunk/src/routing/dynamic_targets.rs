@@ -1,5 +1,7 @@
 //! Targets that no resource names: those in the answer of a look-up, and in a request of the API.
 
+use smallvec::smallvec;
+
 use crate::billing::rating::Rating;
 use crate::model::reject::Reject;
 use crate::model::resource::Trunk;
@@ -7,7 +9,7 @@ use crate::model::resources::Resources;
 use crate::routing::Routing;
 use crate::routing::delivery::InFlow;
 use crate::routing::plan::{Plan, Target};
-use crate::value::party::{Direction, Party};
+use crate::value::party::{Direction, Party, SlotList};
 use crate::value::target::{Host, TargetSpec};
 
 /// A target, and whether a tenant has chosen it.
@@ -116,12 +118,12 @@ impl Chosen<'_> {
         }
         let tenant = owner.tenant.clone();
         let max_duration = owner.delivery.max_duration;
-        let windows = vec![owner.name.clone()];
+        let windows = smallvec![owner.name.clone()];
         Ok(Plan {
-            called,
+            called: called.into(),
             direction: Direction::In,
             tenant,
-            slots: Vec::new(),
+            slots: SlotList::new(),
             windows,
             targets,
             emergency: false,

@@ -28,7 +28,8 @@ pub(crate) mod schedules;
 use std::sync::Arc;
 
 use machine::WallTime;
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
+use smol_str::SmolStr;
 
 use crate::billing::rating::pricing::Pricing;
 use crate::billing::rating::{Charged, Rated};
@@ -39,7 +40,7 @@ use crate::numbering::country::has_possible_length;
 use crate::numbering::number::escape;
 use crate::policy::dial_plan::{Called, DialPlan, NumberKind, number_called};
 use crate::policy::features::Features;
-use crate::routing::carriers::{Carried, Routed};
+use crate::routing::carriers::{CarriedList, Routed};
 use crate::routing::delivery::Expansion;
 use crate::routing::health::TargetHealth;
 use crate::routing::offline::Offline;
@@ -50,7 +51,7 @@ use crate::routing::registrations::Registrations;
 use crate::settings::{Delivery, NumberFormat};
 use crate::value::draws::Draws;
 use crate::value::name::Name;
-use crate::value::party::{Direction, Party, Scope, Side, Slot};
+use crate::value::party::{Direction, Party, Scope, Side, Slot, SlotList};
 use crate::value::target::{Host, SipTarget};
 
 impl Resources {
@@ -114,7 +115,7 @@ impl Resources {
             if plan.targets.is_empty() {
                 return Err(Reject::NoRate {
                     tariff: tariff.name.clone(),
-                    called: plan.called,
+                    called: plan.called.into(),
                 });
             }
         }
@@ -189,7 +190,7 @@ impl Resources {
         let value = number_called(called, &gateway.identity)?;
         let Some(number) = self.number(&value) else {
             return Err(Reject::UnknownNumber {
-                called: value,
+                called: value.into(),
                 unmatched: gateway.delivery.unmatched,
             });
         };
@@ -201,22 +202,22 @@ impl Resources {
                 != Some(tenant)
         {
             return Err(Reject::UnknownNumber {
-                called: value,
+                called: value.into(),
                 unmatched: gateway.delivery.unmatched,
             });
         }
         let e164 = number.as_called(&value);
         let owner = self.owner(number, &e164)?;
         let windows = if owner.limits.count_incoming {
-            vec![owner.name.clone()]
+            smallvec![owner.name.clone()]
         } else {
-            Vec::new()
+            SmallVec::new()
         };
         Ok(Plan {
-            called: e164.to_string(),
+            called: SmolStr::new(&e164),
             direction: Direction::In,
             tenant: owner.tenant.clone(),
-            slots: Vec::new(),
+            slots: SlotList::new(),
             windows,
             targets: self.delivery_targets(party, number, &e164, owner, routing)?,
             emergency: false,
@@ -234,14 +235,14 @@ impl Resources {
         routing: Routing<'_>,
     ) -> Result<Plan, Reject> {
         let mut plan = Plan {
-            called: String::new(),
+            called: SmolStr::default(),
             direction: Direction::Out,
             tenant: trunk.tenant.clone(),
-            slots: vec![Slot {
+            slots: smallvec![Slot {
                 scope: Scope::Trunk(trunk.name.clone()),
                 side: Side::Ingress,
             }],
-            windows: vec![trunk.name.clone()],
+            windows: smallvec![trunk.name.clone()],
             targets: Vec::new(),
             emergency: called.kind == NumberKind::Emergency,
             max_duration: trunk.delivery.max_duration,
@@ -255,7 +256,7 @@ impl Resources {
         let is_listed = queue.is_some() && trunk.destinations.is_fallout(&called.number);
         let hosted = called
             .hosted(self)
-            .filter(|(_, form)| !is_listed || *form == called.number);
+            .filter(|(_, form)| !is_listed || called.number == *form);
         let Some((number, form)) = hosted.or(queue) else {
             // Not a number of ours: the call goes to the PSTN.
             self.check_length(trunk, written, &called)?;
@@ -268,10 +269,10 @@ impl Resources {
             return match (plan.targets.is_empty(), plan.emergency) {
                 (false, _) => Ok(plan),
                 (true, true) => Err(Reject::NoTarget {
-                    called: plan.called,
+                    called: plan.called.into(),
                 }),
                 (true, false) => Err(Reject::UnknownNumber {
-                    called: plan.called,
+                    called: plan.called.into(),
                     unmatched: trunk.delivery.unmatched,
                 }),
             };
@@ -291,7 +292,7 @@ impl Resources {
         }
         let mut expansion = Expansion::new(self, party, routing);
         if hosted.is_some() {
-            plan.called = e164.to_string();
+            plan.called = SmolStr::new(&e164);
             expansion.add_number(number, &e164, owner, false);
         } else {
             plan.called = called.number;
@@ -339,7 +340,7 @@ impl Resources {
             return Ok(());
         }
         Err(Reject::NumberLength {
-            called: called.to_owned(),
+            called: called.to_string(),
         })
     }
 
@@ -375,7 +376,7 @@ impl Resources {
         tenant: Option<&Name>,
         routed: Routed<'_>,
         draw: u64,
-    ) -> Vec<Carried<'_>> {
+    ) -> CarriedList<'_> {
         self.index
             .carriers
             .select(tenant, routed, self, &mut Draws::new(draw))
@@ -497,7 +498,7 @@ pub(crate) fn push_gateway(
         };
         let mut attempt = gateway.outbound.address(Target {
             registered,
-            ..at(target, party, user, vec![slot.clone()], false)
+            ..at(target, party, user, smallvec![slot.clone()], false)
         });
         if let Some(urn) = urn {
             urn.clone_into(&mut attempt.uri);
@@ -515,7 +516,7 @@ pub(crate) fn at(
     target: &SipTarget,
     party: Party,
     user: &str,
-    slots: Vec<Slot>,
+    slots: SlotList,
     is_failover: bool,
 ) -> Target {
     Target {

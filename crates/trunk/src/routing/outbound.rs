@@ -276,7 +276,7 @@ mod tests {
             &SipTarget::parse("sip:192.0.2.1").unwrap(),
             party,
             "",
-            Vec::new(),
+            crate::SlotList::new(),
             false,
         );
         for (contact, expected) in [

@@ -8,11 +8,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_indexed::{DeserializeIndexed, SerializeIndexed};
+use smallvec::SmallVec;
+use smol_str::SmolStr;
 
 use crate::policy::forwarded::Forwarded;
 use crate::routing::redirect::Redirected;
 use crate::value::name::Name;
-use crate::value::party::{Direction, Party, Slot, Transport};
+use crate::value::party::{Direction, Party, Slot, SlotList, Transport};
 use crate::value::target::{Host, SipTarget};
 
 /// A call's routing and limits. Computed once, at admission, and stored in the call's record.
@@ -20,7 +22,7 @@ use crate::value::target::{Host, SipTarget};
 pub struct Plan {
     /// The called number as it is sent and recorded, unescaped.
     #[serde(index = 1)]
-    pub called: String,
+    pub called: SmolStr,
     /// Its direction.
     #[serde(index = 2)]
     pub direction: Direction,
@@ -28,11 +30,11 @@ pub struct Plan {
     #[serde(index = 3, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<Name>,
     /// Slots held from admission to end. Each must be free, or the call is refused.
-    #[serde(index = 4, skip_serializing_if = "Vec::is_empty")]
-    pub slots: Vec<Slot>,
+    #[serde(index = 4, skip_serializing_if = "SmallVec::is_empty")]
+    pub slots: SlotList,
     /// Trunks whose rate windows count this call, each once.
-    #[serde(index = 5, skip_serializing_if = "Vec::is_empty")]
-    pub windows: Vec<Name>,
+    #[serde(index = 5, skip_serializing_if = "SmallVec::is_empty")]
+    pub windows: SmallVec<[Name; 1]>,
     /// The targets in order; never empty. A target whose slots are not free is skipped.
     #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<Target>,
@@ -66,8 +68,8 @@ pub struct Target {
     #[serde(index = 5)]
     pub transport: Transport,
     /// Slots held from this attempt on, instead of those of the one before.
-    #[serde(index = 6, skip_serializing_if = "Vec::is_empty")]
-    pub slots: Vec<Slot>,
+    #[serde(index = 6, skip_serializing_if = "SmallVec::is_empty")]
+    pub slots: SlotList,
     /// Whether it comes from a failover list.
     #[serde(index = 7)]
     pub is_failover: bool,

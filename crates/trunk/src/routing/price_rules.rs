@@ -6,7 +6,7 @@ use crate::model::reject::Reject;
 use crate::model::resource::{Gateway, Trunk};
 use crate::policy::dial_plan::{Called, NumberKind};
 use crate::routing::Routing;
-use crate::routing::carriers::{COMPARED_MS, Carried};
+use crate::routing::carriers::{COMPARED_MS, Carried, CarriedList};
 use crate::routing::pstn_gate::Gate;
 
 impl<'a> Gate<'a> {
@@ -60,7 +60,7 @@ impl<'a> Gate<'a> {
         trunk: &Trunk,
         called: &Called,
         routing: Routing<'_>,
-        carriers: &mut Vec<Carried<'_>>,
+        carriers: &mut CarriedList<'_>,
     ) -> Result<(), Reject> {
         if trunk.tariff.is_none() || self.is_exempt(trunk, called, routing) {
             return Ok(());
@@ -126,7 +126,7 @@ impl<'a> Gate<'a> {
         self,
         trunk: &Trunk,
         call: Rated<'_>,
-        carriers: &mut Vec<Carried<'_>>,
+        carriers: &mut CarriedList<'_>,
     ) -> Result<(), Reject> {
         if !trunk.refuse_loss || carriers.is_empty() {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::numbering::dialled::Dialled;
 use crate::numbering::number::escape;
 use crate::policy::dial_plan::{Called, DialPlan, NumberKind};
 use crate::policy::forwarded::Forwarded;
-use crate::routing::carriers::{Carried, Prefixes, Reach, Routed};
+use crate::routing::carriers::{Carried, CarriedList, Prefixes, Reach, Routed};
 use crate::routing::order::Order;
 use crate::routing::plan::Target;
 use crate::routing::portability::{LookedUp, Lookups};
@@ -118,12 +118,7 @@ impl<'a> Gate<'a> {
     }
 
     /// The gateways that the routes give for a trunk's call, in the order tried. The same draw gives the same order.
-    pub fn carriers(
-        self,
-        trunk: &Trunk,
-        called: &Called,
-        routing: Routing<'_>,
-    ) -> Vec<Carried<'a>> {
+    pub fn carriers(self, trunk: &Trunk, called: &Called, routing: Routing<'_>) -> CarriedList<'a> {
         let (reach, country) = match called.kind {
             NumberKind::Emergency => (Reach::Emergency, None),
             NumberKind::Short { plan, .. } => (Reach::Public, plan),
@@ -173,7 +168,7 @@ impl<'a> Gate<'a> {
             let payer = Forwarded {
                 trunk: trunk.name.clone(),
                 tenant: trunk.tenant.clone(),
-                called: called.number.clone(),
+                called: called.number.to_string(),
                 windows,
                 routing_number: routing
                     .lookups
@@ -182,7 +177,7 @@ impl<'a> Gate<'a> {
                 rating: self.rating(trunk, called, routing),
             };
             for target in targets.iter_mut() {
-                target.slots.extend_from_slice(slots);
+                target.slots.extend(slots.iter().cloned());
                 target.forwarded = Some(Box::new(payer.clone()));
             }
         }
@@ -271,7 +266,7 @@ impl<'a> Gate<'a> {
             .is_some_and(|(number, _)| number.trunk.is_none())
         {
             return Err(Reject::Unassigned {
-                called: called.number.clone(),
+                called: called.number.to_string(),
             });
         }
         self.0

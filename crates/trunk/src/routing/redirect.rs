@@ -9,7 +9,7 @@ use crate::policy::forwarded::Forwarded;
 use crate::routing::plan::{Plan, Target};
 use crate::settings::{AfterProgress, EmbeddedHeaders, HostPattern, Redirect, Untrusted};
 use crate::value::name::Name;
-use crate::value::party::{Party, Slot, Transport};
+use crate::value::party::{Party, Slot, SlotList, Transport};
 use crate::value::target::Host;
 
 /// The parts of a 3xx Contact that policy checks.
@@ -281,12 +281,12 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
         ..
     } = plan;
     let (slots, windows) = if emergency {
-        (Vec::new(), Vec::new())
+        (SlotList::new(), Vec::new())
     } else {
-        (slots, windows)
+        (slots, windows.into_vec())
     };
     let is_new = |slot: &Slot| !from.slots.contains(slot);
-    let held: Vec<Slot> = from
+    let held: SlotList = from
         .slots
         .iter()
         .cloned()
@@ -295,7 +295,7 @@ fn forwarded(from: &Target, trunk: &Name, plan: Plan, hops: u8) -> Vec<Target> {
     let forwarded = Forwarded {
         trunk: trunk.clone(),
         tenant,
-        called,
+        called: called.into(),
         windows,
         routing_number: None,
         rating,
@@ -339,6 +339,8 @@ const TARGETS_MAX: usize = 8;
 
 #[cfg(test)]
 mod tests {
+    use smallvec::smallvec;
+
     use super::*;
     use crate::value::party::Party;
     use crate::{Direction, Scope, Side};
@@ -357,7 +359,7 @@ mod tests {
             host: Host::parse("55.55.5.6").unwrap(),
             port: None,
             transport: Transport::Udp,
-            slots: vec![Slot {
+            slots: smallvec![Slot {
                 scope: Scope::Trunk(name),
                 side: Side::Egress,
             }],
@@ -570,18 +572,18 @@ mod tests {
             },
             uri: format!("sip:{called}@198.51.100.1"),
             host: Host::parse("198.51.100.1").unwrap(),
-            slots: vec![slot(Scope::Gateway(carrier), Side::Egress)],
+            slots: smallvec![slot(Scope::Gateway(carrier), Side::Egress)],
             ..server()
         };
         Plan {
             called: called.into(),
             direction: Direction::Out,
             tenant: None,
-            slots: vec![slot(
+            slots: smallvec![slot(
                 Scope::Trunk(Name::new("mobile").unwrap()),
                 Side::Ingress,
             )],
-            windows: vec![Name::new("mobile").unwrap()],
+            windows: smallvec![Name::new("mobile").unwrap()],
             targets: vec![target],
             emergency: false,
             rating: None,

@@ -68,6 +68,7 @@ fn carriers<'a>(
     resources
         .gate()
         .carriers(&trunk, &called, crate::Routing::drawn(draw))
+        .into_vec()
 }
 
 fn order(resources: &Resources, tenant: Option<&str>, called: &str) -> Vec<String> {

@@ -237,7 +237,7 @@ fn kw23_every_number_has_the_form_demanded() {
     let caller = Caller {
         number: "31203333333".into(),
         display: None,
-        asserted: String::new(),
+        asserted: "".into(),
         source: IdentityHeader::From,
         private: false,
         restricted_to: None,

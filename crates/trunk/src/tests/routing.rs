@@ -64,9 +64,9 @@ fn kw14_every_number_reaches_its_trunk_with_the_number_in_the_uri() {
         let plan = plan(&resources, &carrier("g"), called);
         assert_eq!(uris(&plan), [format!("sip:{called}@127.0.0.2:5080")]);
         assert_eq!(plan.targets[0].party, from("a"));
-        assert_eq!(plan.targets[0].slots, [slot("a", Side::Egress)]);
+        assert_eq!(plan.targets[0].slots[..], [slot("a", Side::Egress)]);
         assert_eq!(
-            (plan.direction, plan.slots, plan.windows),
+            (plan.direction, plan.slots.to_vec(), plan.windows.to_vec()),
             (Direction::In, vec![], vec![name("a")])
         );
     }
@@ -108,11 +108,11 @@ fn a_call_from_a_trunk_leaves_by_the_longest_prefix_then_priority() {
         ]
     );
     assert_eq!(
-        (plan.direction, &plan.slots),
-        (Direction::Out, &vec![slot("a", Side::Ingress)])
+        (plan.direction, plan.slots.to_vec()),
+        (Direction::Out, vec![slot("a", Side::Ingress)])
     );
     assert_eq!(
-        plan.targets[0].slots,
+        plan.targets[0].slots[..],
         [Slot {
             scope: Scope::Gateway(name("ams")),
             side: Side::Egress
@@ -213,9 +213,9 @@ fn a_call_to_one_of_our_numbers_never_leaves() {
         .build();
     let plan = plan(&resources, &from("a"), "+31201234567");
     assert_eq!(uris(&plan), ["sip:+31201234567@127.0.0.2:5080"]);
-    assert_eq!(plan.slots, [slot("a", Side::Ingress)]);
-    assert_eq!(plan.targets[0].slots, [slot("b", Side::Egress)]);
-    assert_eq!(plan.windows, [name("a"), name("b")]);
+    assert_eq!(plan.slots[..], [slot("a", Side::Ingress)]);
+    assert_eq!(plan.targets[0].slots[..], [slot("b", Side::Egress)]);
+    assert_eq!(plan.windows[..], [name("a"), name("b")]);
 }
 
 /// FL23: a call in and out on the same trunk takes one slot or two, depending on the profile.
@@ -231,7 +231,7 @@ fn fl23_a_hairpin_takes_one_slot_or_two() {
     };
     let two = plan(&set(2), &from("a"), "+31201234567");
     assert_eq!(
-        (two.slots, two.targets[0].slots.clone()),
+        (two.slots.to_vec(), two.targets[0].slots.to_vec()),
         (
             vec![slot("a", Side::Ingress)],
             vec![slot("a", Side::Egress)]
@@ -239,10 +239,10 @@ fn fl23_a_hairpin_takes_one_slot_or_two() {
     );
     let one = plan(&set(1), &from("a"), "+31201234567");
     assert_eq!(
-        (one.slots, one.targets[0].slots.clone()),
+        (one.slots.to_vec(), one.targets[0].slots.to_vec()),
         (vec![slot("a", Side::Ingress)], vec![])
     );
-    assert_eq!(one.windows, [name("a")], "counted once");
+    assert_eq!(one.windows[..], [name("a")], "counted once");
 }
 
 /// FR2: with and without the plus, both route identically; the control case takes numbers as they are.

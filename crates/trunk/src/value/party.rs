@@ -1,6 +1,7 @@
 //! The parties of a call, and the limits that a call counts against.
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use crate::value::name::Name;
 use crate::value::words::words;
@@ -141,6 +142,9 @@ impl Scope {
         }
     }
 }
+
+/// The slots of a plan, a target or a call. A call usually holds two: its caller's and its callee's.
+pub type SlotList = SmallVec<[Slot; 2]>;
 
 /// One unit of a concurrency limit. A call has at most one for each scope and side, so a slot's identity in
 /// replicated state is (scope, call, side), and taking or releasing it twice changes nothing.

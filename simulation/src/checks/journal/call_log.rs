@@ -60,7 +60,7 @@ impl CallLog {
         // A leg of an emergency call may not have the number in any message.
         legs.extend(
             last.values()
-                .map(|record| record.admit.facts.call_id.clone()),
+                .map(|record| record.admit.facts.call_id.to_string()),
         );
         legs.extend(
             cdrs.iter()

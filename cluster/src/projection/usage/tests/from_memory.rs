@@ -178,7 +178,7 @@ fn cdr(rng: &mut Rng) -> Arc<Cdr> {
     cdr.later_tenant = maybe(rng, tenant_id).map(Box::new);
     for _ in 0..rng.below(4) {
         cdr.attempts.push(CdrAttempt {
-            target: String::new(),
+            target: "".into(),
             status: maybe(rng, |rng| [200, 486, 503][rng.below(3) as usize]),
             started_at: time(rng),
             ended_at: maybe(rng, time),

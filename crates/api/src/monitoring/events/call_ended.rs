@@ -32,10 +32,10 @@ pub(super) fn ended(seq: u64, cdr: &Cdr) -> CallEnded {
         trunk: cdr.trunk.as_ref().map(ToString::to_string),
         tenant: cdr.tenant.as_ref().map(ToString::to_string),
         tenant_id: cdr.tenant_id().as_ref().map(ToString::to_string),
-        from: cdr.facts.from.clone(),
-        to: cdr.facts.to.clone(),
+        from: cdr.facts.from.to_string(),
+        to: cdr.facts.to.to_string(),
         sip_status: cdr.sip_status,
-        reason: cdr.reason.clone(),
+        reason: cdr.reason.to_string(),
         hangup_by: match cdr.hangup_by {
             HangupBy::Caller => "caller",
             HangupBy::Callee => "callee",
@@ -66,7 +66,7 @@ pub(super) fn ended_for(view: &TenantView, seq: u64, cdr: &Cdr) -> CallEnded {
     }
     if cdr.is_forward() {
         event.id = cdr.id.original().to_string();
-        event.from = cdr.facts.presented.clone().unwrap_or_default();
+        event.from = cdr.facts.presented.clone().unwrap_or_default().into();
     }
     if cdr.facts.is_withheld() {
         call::Facts::WITHHELD.clone_into(&mut event.from);

@@ -214,7 +214,7 @@ impl<'a> Unsigned<'a> {
     /// The number that a target is called for, without the gateway's `sent_prefixes` (RFC 8224 §8.3).
     fn dest(&self, target: &'a Target) -> Option<&'a str> {
         let number = match &target.forwarded {
-            Some(forwarded) => &forwarded.called,
+            Some(forwarded) => forwarded.called.as_str(),
             None if self.context.features().bills_forwards
                 || self.context.resources.number(&self.plan.called).is_none() =>
             {
@@ -438,10 +438,10 @@ mod tests {
             ];
             resources.apply(set).unwrap();
             let display = None;
-            let asserted = String::new();
+            let asserted = "".into();
             let source = IdentityHeader::From;
             let caller = Caller {
-                number: shown.to_owned(),
+                number: shown.into(),
                 display,
                 asserted,
                 source,

@@ -142,9 +142,9 @@ fn asserted(profile: &CallProfile, message: &Message<'_>, from: Side) -> Option<
             .is_some_and(hides)
         || (from == Side::Ingress && profile.is_withheld());
     Some(Caller {
-        number,
+        number: number.into(),
         display,
-        asserted: String::new(),
+        asserted: "".into(),
         source,
         private,
         restricted_to: None,

@@ -63,7 +63,7 @@ fn refer_lines(
     let Some(number) = trunk::DialPlan::new(resources, trunk).sent(&called, &carrier.identity)
     else {
         return Err(reject::policy(&trunk::Reject::NoNumber {
-            written: called.number,
+            written: called.number.into(),
         }));
     };
     let user = trunk::escaped(&number);

@@ -86,7 +86,7 @@ mod tests {
         let tried = |status: Option<u16>| Tried {
             target: 0,
             party: party.clone(),
-            uri: String::new(),
+            uri: "".into(),
             redirected: None,
             forwarded: None,
             member: None,

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use smol_str::SmolStr;
+
 use crate::model::resource::Number;
 use crate::model::resources::Resources;
 use crate::numbering::national::NationalPlan;
@@ -10,7 +12,7 @@ use crate::numbering::national::NationalPlan;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Called {
     /// The form that is recorded: as dialled, with `dial_prefixes` and `number_format` applied.
-    pub number: String,
+    pub number: SmolStr,
     /// Its canonical form, if that is known and differs.
     pub canonical: Option<String>,
     /// Its class.
@@ -42,7 +44,11 @@ pub enum NumberKind {
 }
 
 impl Called {
-    pub(super) const fn new(number: String, canonical: Option<String>, kind: NumberKind) -> Called {
+    pub(super) const fn new(
+        number: SmolStr,
+        canonical: Option<String>,
+        kind: NumberKind,
+    ) -> Called {
         Called {
             number,
             canonical,

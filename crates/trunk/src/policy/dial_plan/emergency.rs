@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use smol_str::SmolStr;
+
 use super::{DialPlan, OUTSIDE_LINES};
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
@@ -309,14 +311,14 @@ impl<'a> DialPlan<'a> {
         if self.is_listed(number) && !is_extension(&asserted.number) {
             let number = self
                 .canonical(&asserted.number)
-                .unwrap_or_else(|| asserted.number.clone());
+                .map_or_else(|| asserted.number.clone(), SmolStr::from);
             return Caller { number, ..asserted };
         }
         let usual = self
             .resources
             .caller_from_trunk(self.trunk, received)
             .unwrap_or_else(|_| Caller {
-                number: self.resources.default_caller_id(self.trunk).into_owned(),
+                number: self.resources.default_caller_id(self.trunk).into(),
                 ..asserted.clone()
             });
         if usual.number.is_empty() {

@@ -4,6 +4,8 @@ mod called;
 mod emergency;
 mod sent;
 
+use smol_str::SmolStr;
+
 use crate::model::reject::{NumberField, Reject};
 use crate::model::resource::Trunk;
 use crate::model::resources::Resources;
@@ -39,7 +41,7 @@ impl<'a> DialPlan<'a> {
         }
         let number = match number_called(written, &self.trunk.identity) {
             // A queue's name need not have the form of a number.
-            Err(_) if self.trunk.destinations.is_fallout(written) => written.to_owned(),
+            Err(_) if self.trunk.destinations.is_fallout(written) => written.into(),
             number => number?,
         };
         Ok(self.ordinary(number))
@@ -51,7 +53,7 @@ impl<'a> DialPlan<'a> {
         let number = self.trunk.identity.number(written);
         match self.special(written) {
             Some(called) if !self.has_extension(&number) => called,
-            _ => self.ordinary(number.into_owned()),
+            _ => self.ordinary(number.into()),
         }
     }
 
@@ -89,7 +91,7 @@ impl<'a> DialPlan<'a> {
     fn special(self, written: &str) -> Option<Called> {
         let dialled = Dialled::read(written);
         if let Some(number) = self.emergency_number(&dialled) {
-            return Some(Called::new(number, None, NumberKind::Emergency));
+            return Some(Called::new(number.into(), None, NumberKind::Emergency));
         }
         let Dialled::Number { digits, .. } = dialled else {
             return None;
@@ -129,14 +131,14 @@ impl<'a> DialPlan<'a> {
         let is_toll_free = plan.is_some_and(|plan| plan.is_toll_free(short));
         let canonical = (short != digits).then(|| short.to_owned());
         Some(Called::new(
-            digits.to_owned(),
+            digits.into(),
             canonical,
             NumberKind::Short { plan, is_toll_free },
         ))
     }
 
     /// Classifies a number that is neither an emergency number nor a public short number.
-    fn ordinary(self, number: String) -> Called {
+    fn ordinary(self, number: SmolStr) -> Called {
         let digits = canonical::without_service_codes(&number);
         if is_extension(digits.trim_start_matches('+')) && self.is_foreign_extension(digits) {
             return Called {
@@ -222,7 +224,7 @@ impl<'a> DialPlan<'a> {
 }
 
 /// The called number in the form that its caller's identity policy demands, or 484.
-pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String, Reject> {
+pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<SmolStr, Reject> {
     let dialled = Dialled::read(written);
     match dialled {
         Dialled::Invalid => {
@@ -240,7 +242,7 @@ pub(crate) fn number_called(written: &str, identity: &Identity) -> Result<String
     }
     let format = identity.number_format;
     in_format(&dialled.value(&identity.dial_prefixes), format)
-        .map(|number| number.into_owned())
+        .map(SmolStr::from)
         .ok_or(Reject::NumberForm {
             field: NumberField::RequestUri,
             format,

@@ -209,7 +209,7 @@ impl NumberQuery {
         };
         if let Some(service) = service {
             wanted.push(NumberQuery {
-                called: called.number.clone(),
+                called: called.number.to_string(),
                 e164: e164.to_string(),
                 service: service.clone(),
             });
