@@ -26,9 +26,9 @@ use super::pending_answers::{PendingAnswer, PendingAnswers};
 use super::runtime::Ambient;
 use super::snapshot_transfer::Inbox;
 use super::store::Store;
-use super::types::{self, Callback, Entry, TypeConfig};
+use super::types::{self, Callback, Entry, OnResult, Submitted, TypeConfig};
 use super::{Leader, Received, RecoveredSnapshot, Stopped};
-use crate::command::{Batch, Stamped};
+use crate::command::Stamped;
 use crate::log::Log;
 use crate::model::shard::{FrozenCalls, FrozenRange, ShardId};
 use crate::replica::Replicated;
@@ -195,11 +195,20 @@ impl Group {
     pub(crate) async fn submit(
         &self,
         stamped: Arc<Stamped>,
-        on_result: impl FnOnce(bool) + Send + 'static,
+        round: u64,
+        on_result: OnResult,
     ) -> Result<(), Stopped> {
-        let on_result =
-            Callback::new(|result: ClientWriteResult<TypeConfig>| on_result(result.is_ok()));
-        let written = self.raft.client_write_ff(Entry(stamped), Some(on_result));
+        let callback = Callback {
+            batch: Submitted {
+                round,
+                node: stamped.batch.node,
+                incarnation: stamped.batch.incarnation,
+                seq: stamped.batch.seq,
+            },
+            on_result,
+            is_applied: ClientWriteResult::<TypeConfig>::is_ok,
+        };
+        let written = self.raft.client_write_ff(Entry(stamped), Some(callback));
         self.ambient
             .scope(written)
             .await
@@ -221,14 +230,14 @@ impl Group {
             .send(leader.0, Purpose::Raft, &Frame::Propose(stamped))
     }
 
-    /// Notifies a node that its batch did not reach the log.
-    pub(crate) fn refuse(&self, node: NodeId, batch: &Batch) {
-        // If this frame is lost, the node's resend timer covers it.
-        self.exchange.send(
-            node.0,
-            Purpose::Raft,
-            &Frame::Refused(batch.incarnation, batch.seq),
-        );
+    /// A function that notifies a node that its batch did not reach the log. Unlike the group, it does not keep Raft
+    /// alive, so Raft may hold it.
+    pub(crate) fn refuser(&self) -> impl Fn(NodeId, record::Incarnation, u64) + use<> {
+        let exchange = self.exchange.clone();
+        move |node, incarnation, seq| {
+            // If this frame is lost, the node's resend timer covers it.
+            exchange.send(node.0, Purpose::Raft, &Frame::Refused(incarnation, seq));
+        }
     }
 
     /// Asks a replica of a shard for frozen calls.

@@ -72,6 +72,7 @@ pub(crate) use repair::{mark_diverged, read_divergence};
 pub use rollback_guard::OlderCopy;
 pub(crate) use rollback_guard::{read_older_copy, report_durable};
 pub(crate) use store::written_from;
+pub(crate) use types::{OnResult, Submitted};
 
 /// Why Raft can't start.
 #[derive(Debug, Error)]

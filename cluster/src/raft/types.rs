@@ -10,6 +10,7 @@ use openraft::raft::responder::Responder;
 use openraft::type_config::alias::{LeaderIdOf, LogIdOf, VoteOf};
 use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, OptionalSend};
+use record::{Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::runtime::Runtime;
@@ -38,18 +39,29 @@ pub struct Place {
     pub at: Option<SocketAddr>,
 }
 
-/// A callback that receives the result of a write to the log.
-pub struct Callback<T>(Box<dyn FnOnce(T) + Send>);
+/// A batch that the leader has handed to the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Submitted {
+    pub(crate) round: u64,
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) seq: u64,
+}
 
-impl<T> Callback<T> {
-    pub(super) fn new(callback: impl FnOnce(T) + Send + 'static) -> Callback<T> {
-        Callback(Box::new(callback))
-    }
+/// Receives whether a batch was applied. All batches share one, so that none needs an allocation for its result.
+pub(crate) type OnResult = Arc<dyn Fn(Submitted, bool) + Send + Sync>;
+
+/// Passes on the result of a write to the log.
+pub struct Callback<T> {
+    pub(super) batch: Submitted,
+    pub(super) on_result: OnResult,
+    /// openraft wants a responder for any type of result.
+    pub(super) is_applied: fn(&T) -> bool,
 }
 
 impl<T: OptionalSend + 'static> Responder<TypeConfig, T> for Callback<T> {
     fn on_complete(self, result: T) {
-        (self.0)(result);
+        (self.on_result)(self.batch, (self.is_applied)(&result));
     }
 }
 

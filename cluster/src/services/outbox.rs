@@ -7,8 +7,8 @@ use env::Task;
 use machine::ClusterTime;
 use record::NodeId;
 
-use crate::command::{Batch, Stamped};
-use crate::raft::{Group, Leader};
+use crate::command::Stamped;
+use crate::raft::{Group, Leader, Submitted};
 use crate::replica::proposer::{Proposer, Step};
 use crate::seams::Seams;
 use crate::services::rounds::Rounds;
@@ -28,6 +28,7 @@ impl Outbox {
     /// Sends this node's batches when they are due, for as long as Raft runs.
     async fn run(self) {
         let clock = self.seams.clock.clone();
+        let mut timer = self.seams.spawn.clone().timer();
         loop {
             let (leader, term) = self.group.leader();
             let stamp = || match leader {
@@ -47,7 +48,7 @@ impl Outbox {
                     tokio::select! {
                         biased;
                         () = self.proposer.woken() => {}
-                        () = self.seams.spawn.sleep_until(until) => self.let_others_propose().await,
+                        () = timer.sleep_until(until) => self.let_others_propose().await,
                     }
                 }
                 Step::Idle => self.proposer.woken().await,
@@ -69,17 +70,8 @@ impl Outbox {
 
     /// Gives a batch of this node's to the leader.
     fn send_to_leader(&self, leader: Leader, stamped: Arc<Stamped>) {
-        let incarnation = stamped.batch.incarnation;
-        let seq = stamped.batch.seq;
         match leader {
-            Leader::Me => {
-                let proposer = self.proposer.clone();
-                let clock = self.seams.clock.clone();
-                // A newly elected leader briefly refuses writes.
-                self.rounds.join(stamped, move || {
-                    proposer.refused(incarnation, seq, clock.now() + RETRY_AFTER_REFUSAL)
-                });
-            }
+            Leader::Me => self.rounds.join(stamped),
             Leader::Other(leader) => {
                 // If the batch is lost, it is resent when the link returns, the leader changes, or it times out.
                 self.group.propose_to(leader, stamped);
@@ -96,16 +88,11 @@ impl Outbox {
             return;
         }
         let (Leader::Me, term) = self.group.leader() else {
-            return self.group.refuse(from, &stamped.batch);
-        };
-        let group = self.group.clone();
-        let batch = Batch {
-            commands: Vec::new(),
-            ..stamped.batch
+            let refuse = self.group.refuser();
+            return refuse(from, stamped.batch.incarnation, stamped.batch.seq);
         };
         Arc::make_mut(&mut stamped).time = (self.time)(term);
-        self.rounds
-            .join(stamped, move || group.refuse(from, &batch));
+        self.rounds.join(stamped);
     }
 
     /// A batch of this node's did not reach the log.
@@ -144,10 +131,22 @@ impl Outbox {
 
     /// Starts the tasks that send batches to the log.
     pub(crate) fn begin(&self) -> Vec<Box<dyn Task>> {
+        let proposer = self.proposer.clone();
+        let clock = self.seams.clock.clone();
+        let refuse = self.group.refuser();
+        // A newly elected leader briefly refuses writes.
+        let refused = move |batch: Submitted| {
+            if batch.node == proposer.node() {
+                let at = clock.now() + RETRY_AFTER_REFUSAL;
+                proposer.refused(batch.incarnation, batch.seq, at);
+            } else {
+                refuse(batch.node, batch.incarnation, batch.seq);
+            }
+        };
         let rounds = self
             .rounds
             .clone()
-            .run(self.group.clone(), self.seams.clone());
+            .run(self.group.clone(), self.seams.clone(), refused);
         vec![
             self.spawn("proposer", self.clone().run()),
             self.spawn("rounds", rounds),

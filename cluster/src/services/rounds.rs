@@ -12,14 +12,11 @@ use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::command::{Batch, Stamped};
-use crate::raft::Group;
+use crate::raft::{Group, OnResult, Submitted};
 use crate::seams::Seams;
 
-/// The callback for a batch that does not reach the log.
-type Refused = Box<dyn FnOnce() + Send>;
-
-/// The batches of one round. Most rounds have one.
-type Batches = SmallVec<[(Arc<Stamped>, Refused); 1]>;
+/// The batches of one round: at most one of each node, unless it is resent.
+type Batches = SmallVec<[Arc<Stamped>; 4]>;
 
 /// The batches that wait for the next round. Cheap to clone; all clones share one.
 #[derive(Clone)]
@@ -60,8 +57,8 @@ impl Rounds {
         }
     }
 
-    /// Puts a batch into the next round; `refused` is called if it does not reach the log.
-    pub(crate) fn join(&self, stamped: Arc<Stamped>, refused: impl FnOnce() + Send + 'static) {
+    /// Puts a batch into the next round.
+    pub(crate) fn join(&self, stamped: Arc<Stamped>) {
         let batches_expected = (self.shared.batches_expected)(&stamped.batch);
         let mut queue = self.lock();
         queue.expected = if queue.waiting.is_empty() {
@@ -69,26 +66,36 @@ impl Rounds {
         } else {
             queue.expected.min(batches_expected)
         };
-        queue.waiting.push((stamped, Box::new(refused)));
+        queue.waiting.push(stamped);
         drop(queue);
         self.shared.wake.notify_one();
     }
 
-    /// Hands rounds to the log for as long as Raft runs.
-    pub(crate) async fn run(self, group: Group, seams: Seams) {
+    /// Hands rounds to the log for as long as Raft runs. `refused` is called for each batch that does not reach it.
+    pub(crate) async fn run(
+        self,
+        group: Group,
+        seams: Seams,
+        refused: impl Fn(Submitted) + Send + Sync + 'static,
+    ) {
+        let this = self.clone();
+        let on_result: OnResult = Arc::new(move |batch, is_applied| {
+            this.settled(batch.round);
+            if !is_applied {
+                refused(batch);
+            }
+        });
+        let mut timer = seams.spawn.clone().timer();
         loop {
             match self.next(seams.clock.now()) {
                 Next::Round(round, batches) => {
                     group.count_round();
-                    for (stamped, refused) in batches {
-                        let this = self.clone();
-                        let on_result = move |is_applied: bool| {
-                            this.settled(round);
-                            if !is_applied {
-                                refused();
-                            }
-                        };
-                        if group.submit(stamped, on_result).await.is_err() {
+                    for stamped in batches {
+                        if group
+                            .submit(stamped, round, on_result.clone())
+                            .await
+                            .is_err()
+                        {
                             // Upkeep also detects that Raft has stopped, and reports the cause.
                             return;
                         }
@@ -98,7 +105,7 @@ impl Rounds {
                     tokio::select! {
                         biased;
                         () = self.shared.wake.notified() => {}
-                        () = seams.spawn.sleep_until(then) => {}
+                        () = timer.sleep_until(then) => {}
                     }
                 }
                 Next::Woken => self.shared.wake.notified().await,
@@ -184,13 +191,10 @@ mod tests {
             encoding: crate::Encoding::Numbered,
             commands: Vec::new(),
         };
-        rounds.join(
-            Arc::new(Stamped {
-                time: ClusterTime(0),
-                batch,
-            }),
-            || {},
-        );
+        rounds.join(Arc::new(Stamped {
+            time: ClusterTime(0),
+            batch,
+        }));
     }
 
     /// The numbers of a round's batches, if there is one now.
@@ -198,10 +202,7 @@ mod tests {
         match rounds.next(now) {
             Next::Round(round, batches) => Some((
                 round,
-                batches
-                    .iter()
-                    .map(|(stamped, _)| stamped.batch.seq)
-                    .collect(),
+                batches.iter().map(|stamped| stamped.batch.seq).collect(),
             )),
             Next::At(_) | Next::Woken => None,
         }
