@@ -69,8 +69,20 @@ impl<'a> Message<'a> {
 
     /// The Request-URI, read (§19.1).
     pub fn request_uri(&self) -> Result<Uri<'a>, ParseError> {
-        let bytes = self.uri().ok_or(ParseError::RequestUri)?;
-        Uri::parse(bytes).map_err(|_| ParseError::RequestUri)
+        let (memo, bytes) = self.memo();
+        memo.request_uri.get(bytes, || {
+            let uri = self.uri().ok_or(ParseError::RequestUri)?;
+            Uri::parse(uri).map_err(|_| ParseError::RequestUri)
+        })
+    }
+
+    /// The URI of From, read.
+    pub fn from_uri(&self) -> Result<Uri<'a>, ParseError> {
+        let (memo, bytes) = self.memo();
+        memo.from_uri.get(bytes, || {
+            let uri = self.from()?.parse_uri();
+            uri.map_err(|_| ParseError::Malformed(Name::From))
+        })
     }
 
     /// The Contacts (§20.10).

@@ -6,13 +6,15 @@ use std::fmt;
 use crate::grammar::cut;
 use crate::params::Params;
 use crate::via::{Rport, Via};
-use crate::{NameAddr, ParseError};
+use crate::{NameAddr, ParseError, Scheme, Uri};
 
 /// The results of parsing, for the bytes of one message.
 #[derive(Clone, Default)]
 pub(crate) struct Memo {
+    pub(crate) request_uri: Kept<Result<UriSpans, ParseError>>,
     pub(crate) via: Kept<Result<ViaSpans, ParseError>>,
     pub(crate) from: Kept<Result<Option<AddressSpans>, ParseError>>,
+    pub(crate) from_uri: Kept<Result<UriSpans, ParseError>>,
     pub(crate) to: Kept<Result<Option<AddressSpans>, ParseError>>,
     pub(crate) contact: Kept<Result<Option<AddressSpans>, ParseError>>,
     pub(crate) call_id: Kept<Result<Span, ParseError>>,
@@ -200,6 +202,52 @@ impl Spans for AddressSpans {
 }
 
 #[derive(Debug, Clone, Copy)]
+pub(crate) struct UriSpans {
+    raw: Span,
+    user: Option<Span>,
+    password: Option<Span>,
+    host: Span,
+    port: Option<u16>,
+    params: Span,
+    headers: Option<Span>,
+    opaque: Span,
+}
+
+impl Spans for UriSpans {
+    type Field<'a> = Uri<'a>;
+
+    fn of(bytes: &[u8], uri: Uri<'_>) -> UriSpans {
+        UriSpans {
+            raw: Span::of(bytes, uri.raw),
+            user: Spans::of(bytes, uri.user),
+            password: Spans::of(bytes, uri.password),
+            host: Span::of(bytes, uri.host),
+            port: uri.port,
+            params: Span::of(bytes, uri.params),
+            headers: Spans::of(bytes, uri.headers),
+            opaque: Span::of(bytes, uri.opaque),
+        }
+    }
+
+    #[inline]
+    fn read(self, bytes: &[u8]) -> Uri<'_> {
+        let (raw, opaque) = (self.raw.read(bytes), self.opaque.read(bytes));
+        let scheme = cut(raw, 0, raw.len().saturating_sub(opaque.len() + 1));
+        Uri {
+            raw,
+            scheme: Scheme::named(scheme),
+            user: self.user.read(bytes),
+            password: self.password.read(bytes),
+            host: self.host.read(bytes),
+            port: self.port,
+            params: self.params.read(bytes),
+            headers: self.headers.read(bytes),
+            opaque,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct CseqSpans {
     number: u32,
     method: Span,
@@ -221,7 +269,7 @@ impl Spans for CseqSpans {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Framing, Message, Method, Name, NameAddr, ParseError, Via};
+    use crate::{Framing, Message, Method, Name, NameAddr, ParseError, Uri, Via};
 
     #[test]
     fn a_header_is_the_same_when_read_again_and_in_a_copy_of_its_message() {
@@ -251,6 +299,25 @@ mod tests {
         check(&message);
         check(&message.to_owned().view());
         assert_eq!(unread, message.to_owned());
+    }
+
+    #[test]
+    fn a_kept_uri_equals_the_parsed_one_in_each_scheme() {
+        for uri in [
+            "sip:h",
+            "SIPS:a:secret@[::1]:5061;lr;x=y?Subject=z",
+            "tel:+3120;phone-context=h",
+            "urn:service:sos",
+            "mailto:a@h",
+        ] {
+            let text = format!("INVITE {uri} SIP/2.0\r\nFrom: <{uri}>\r\n\r\n");
+            let message = Message::parse(text.as_bytes(), Framing::Datagram).unwrap();
+            let parsed = Uri::parse(uri.as_bytes()).unwrap();
+            for _ in 0..2 {
+                assert_eq!(message.request_uri(), Ok(parsed));
+                assert_eq!(message.from_uri(), Ok(parsed));
+            }
+        }
     }
 
     #[test]

@@ -25,6 +25,19 @@ pub enum Scheme<'a> {
     Other(&'a [u8]),
 }
 
+impl<'a> Scheme<'a> {
+    /// The scheme of this name, in any case.
+    pub(crate) fn named(name: &'a [u8]) -> Scheme<'a> {
+        match name.len() {
+            3 if name.eq_ignore_ascii_case(b"sip") => Scheme::Sip,
+            4 if name.eq_ignore_ascii_case(b"sips") => Scheme::Sips,
+            3 if name.eq_ignore_ascii_case(b"tel") => Scheme::Tel,
+            3 if name.eq_ignore_ascii_case(b"urn") => Scheme::Urn,
+            _ => Scheme::Other(name),
+        }
+    }
+}
+
 /// The host of a SIP URI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Host<'a> {
@@ -135,15 +148,8 @@ fn parse(raw: &[u8]) -> Option<Uri<'_>> {
 
 /// `scheme = ALPHA *( ALPHA / DIGIT / "+" / "-" / "." )`
 fn scheme(bytes: &[u8]) -> Option<Scheme<'_>> {
-    let known = match bytes.len() {
-        3 if bytes.eq_ignore_ascii_case(b"sip") => Scheme::Sip,
-        4 if bytes.eq_ignore_ascii_case(b"sips") => Scheme::Sips,
-        3 if bytes.eq_ignore_ascii_case(b"tel") => Scheme::Tel,
-        3 if bytes.eq_ignore_ascii_case(b"urn") => Scheme::Urn,
-        _ => Scheme::Other(bytes),
-    };
     let inner = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'-' | b'.');
-    (at(bytes, 0).is_ascii_alphabetic() && bytes.iter().all(inner)).then_some(known)
+    (at(bytes, 0).is_ascii_alphabetic() && bytes.iter().all(inner)).then(|| Scheme::named(bytes))
 }
 
 /// `[ userinfo ] hostport uri-parameters [ headers ]` (§19.1.1), from left to right.

@@ -340,10 +340,7 @@ fn check_common<'a>(message: &Message<'a>) -> Result<Via<'a>, Cause> {
     for name in [Name::From, Name::To, Name::CallId, Name::CSeq] {
         check_single(message, name)?;
     }
-    message
-        .from()?
-        .parse_uri()
-        .map_err(|_| ParseError::Malformed(Name::From))?;
+    message.from_uri()?;
     message
         .to()?
         .parse_uri()

@@ -105,7 +105,7 @@ impl Authenticator {
         let message = &incoming.message;
         let registers = message.method() == Some(Method::Register);
         let uri = message.request_uri().ok();
-        let from = message.from().ok().and_then(|from| from.parse_uri().ok());
+        let from = message.from_uri().ok();
         let header = |name: &str| message.find(name.as_bytes()).and_then(text);
         let claim = credentials(message, &incoming.context.domain);
         let username = claim.and_then(|claim| username(&claim, &incoming.context.resources));
@@ -258,8 +258,7 @@ impl Authenticator {
         match with_credentials {
             Some(origin) => is_exempt(origin.username),
             None => {
-                let from = incoming.message.from().ok();
-                let from = from.and_then(|from| from.parse_uri().ok());
+                let from = incoming.message.from_uri().ok();
                 is_emergency
                     || self.has_proven(source)
                     || is_exempt(from.and_then(|uri| text(uri.user?)))

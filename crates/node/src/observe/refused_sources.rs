@@ -94,7 +94,7 @@ impl RequestSummary {
         } else {
             message.request_uri().ok()
         };
-        let from = message.from().ok().and_then(|from| from.parse_uri().ok());
+        let from = message.from_uri().ok();
         let address = |uri: Uri<'_>| match uri.user {
             Some(user) if !uri.host.is_empty() => [user, uri.host].join(&b'@'),
             Some(user) => user.to_vec(),

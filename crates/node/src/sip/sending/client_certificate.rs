@@ -27,7 +27,7 @@ pub(crate) fn of(resources: &Resources, bytes: &[u8]) -> ClientCertificate {
 fn settings<'r>(identities: &'r TlsIdentities, message: &Message<'_>) -> Option<&'r Tls> {
     let via = text(message.top_via().ok()?.host)?;
     if !message.is_request() {
-        let from = || text(message.from().ok()?.parse_uri().ok()?.host);
+        let from = || text(message.from_uri().ok()?.host);
         return identities.first(via).or_else(|| identities.first(from()?));
     }
     let route = message
