@@ -1,16 +1,20 @@
 //! Named timers of one machine: a short list, because a machine has few.
 
+use smallvec::SmallVec;
+
 use crate::Instant;
 
 /// A table of named deadlines. A name has at most one deadline; setting it again moves it.
 #[derive(Clone, Debug)]
 pub struct Timers<K> {
-    set: Vec<(K, Instant)>,
+    set: SmallVec<[(K, Instant); 2]>,
 }
 
 impl<K> Default for Timers<K> {
     fn default() -> Self {
-        Timers { set: Vec::new() }
+        Timers {
+            set: SmallVec::new(),
+        }
     }
 }
 

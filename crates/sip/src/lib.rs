@@ -1,7 +1,7 @@
 //! SIP on the wire: the only code of the node that reads SIP bytes.
 //!
 //! A [`Message`] is a lazy view: one pass finds the lines, and each header is parsed on demand, without copying. A
-//! [`Writer`] appends bytes to a reusable buffer. A [`Framer`] splits a stream into messages with the same pass, so
+//! [`Writer`] appends bytes to a reusable [`Buffer`]. A [`Framer`] splits a stream into messages with the same pass, so
 //! both agree on every length. [`verdict`] makes the decisions that depend on the protocol alone: accept, reject with a
 //! status, or drop.
 //!
@@ -24,6 +24,7 @@
 
 mod address;
 mod body;
+mod buffer;
 mod challenge;
 mod error;
 mod extensions;
@@ -48,6 +49,7 @@ mod writer;
 
 pub use address::NameAddr;
 pub use body::{Part, Parts};
+pub use buffer::Buffer;
 pub use challenge::{Authorization, Challenge};
 pub use error::ParseError;
 pub use fields::{Contact, Credentials, MediaType, RAck, Refresher, SessionExpires};

@@ -11,6 +11,7 @@ use machine::museum::planted;
 use machine::{Instant, Timers, WallTime};
 use record::{CallCommand, CdrEvent, Change, End, Flow, Mark, Side};
 use sip::OwnedMessage;
+use smallvec::SmallVec;
 
 use crate::base::io::{CachedResponse, Event, Output, RelayChange};
 use crate::base::profile::CallProfile;
@@ -137,7 +138,7 @@ pub(crate) struct CallContext {
     timers: Timers<CallTimer>,
     outputs: VecDeque<Output>,
     /// The action waiting for each proposal in flight, oldest first.
-    waiting: VecDeque<Waiting>,
+    waiting: SmallVec<[Waiting; 3]>,
     /// Events for the CDR.
     events: Vec<String>,
     /// Responses for retransmissions that arrive when the call is gone.
@@ -174,7 +175,7 @@ impl CallContext {
             state,
             timers: Timers::default(),
             outputs: VecDeque::new(),
-            waiting: VecDeque::new(),
+            waiting: SmallVec::new(),
             events: Vec::new(),
             cached_responses: Vec::new(),
             drawn: 0,
@@ -328,7 +329,7 @@ impl CallContext {
 
     /// Proposes a command, and stores the action that waits for its commit.
     pub fn command(&mut self, command: CallCommand, waiting: Waiting) {
-        self.waiting.push_back(waiting);
+        self.waiting.push(waiting);
         self.output(Output::Propose(command));
     }
 
@@ -348,7 +349,7 @@ impl CallContext {
 
     /// The oldest proposal was applied: gives the action that waited for it.
     pub fn applied(&mut self) -> Option<Waiting> {
-        self.waiting.pop_front()
+        (!self.waiting.is_empty()).then(|| self.waiting.remove(0))
     }
 
     /// Whether a `Confirm` is in flight. Until it is committed, no callee's 2xx is acknowledged.

@@ -4,7 +4,7 @@
 
 use machine::museum::planted;
 use record::{CallRecord, Challenged, Phase, Side};
-use sip::{Framing, Message, Method, Name, Writer};
+use sip::{Buffer, Framing, Message, Method, Name, Writer};
 use trunk::{Account, Party, Target};
 
 use crate::base::outgoing::Outgoing;
@@ -150,7 +150,7 @@ impl CallProfile {
     }
 
     /// A request inside a dialog, with credentials where its peer has asked for them before.
-    pub fn with_credentials(&self, mut request: Vec<u8>) -> Vec<u8> {
+    pub fn with_credentials(&self, mut request: Buffer) -> Buffer {
         if !self.digests.is_empty()
             && let Some(credentials) = self.credentials_of(&request)
             && let Some(at) = end_of_via(&request)

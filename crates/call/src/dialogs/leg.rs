@@ -9,6 +9,7 @@ use machine::Instant;
 use machine::museum::planted;
 use record::{Flow, LegState, Side};
 use sip::{Message, Uri};
+use smallvec::SmallVec;
 use trunk::Hop;
 
 use crate::base::call_context::CallContext;
@@ -293,7 +294,7 @@ pub(crate) enum End {
 /// the caller is answered.
 #[derive(Debug, Default)]
 pub(crate) struct Legs {
-    list: Vec<Leg>,
+    list: SmallVec<[Leg; 2]>,
     bridge: Option<Sides<End>>,
     added: u16,
 }
@@ -302,8 +303,6 @@ impl Legs {
     /// Adds a leg outside the bridge.
     pub fn add(&mut self, leg: Leg) -> LegId {
         self.added += 1;
-        self.list
-            .reserve_exact(if self.list.is_empty() { 2 } else { 1 });
         self.list.push(Leg {
             id: LegId(self.added),
             ..leg

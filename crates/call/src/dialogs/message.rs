@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dialog::{DialogState, InDialog, InviteSent, LocalCseq};
 use machine::Instant;
 use record::{CallId, Flow, Side};
-use sip::{Message, Method, Name, OwnedMessage, Writer, push_number, response_to};
+use sip::{Buffer, Message, Method, Name, OwnedMessage, Writer, push_number, response_to};
 use trunk::settings::{Settings, TransferMode};
 use trunk::{Party, Quirk, Target, Transport};
 
@@ -24,7 +24,7 @@ use crate::wire::{header_rules, route};
 impl CallProfile {
     /// A provisional response to the caller that opens no dialog.
     pub fn provisional(&self, invite: &Message<'_>, flow: Flow, status: u16) -> Bytes {
-        let mut out = Vec::with_capacity(512);
+        let mut out = Buffer::new();
         response_to(
             &mut out,
             invite,
@@ -49,12 +49,8 @@ impl CallProfile {
         match failure {
             FailureResponse::Local(refusal) => {
                 let refusal = self.disclosed(Side::Ingress, refusal.clone());
-                self.with_rules(
-                    Side::Ingress,
-                    self.local_response(invite, flow, &refusal, Some(&tag))
-                        .into(),
-                )
-                .into()
+                let out = self.local_response(invite, flow, &refusal, Some(&tag));
+                self.with_rules(Side::Ingress, out).into()
             }
             FailureResponse::Relayed(response) => {
                 let response = response.view();
@@ -65,7 +61,7 @@ impl CallProfile {
                 } else {
                     b""
                 };
-                let mut out = Vec::with_capacity(512);
+                let mut out = Buffer::new();
                 let mut writer =
                     response_to(&mut out, invite, status, reason, Some(&tag), flow.remote);
                 self.push_bridged(writer.buffer(), &response, Side::Ingress);
@@ -84,16 +80,17 @@ impl CallProfile {
     ) -> Bytes {
         let tag = self.ingress_tag(&[b"plain"]);
         self.local_response(request, flow, refusal, Some(&tag))
+            .into()
     }
 
-    pub fn local_response(
+    fn local_response(
         &self,
         request: &Message<'_>,
         flow: Flow,
         refusal: &LocalResponse,
         tag: Option<&[u8]>,
-    ) -> Bytes {
-        let mut out = Vec::with_capacity(512);
+    ) -> Buffer {
+        let mut out = Buffer::new();
         let mut writer = response_to(&mut out, request, refusal.status, b"", tag, flow.remote);
         self.push_warning(&mut writer, refusal);
         if let Some(cause) = refusal.q850 {
@@ -112,7 +109,7 @@ impl CallProfile {
         }
         writer.buffer().extend_from_slice(&refusal.challenge);
         writer.end();
-        out.into()
+        out
     }
 
     /// Writes the Warning header with the reason for a refusal (RFC 3261 §20.43).
@@ -138,7 +135,7 @@ impl CallProfile {
         extra: &[u8],
         body: &[u8],
     ) -> Bytes {
-        let mut out = Vec::with_capacity(response.length() + 256);
+        let mut out = Buffer::new();
         let status = response.status().unwrap_or(500);
         let (status, reason) =
             self.provisional_status(status, response.reason_phrase(), !body.is_empty());
@@ -166,7 +163,7 @@ impl CallProfile {
         (status, dialog): (u16, &DialogState),
         body: &[u8],
     ) -> Bytes {
-        let mut out = Vec::with_capacity(1024);
+        let mut out = Buffer::new();
         let mut writer = response_to(
             &mut out,
             invite,
@@ -201,7 +198,7 @@ impl CallProfile {
         status: u16,
         dialog: &DialogState,
     ) -> Bytes {
-        let mut out = Vec::with_capacity(512);
+        let mut out = Buffer::new();
         let mut writer = response_to(
             &mut out,
             invite,
@@ -258,8 +255,8 @@ impl CallProfile {
     }
 
     /// A Via value, with `rport` so that responses return to the request's source port (RFC 3581).
-    pub fn via_value(&self, side: Side, flow: &Flow, branch: &[u8]) -> Vec<u8> {
-        let mut out = Vec::with_capacity(96);
+    pub fn via_value(&self, side: Side, flow: &Flow, branch: &[u8]) -> Buffer {
+        let mut out = Buffer::new();
         self.push_via_value(&mut out, side, flow, branch);
         out
     }
@@ -285,8 +282,8 @@ impl CallProfile {
     }
 
     /// A Contact value.
-    pub fn contact_value(&self, side: Side, flow: &Flow, secure: bool) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64);
+    pub fn contact_value(&self, side: Side, flow: &Flow, secure: bool) -> Buffer {
+        let mut out = Buffer::new();
         self.push_contact_value(&mut out, side, flow, secure);
         out
     }
@@ -363,7 +360,7 @@ impl CallProfile {
 
     pub fn write_reply(&self, kind: &Kind, received: &ReceivedRequest, reply: &Reply<'_>) -> Bytes {
         let view = received.request.view();
-        let mut out = Vec::with_capacity(384);
+        let mut out = Buffer::new();
         // Requests inside a dialog have their tag; a CANCEL outside one gets any (RFC 3261 §9.2).
         let tag = (*kind == Kind::Cancel).then(|| self.ingress_tag(&[b"plain"]));
         let tag = tag.as_ref().map(|tag| &tag[..]);
@@ -430,7 +427,7 @@ impl CallProfile {
     }
 
     /// A message to a side, after the header rules of its party.
-    fn with_rules(&self, to: Side, message: Vec<u8>) -> Vec<u8> {
+    fn with_rules(&self, to: Side, message: Buffer) -> Buffer {
         let trunk = || {
             [to, to.other()]
                 .into_iter()
@@ -497,9 +494,8 @@ impl CallProfile {
         // RFC 3515 §2, RFC 6665 §4.1.3.
         let has_contact = targets || matches!(method, Method::Refer | Method::Notify);
         let contact = has_contact.then(|| self.contact_value(side, &flow, state.secure));
-        let length = 384 + extra.len() + body.map_or(0, |body| body.bytes.len());
-        let mut out = Vec::with_capacity(length);
-        let contact = contact.as_deref();
+        let mut out = Buffer::new();
+        let contact = contact.as_deref().map(Vec::as_slice);
         state.write_request(
             &mut out,
             &InDialog {
@@ -544,7 +540,7 @@ impl CallProfile {
         let parts: [&[u8]; 4] = [b"ack", dialog, state.remote_tag.as_bytes(), &number];
         let branch = route::branch(self.secret(), self.id(), &parts);
         let via = self.via_value(side, &flow, &branch);
-        let mut out = Vec::with_capacity(512);
+        let mut out = Buffer::new();
         let body = sdp_body(body);
         let request = InDialog {
             method: Method::Ack,

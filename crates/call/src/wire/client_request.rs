@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use machine::museum::planted;
 use record::{CallId, Challenged, Flow};
-use sip::{Contact, Message, Method, Name, NameAddr, Uri, Writer, push_number};
+use sip::{Buffer, Contact, Message, Method, Name, NameAddr, Uri, Writer, push_number};
 use trunk::{Party, SipTarget, Transport};
 
 use crate::wire::address::Addresses;
@@ -56,7 +56,7 @@ impl ClientRequest<'_> {
     /// The REGISTER.
     pub fn register(&self, what: &Registering<'_>) -> Bytes {
         let uri = self.uri();
-        let mut out = Vec::with_capacity(768);
+        let mut out = Buffer::new();
         let mut writer = self.begin(&mut out, Method::Register, &uri);
         if let Some(proxy) = &what.settings.outbound.proxy {
             writer.header(Name::Route, &[proxy.route().as_bytes()]);
@@ -93,7 +93,7 @@ impl ClientRequest<'_> {
     /// Builds an OPTIONS that probes how the target would answer an INVITE (RFC 3261 §11.1). `route`: its Route set.
     pub fn options(&self, party: Option<&Party>, route: &[String]) -> Bytes {
         let uri = self.uri();
-        let mut out = Vec::with_capacity(512);
+        let mut out = Buffer::new();
         let mut writer = self.begin(&mut out, Method::Options, &uri);
         for route in route {
             writer.header(Name::Route, &[route.as_bytes()]);

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use sip::{Framing, Message, Method, Name, OwnedMessage, Writer};
+use sip::{Buffer, Framing, Message, Method, Name, OwnedMessage, Writer};
 use trunk::is_same_header;
 use trunk::settings::{HeaderRule, RuleAction, RuleDirection, RuleMessage, Settings};
 
@@ -17,11 +17,7 @@ pub(crate) fn received(from: Option<&Settings>, message: &Message<'_>) -> Option
 }
 
 /// A message to a party, after its `out` rules.
-pub(crate) fn sent(
-    to: Option<&Settings>,
-    bytes: Vec<u8>,
-    placeholders: Placeholders<'_>,
-) -> Vec<u8> {
+pub(crate) fn sent(to: Option<&Settings>, bytes: Buffer, placeholders: Placeholders<'_>) -> Buffer {
     let Some(rules) = to
         .map(|settings| &settings.headers.rule)
         .filter(|rules| !rules.is_empty())
@@ -41,7 +37,7 @@ fn apply(
     direction: RuleDirection,
     message: &Message<'_>,
     placeholders: Placeholders<'_>,
-) -> Option<Vec<u8>> {
+) -> Option<Buffer> {
     if rules.is_empty() {
         return None;
     }
@@ -58,7 +54,7 @@ fn apply(
     for rule in rules {
         fields.apply(rule, placeholders);
     }
-    let mut out = Vec::with_capacity(message.length() + 256);
+    let mut out = Buffer::new();
     let mut writer = match message.status() {
         Some(status) => Writer::response(&mut out, status, message.reason_phrase()),
         None => Writer::request(&mut out, message.method()?, message.uri()?),

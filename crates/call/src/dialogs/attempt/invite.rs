@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use machine::{Instant, Machine};
 use record::{Flow, Side};
-use sip::{Framing, Message, Method, OwnedMessage};
+use sip::{Buffer, Framing, Message, Method, OwnedMessage};
 use transaction::{ClientInput, InviteClient, NonInviteClient, Output as Tx};
 
 use crate::base::call_context::CallContext;
@@ -281,14 +281,14 @@ impl ClientInvite {
 
 /// Builds the ACK for a failure response.
 pub(crate) fn refusal_ack(invite: &Message<'_>, response: &Message<'_>) -> Bytes {
-    let mut out = Vec::with_capacity(320);
+    let mut out = Buffer::new();
     dialog::write_refusal_ack(&mut out, invite, response);
     out.into()
 }
 
 /// Builds the CANCEL of an INVITE, with its Reason lines.
 pub(crate) fn write_cancel(invite: &Message<'_>, reason: &[u8]) -> Bytes {
-    let mut out = Vec::with_capacity(320);
+    let mut out = Buffer::new();
     dialog::write_cancel(&mut out, invite, reason);
     out.into()
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use record::{Admit, Side};
-use sip::{Header, Message, Method, Name, OwnedMessage, Writer};
+use sip::{Buffer, Header, Message, Method, Name, OwnedMessage, Writer};
 use trunk::settings::{Settings, TrunkGroupIn};
 use trunk::{Caller, NumberIn, Party, Target, is_same_header};
 
@@ -70,7 +70,7 @@ pub(crate) fn write(
         .as_ref()
         .map(|(settings, caller_id)| (*settings, caller_id));
 
-    let mut out = Vec::with_capacity(invite.length() + 640);
+    let mut out = Buffer::new();
     let mut writer = Writer::request(&mut out, Method::Invite, leg.target.uri.as_bytes());
     profile.push_via(writer.buffer(), Side::Egress, &leg.flow, leg.branch);
     let hops = invite.max_forwards().ok().flatten().unwrap_or(70);
@@ -121,7 +121,7 @@ fn caller_outside(profile: &CallProfile, caller: &Caller, leg: &Outgoing<'_>) ->
     {
         return None;
     }
-    let number = profile.resources().default_caller_id(trunk).into_owned();
+    let number = profile.resources().default_caller_id(trunk).into();
     Some(Caller {
         number,
         display: None,
@@ -409,8 +409,8 @@ impl<'a> NewInvite<'a> {
             "call.id" => Some(profile.id().to_string()),
             "leg.id" => Some(format!("{}-{}", profile.id(), self.leg.number)),
             "call.from" if self.hides_caller() => Some("anonymous".to_owned()),
-            "call.from" => Some(self.caller.number.clone()),
-            "call.to" => Some(plan.called.clone()),
+            "call.from" => Some(self.caller.number.to_string()),
+            "call.to" => Some(plan.called.to_string()),
             "queue.name" => profile.queue_name_for(&self.leg.target.party),
             // The called trunk, or the calling trunk if the callee is a carrier.
             "trunk.name" => self

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use machine::museum::planted;
 use machine::{Instant, Machine};
 use record::{Flow, Side};
-use sip::{Method, OwnedMessage, response_to};
+use sip::{Buffer, Method, OwnedMessage, response_to};
 use transaction::{ClientInput, InviteServer, NonInviteServer, Output as Tx, ServerInput, Times};
 
 use crate::base::call_context::CallContext;
@@ -115,7 +115,7 @@ impl Exchanges {
         else {
             return;
         };
-        let mut out = Vec::with_capacity(256);
+        let mut out = Buffer::new();
         response_to(
             &mut out,
             &received.request.view(),

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use dialog::RefreshBy;
 use record::{Change, Side};
-use sip::{Framing, Message, Method, Name, Writer};
+use sip::{Buffer, Framing, Message, Method, Name, Writer};
 
 use crate::base::call_context::{CallContext, Waiting};
 use crate::base::credentials::is_authorization;
@@ -402,7 +402,7 @@ impl Dialogs {
                 &cseq.to_be_bytes(),
             ],
         );
-        let mut out = Vec::with_capacity(request.length() + 320);
+        let mut out = Buffer::new();
         let mut writer = Writer::request(&mut out, method, request.uri().unwrap_or_default());
         writer.header(Name::Via, &[&cx.via_value(side, &sent.flow, &branch)]);
         writer.copy_where(&request, |header| {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use machine::Instant;
 use machine::museum::planted;
 use record::{CallRecord, Flow, Phase};
-use sip::{Message, Method, Name, Writer};
+use sip::{Buffer, Message, Method, Name, Writer};
 use transaction::Output as Tx;
 
 use crate::base::call_context::CallContext;
@@ -173,7 +173,7 @@ impl Abandoned {
         {
             flow.remote = sent_to;
         }
-        let mut out = Vec::with_capacity(320);
+        let mut out = Buffer::new();
         let mut writer = Writer::request(&mut out, Method::Ack, uri.as_bytes());
         writer
             .header(
@@ -242,7 +242,7 @@ impl PastAttempt {
                     .unwrap_or_default();
                 let account = target.map_or_else(|| AccountAt::first(&tried.party), AccountAt::of);
                 PastAttempt {
-                    uri: tried.uri.clone(),
+                    uri: tried.uri.to_string(),
                     routes,
                     sent_to: target.and_then(target_address),
                     account,

@@ -250,6 +250,8 @@ impl Dialer {
             attempt.tcp_for_size = Some(remote);
             return self.try_host(cx, media, hops);
         }
+        // A target from a redirect or a look-up, and the headers that settings add, can break the grammar or its limits.
+        // Such an INVITE must not leave: its CANCEL and ACK could not be written.
         let Ok(invite) = OwnedMessage::parse(bytes.clone(), Framing::Datagram) else {
             return Some(DialerEvent::Failed(503));
         };
