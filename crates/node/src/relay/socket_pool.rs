@@ -76,20 +76,23 @@ impl SocketPool {
     /// Watches these ports of an address, which are in ascending order, and no others. Returns those that need a pair from
     /// [`SocketPool::add_watched`].
     pub(super) fn watch(&mut self, ip: IpAddr, ports: &[u16]) -> Vec<SocketAddr> {
-        let is_wanted = |port: &u16| ports.binary_search(port).is_ok();
-        self.watched
-            .retain(|(port, at), _| *at != ip || is_wanted(port));
-        let kept: Vec<u16> = self
-            .watched
-            .keys()
-            .filter(|(_, at)| *at == ip)
-            .map(|(port, _)| *port)
-            .collect();
-        let mut missing = Vec::new();
-        for &port in ports {
-            if kept.binary_search(&port).is_ok() {
-                continue;
+        // The watched ports have the same order, so one pass over both finds the few differences.
+        let mut wanted = ports.iter().copied().peekable();
+        let mut added = Vec::new();
+        self.watched.retain(|(port, at), _| {
+            if *at != ip {
+                return true;
             }
+            // A wanted port below this one is not watched yet.
+            while let Some(lower) = wanted.next_if(|wanted| wanted < port) {
+                added.push(lower);
+            }
+            wanted.next_if_eq(port).is_some()
+        });
+        added.extend(wanted);
+
+        let mut missing = Vec::new();
+        for port in added {
             let local = SocketAddr::new(ip, port);
             match self.take_idle(local) {
                 Some(pair) => self.add_watched(pair),
