@@ -20,7 +20,7 @@ use crate::wire::context::{Context, settings};
 use crate::wire::party_assertion::PartyAssertion;
 use crate::wire::ports::{Ranges, ranges};
 use crate::wire::reject::LocalResponse;
-use crate::wire::user::named;
+use crate::wire::user::{named, written};
 use crate::wire::{header_rules, number_parameters, placing, region, reject, route};
 
 /// The result of screening an INVITE.
@@ -114,7 +114,10 @@ fn note_agent(context: &Context, message: &Message<'_>, admit: &mut Admit) {
         admit.passes_pause = placing::passes_pause(message).then_some(());
         return;
     }
-    let user = message.from().map(|from| named(&from)).unwrap_or_default();
+    let user = message
+        .from_uri()
+        .map(|uri| written(&uri))
+        .unwrap_or_default();
     let source = admit.ingress.remote.ip();
     admit.calling_agent = Agents(&context.resources)
         .calling(
@@ -517,8 +520,8 @@ fn gather(message: &Message<'_>, called: &str, settings: Option<&Settings>, fact
     };
     facts.call_id = message.call_id().map(text).unwrap_or_default();
     facts.from = message
-        .from()
-        .map(|from| number(&named(&from)))
+        .from_uri()
+        .map(|uri| number(&written(&uri)))
         .unwrap_or_default();
     facts.to = number(called);
     facts.diversion = message
