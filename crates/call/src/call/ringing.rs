@@ -590,12 +590,12 @@ impl Call {
         if let Some(application) = &mut replaced {
             application.stop_playback(cx);
         }
-        let lasted = replaced.and_then(|application| application.lasted(cx.now()));
-        if lasted.is_none() {
+        // The call lasts from its first answer, which may have been the application's.
+        if !replaced.is_some_and(|application| application.has_answered()) {
             cx.report(Event::Answered);
-        }
-        if let Some(dialer) = &dialer {
-            cx.limit_duration(dialer.admit().plan.max_duration, lasted.unwrap_or_default());
+            if let Some(dialer) = &dialer {
+                cx.limit_duration(dialer.admit().plan.max_duration, Duration::ZERO);
+            }
         }
         dialogs.relay_answered(cx, media);
         dialogs.hold_ack();

@@ -55,8 +55,8 @@ pub(crate) struct Application {
     pub(super) recorded: Option<IvrState>,
     /// The admission, with every target that the IVR has dialled since.
     pub(super) admit: Arc<Admit>,
-    /// An instant, and the time that had passed by then since the IVR answered.
-    answered: Option<(Instant, Duration)>,
+    /// Whether the IVR has answered the caller.
+    has_answered: bool,
     /// The stream and the number of the last playback.
     playback: Option<(u8, u32)>,
     /// The result of the last attempt, once it has ended.
@@ -118,7 +118,7 @@ impl Application {
             ivr,
             recorded: None,
             admit: dialer.admit().clone(),
-            answered: before.and_then(|app| app.answered),
+            has_answered: before.is_some_and(|app| app.has_answered),
             playback: before.and_then(|app| app.playback),
             ended: None,
             next: None,
@@ -191,9 +191,7 @@ impl Application {
             ivr,
             recorded: Some(recorded),
             admit: record.admit.clone(),
-            answered: record
-                .is_in_flow()
-                .then(|| (cx.now(), time.since(record.moments.answered))),
+            has_answered: record.is_in_flow(),
             playback: None,
             ended: record.attempts.last().and_then(|tried| tried.ended),
             next: None,
@@ -307,9 +305,8 @@ impl Application {
         self.wait.as_ref()?.poll_timeout()
     }
 
-    /// The time since the IVR answered the caller, if it did.
-    pub fn lasted(&self, now: Instant) -> Option<Duration> {
-        self.answered.map(|(at, before)| now.since(at) + before)
+    pub const fn has_answered(&self) -> bool {
+        self.has_answered
     }
 
     /// Stops playback, because the callee sends early media or has answered.
@@ -453,9 +450,7 @@ impl Runner<'_> {
         {
             return self.drive_queue();
         }
-        self.app
-            .answered
-            .get_or_insert((self.cx.now(), Duration::ZERO));
+        self.app.has_answered = true;
         self.receive(IvrEvent::Answered)
     }
 

@@ -149,7 +149,8 @@ impl Media {
         if self.is_retry(profile) || self.is_recoding {
             return false;
         }
-        let refusals = std::mem::replace(&mut self.refusals, 3);
+        let refusals = self.refusals;
+        self.refusals += 1;
         let invited = self.invited();
         let offer = Session::parse(&invited)
             .ok()

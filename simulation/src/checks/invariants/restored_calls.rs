@@ -59,7 +59,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::While(r#"steps: []|queue-overflow|reason: "suspended"|is_cancelled: true|Some(Lookup"#), "call"),
     // The cluster fills these in when it applies a change. It pauses a recording before the call hears of that.
     (Rule::Any, ".record.began .state.since .recorded.since .queue.since .note .slots .scopes .admit.ports .admit.invite"),
-    (Rule::Any, ".admit.key .application.admit .application.answered .application.ended"),
+    (Rule::Any, ".admit.key .application.admit .application.has_answered .application.ended"),
     (Rule::While("is_paused: true|numbered: 0, parties: []"), ".services"),
     // It notes that it transcodes when it opens the relay, and the running call with its next change.
     (Rule::Without("transcoded"), ".cx.events"),
@@ -73,6 +73,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),
     (Rule::While("state: Answered"), ".provisional.received"),
     (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
+    (Rule::While("deferred: Some"), ".legs.egress.interface .legs.egress.under_tls"),
     (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
     (Rule::While("legs_added: 0, last_refer: None"), ".transfers"),
     (Rule::Without("Replaced(|state: Clos|state: Over"), ".legs.list .services.recorders"),

@@ -233,19 +233,18 @@ impl CallProfile {
 }
 
 /// Whether the last attempt of a record is from its former source. An answered call has no plan any more, but then its
-/// callee is a copy of the target before.
+/// callee is a copy of the target before, and was called at once. A queue calls the same target again after a pause.
 pub(super) fn is_at_former_source(record: &CallRecord) -> bool {
     if let Some(target) = record.target() {
         return target.from_former_source.is_some();
     }
-    let Some(last) = record.attempts.last() else {
+    let mut pairs = record.attempts.windows(2);
+    let Some([before, first]) = pairs.rfind(|pair| pair[0].target != pair[1].target) else {
         return false;
     };
-    let before = record
-        .attempts
-        .iter()
-        .rfind(|tried| tried.target != last.target);
-    before.is_some_and(|before| before.party == last.party && before.uri == last.uri)
+    before.party == first.party
+        && before.uri == first.uri
+        && before.ended.is_some_and(|end| end.at == first.started_at)
         && record
             .events
             .iter()

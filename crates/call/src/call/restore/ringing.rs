@@ -41,7 +41,7 @@ impl Call {
             if goes_on && self.cx.context().has_entry_of(record) {
                 self.restore_with_same_target(time, record);
             } else {
-                self.restore_with_next_target(record, cancelled, ports);
+                self.restore_with_next_target(time, record, cancelled, ports);
             }
         } else {
             self.resume_ringing(time, record, early, cancelled);
@@ -147,6 +147,7 @@ impl Call {
     /// caller gets 503. The caller's INVITE is answered from this home: a response needs only its Via (RFC 3261 §18.2.2).
     fn restore_with_next_target(
         &mut self,
+        time: ClusterTime,
         record: &CallRecord,
         cancelled: bool,
         ports: RestoredPorts,
@@ -155,6 +156,7 @@ impl Call {
             cx,
             media,
             dialogs,
+            application,
             invitation: Some(invitation),
             dialer: Some(dialer),
             ..
@@ -189,6 +191,13 @@ impl Call {
         let Some(next) = next else {
             return self.end_as_unavailable(NODE_LOST);
         };
+        // The next target of a flow's step rings by that step's rules, and the flow goes on after it.
+        if let Some(flow) = Application::restore(cx, record, time)
+            && flow.is_connecting()
+        {
+            flow.configure(cx, dialer);
+            *application = Some(Box::new(flow));
+        }
         // Commit this only in one batch with the attempt: until then a new owner must repeat these steps.
         media.propose_ports(cx, local, Waiting::Lazy);
         let ended = AttemptEnd {

@@ -336,7 +336,10 @@ impl KnownPeer<'_> {
         let contact = Uri::parse(self.contact.as_bytes())
             .ok()?
             .socket_address(0)?;
-        if !PeerSource::with(profile.settings_of(party), self.flow).is_behind_nat(contact.ip()) {
+        // Nor is another one tried for a spread call, which knows its caller's connection only as that of the registration.
+        if self.flow.connection != Connection::Inbound
+            && !PeerSource::with(profile.settings_of(party), self.flow).is_behind_nat(contact.ip())
+        {
             return None;
         }
         trunk::Accounts(profile.resources())

@@ -644,6 +644,8 @@ impl CallActor {
         if let Some(observer) = &site.config.call_observer
             && let Some(call) = state.call.as_ref().filter(|call| call.is_committed())
             && !state.committer.is_node()
+            // Without a lease, the record may be a successor's.
+            && site.cluster.may_send()
             && let Some(record) = site.cluster.record(state.id)
         {
             let (now, wall) = self.time(state.since);
