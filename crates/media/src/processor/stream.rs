@@ -100,11 +100,14 @@ impl Stream {
             track.sent = track
                 .sent
                 .max(elapsed.saturating_sub(AHEAD_MAX) / FRAME as u64 * FRAME as u64);
+            // A track that a stall has left behind catches up, or its next audio would alternate with silence.
+            let is_far_behind = track.sent + BEHIND_MAX + (FRAME as u64) < elapsed;
+            let length = if is_far_behind { 2 * FRAME } else { FRAME };
             self.write(
                 now,
                 side,
                 Chunk {
-                    samples: &[0; FRAME],
+                    samples: &[0; 2 * FRAME][..length],
                     pause: None,
                 },
             );
@@ -185,3 +188,35 @@ const AHEAD_MAX: u64 = 16_000;
 const QUEUED_MAX: usize = 300 * 8_000;
 const MARKS_MAX: usize = 16_384;
 const NAME_MAX: usize = 256;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn audio_after_a_stall_and_a_pause_does_not_alternate_with_silence() {
+        let mut stream = Stream {
+            began: Instant::ZERO,
+            tracks: [Some(Track::default()), None],
+            playout: None,
+            outputs: VecDeque::new(),
+        };
+        let at = |tick: u64| Instant::ZERO + Duration::from_millis(7_000 + tick * 20);
+        for tick in 0..150 {
+            stream.tick(at(tick));
+        }
+        stream.outputs.clear();
+
+        for tick in 150..200 {
+            let chunk = Chunk {
+                samples: &[1_000; FRAME],
+                pause: None,
+            };
+            stream.write(at(tick), SIDES[0], chunk);
+            stream.tick(at(tick));
+        }
+        assert_eq!(stream.outputs.len(), 50);
+    }
+}
