@@ -552,4 +552,16 @@ mod tests {
             }
         }
     }
+
+    /// RFC 3261 §7.5 and §7.3.1: a peer may begin with a CRLF, and write a name in any case.
+    #[test]
+    fn a_received_message_is_classified_in_any_spelling() {
+        for (message, expected) in [
+            ("\r\nINVITE sip:a SIP/2.0\r\n\r\n", true),
+            ("SIP/2.0 200 OK\r\ncseq: 1 OPTIONS\r\n\r\n", false),
+        ] {
+            let parsed = sip::Message::parse(message.as_bytes(), sip::Framing::Datagram);
+            assert_eq!(is_of_call(&parsed.unwrap()), expected, "{message}");
+        }
+    }
 }

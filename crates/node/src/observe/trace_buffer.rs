@@ -113,7 +113,7 @@ impl TraceBuffer {
         self.clock.wall_us()
     }
 
-    /// Stores a message that was received at this time from a source of this status.
+    /// Stores a message of a call that was received at this time from a source of this status.
     pub(crate) fn record_received(
         &self,
         at_us: u64,
@@ -121,44 +121,40 @@ impl TraceBuffer {
         message: &[u8],
         by: SourceStatus,
     ) {
-        let ring = if by == SourceStatus::Known {
-            &self.calls
-        } else {
-            &self.unknown_sources
-        };
-        self.store(ring, head(at_us, MessageDirection::In, ends), message);
+        self.store(by, head(at_us, MessageDirection::In, ends), message);
     }
 
     /// Stores a message that was sent.
     pub(crate) fn record_sent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.store(
-            &self.calls,
-            head(self.now(), MessageDirection::Out, ends),
-            message,
-        );
+        self.store_own(head(self.now(), MessageDirection::Out, ends), message);
     }
 
     /// Stores a message that could not be sent.
     pub(crate) fn record_unsent(&self, ends: (Transport, SocketAddr, SocketAddr), message: &[u8]) {
-        self.store(
-            &self.calls,
-            head(self.now(), MessageDirection::Unsent, ends),
-            message,
-        );
+        self.store_own(head(self.now(), MessageDirection::Unsent, ends), message);
     }
 
-    fn store(&self, ring: &Mutex<Ring<Memory>>, head: Head, message: &[u8]) {
+    /// Stores a message of this node, if it is one of a call.
+    fn store_own(&self, head: Head, message: &[u8]) {
+        if belongs_to_call(message) {
+            self.store(SourceStatus::Known, head, message);
+        }
+    }
+
+    fn store(&self, source: SourceStatus, head: Head, message: &[u8]) {
         let archive = self.archive.get().filter(|archive| archive.is_on());
         let is_wanted = self.has_capacity || archive.is_some() || self.collector.get().is_some();
-        if !is_wanted || !belongs_to_call(message) {
+        if !is_wanted {
             return;
         }
-        lock(ring).push(&head, message);
-        if std::ptr::eq(ring, &self.calls) {
+        if source == SourceStatus::Known {
+            lock(&self.calls).push(&head, message);
             lock(&self.reserve).push(&head, message);
             if let Some(archive) = archive {
                 archive.pass(&head, message);
             }
+        } else {
+            lock(&self.unknown_sources).push(&head, message);
         }
         let was_on_the_wire =
             head.direction != MessageDirection::Unsent && head.remote != call::Flow::INTERNAL;
@@ -241,15 +237,8 @@ impl SendObserver for TraceBuffer {
 
     fn on_sent(&self, at_us: u64, local: SocketAddr, datagrams: &[Outgoing]) {
         for datagram in datagrams {
-            self.store(
-                &self.calls,
-                head(
-                    at_us,
-                    MessageDirection::Out,
-                    (Transport::Udp, local, datagram.to),
-                ),
-                &datagram.bytes,
-            );
+            let ends = (Transport::Udp, local, datagram.to);
+            self.store_own(head(at_us, MessageDirection::Out, ends), &datagram.bytes);
         }
     }
 }
