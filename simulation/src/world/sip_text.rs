@@ -29,6 +29,22 @@ pub struct SipText<'a> {
     pub number: Option<u32>,
 }
 
+#[cfg(test)]
+impl<'a> SipText<'a> {
+    /// A message in a dialog that belongs to no call of a run.
+    pub fn sample(start: Start<'a>, cseq: (u32, &'a str)) -> SipText<'a> {
+        SipText {
+            start,
+            call_id: "c",
+            cseq,
+            from_tag: "f",
+            to_tag: "t",
+            branch: "b",
+            number: None,
+        }
+    }
+}
+
 /// Numbers of calls in a run begin with this, and have seven digits.
 pub const PREFIX: &str = "+3130";
 const DIGITS: usize = 7;

@@ -141,11 +141,17 @@ impl Tenant {
             && self
                 .carrier_waited
                 .is_none_or(|at| tick.now.since(at) > COMMITTED_WITHIN);
+        let mut fees: u64 = self.conversations.iter().map(Conversation::fees).sum();
+        if tick.now < self.failover_until {
+            fees += Rate::Outgoing.setup();
+        }
+        self.shared.is_near_cap = self.shared.hosts.has(Feature::Cap)
+            && fees + Rate::Outgoing.setup() + Rate::Incoming.setup() > CAP;
         for conversation in &mut self.conversations {
-            conversation.poll(&mut self.shared.context(tick, conversation.id()), may_begin);
-            if self.shared.hosts.has(Feature::OneChannel)
-                && conversation::may_use_channel(conversation, tick.now)
-            {
+            let mut cx = self.shared.context(tick, conversation.id());
+            conversation.poll(&mut cx, may_begin);
+            let has_one_channel = cx.hosts.has(Feature::OneChannel);
+            if has_one_channel && conversation::may_claim_channel(conversation, &cx) {
                 self.shared.channel_used.insert(conversation.id(), tick.now);
             }
         }
@@ -162,12 +168,6 @@ impl Tenant {
     }
 
     pub fn check(&mut self, tick: &Tick<'_>) {
-        let mut fees: u64 = self.conversations.iter().map(Conversation::fees).sum();
-        if tick.now < self.failover_until {
-            fees += Rate::Outgoing.setup();
-        }
-        self.shared.is_near_cap = self.shared.hosts.has(Feature::Cap)
-            && fees + Rate::Outgoing.setup() + Rate::Incoming.setup() > CAP;
         for conversation in &mut self.conversations {
             conversation.check(&mut self.shared.context(tick, conversation.id()));
         }

@@ -241,17 +241,7 @@ mod tests {
 
     #[test]
     fn i14_an_answer_that_is_repeated_for_long_and_never_acknowledged_is_found() {
-        let start = Start::Response(200);
-        let cseq = (1, "INVITE");
-        let answer = SipText {
-            start,
-            call_id: "c",
-            cseq,
-            from_tag: "f",
-            to_tag: "t",
-            branch: "b",
-            number: None,
-        };
+        let answer = SipText::sample(Start::Response(200), (1, "INVITE"));
         let mut acknowledged = Acknowledged::new(&[], Arc::default());
         let after = |ms| CALM + RECOVERY + Duration::from_millis(ms);
         let repeat = |check: &mut Acknowledged, at| check.record_retransmission(at, &answer);

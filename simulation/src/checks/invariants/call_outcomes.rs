@@ -88,8 +88,8 @@ pub fn judge(
         );
     }
     let harmless = effects.counts().keys().all(|kind| {
-        *kind >= Kind::Isolation
-            && !matches!(kind, Kind::DeadLink | Kind::LongOutage | Kind::HookFails)
+        use Kind::{DeadLink, FarApart, HookFails, Isolation, LongOutage};
+        *kind >= Isolation && !matches!(kind, DeadLink | FarApart | LongOutage | HookFails)
     });
     // The INVITE of a lost home may be cancelled before it was sent.
     if harmless
@@ -473,7 +473,10 @@ fn simultaneous_callees(history: &CallHistory, transit: Duration) -> Option<(&En
                 .map(move |second| (first, second))
         });
     pairs.find(|(first, second)| {
-        let is_first_over = ended(first).is_some_and(|at| at <= second.began + transit);
+        // The BYE for an answer that crosses its CANCEL waits for a commit.
+        let late = first.answered.filter(|at| *at + transit >= second.began);
+        let over_by = second.began + late.map_or(transit, |_| transit + CROSSING);
+        let is_first_over = ended(first).is_some_and(|at| at <= over_by);
         let is_second_over = ended(second).is_some_and(|at| at <= first.began + transit);
         !is_first_over && !is_second_over
     })

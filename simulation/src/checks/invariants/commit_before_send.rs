@@ -256,7 +256,7 @@ impl CommitBeforeSend {
         match promise {
             // It was admitted, and may be over: a copy of its INVITE came late.
             Promise::Trying => self.admitted.contains_key(&number),
-            // An earlier copy could not leave its machine or went to another host, and the call has ended since.
+            // An earlier copy could not leave its machine, or went to another host or to a dead node, and the call has ended since.
             Promise::Invite(_) => {
                 known == Known::Nothing
                     && self.admitted.contains_key(&number)
@@ -311,7 +311,8 @@ impl Invariant for CommitBeforeSend {
             self.reinvites
                 .insert((message.call_id.to_owned(), message.cseq.0));
         }
-        if node != 0 && is_invite && !is_party(sent.to.ip()) {
+        let is_astray = || !is_party(sent.to.ip()) || self.effects.was_node_lost_near(sent.at);
+        if node != 0 && is_invite && is_astray() {
             self.misdirected.insert(message.branch.to_owned());
         }
         if node == 0 || !is_party(sent.to.ip()) {

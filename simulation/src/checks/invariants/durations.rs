@@ -93,7 +93,8 @@ fn bounds(
             .values()
             .filter(|leg| leg.number == number && leg.held.is_some())
     };
-    let hang_ups = all().filter_map(|leg| {
+    // A caller that has sent no ACK is in no sample.
+    let hang_ups = all().chain(caller).filter_map(|leg| {
         leg.end()
             .filter(|end| end.is_by_peer && !leg.is_replaced && end.at >= answered)
     });
@@ -135,12 +136,15 @@ fn bounds(
             .lost_message(number, left, over)
             .or(bye_loss)
             .map_or(Duration::ZERO, |_| TRANSACTION_TIMEOUT);
-        latest = latest.min(effects.unavailability_at(over).end + unheard + effects.delay(number));
+        let heard = effects.unavailability_at(over + COMMIT).end - COMMIT;
+        latest = latest.min(heard + unheard + effects.delay(number));
     }
     Some((number, earliest.since(answered)..=latest.since(picked_up)))
 }
 
 /// The time after the loss of a connection until its peer is probed: T2 and T1, for a caller that has just been answered.
 const PROBED_WITHIN: Duration = Duration::from_millis(4_500);
+/// A BYE is lost if its node fails within this time.
+const COMMIT: Duration = Duration::from_millis(200);
 /// Transit times and commits, and a clock that runs 1 % wrong.
 const TOLERANCE: Duration = Duration::from_millis(1_500);

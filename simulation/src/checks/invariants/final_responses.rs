@@ -247,16 +247,9 @@ mod tests {
     use super::*;
 
     fn message(to_tag: &str) -> SipText<'_> {
-        let start = Start::Response(0);
-        let cseq = (1, "INVITE");
         SipText {
-            start,
-            call_id: "c",
-            cseq,
-            from_tag: "f",
             to_tag,
-            branch: "b",
-            number: None,
+            ..SipText::sample(Start::Response(0), (1, "INVITE"))
         }
     }
 

@@ -164,17 +164,7 @@ mod tests {
 
     #[test]
     fn i19_a_request_on_an_older_connection_is_found_unless_the_newer_is_over() {
-        let cseq = (2, "BYE");
-        let start = Start::Request("BYE");
-        let bye = SipText {
-            start,
-            call_id: "c",
-            cseq,
-            from_tag: "f",
-            to_tag: "t",
-            branch: "b",
-            number: None,
-        };
+        let bye = SipText::sample(Start::Request("BYE"), (2, "BYE"));
         let mut flows = NewFlow::new(Arc::default());
         let home = IpAddr::from([10, 0, 9, 1]);
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);

@@ -290,13 +290,8 @@ mod tests {
                 None => (Start::Request(name), name),
             };
             let message = SipText {
-                start,
-                call_id: "c",
-                cseq: (1, method),
                 from_tag: "t",
-                to_tag: "t",
-                branch: "b",
-                number: None,
+                ..SipText::sample(start, (1, method))
             };
             match direction {
                 ">" => leg.send(&message, true),

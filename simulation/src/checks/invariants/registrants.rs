@@ -215,7 +215,7 @@ pub struct Registered {
     settled: Instant,
     effects: Arc<Effects>,
     missing_since: Option<Instant>,
-    /// When each series of REGISTERs began, by its Call-ID.
+    /// When each series of REGISTERs began, by its Call-ID. One that was refused counts as overlapping all others.
     began: BTreeMap<String, Instant>,
     /// When each series was last granted, by account and Call-ID.
     granted: BTreeMap<String, BTreeMap<String, Instant>>,
@@ -326,6 +326,10 @@ impl Invariant for Registered {
             .began
             .entry(message.call_id.to_owned())
             .or_insert(sent.at);
+        // After a refusal, a series leaves out the former Contacts, which may have caused it.
+        if matches!(message.start, Start::Response(403 | 500..)) {
+            self.began.insert(message.call_id.to_owned(), Instant::ZERO);
+        }
         if sent.from != accounts::at() || message.start != Start::Response(200) {
             return None;
         }
@@ -379,16 +383,10 @@ mod tests {
     const SOURCE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     fn message(call_id: &str, cseq: u32) -> SipText<'_> {
-        let start = Start::Request("REGISTER");
-        let cseq = (cseq, "REGISTER");
         SipText {
-            start,
             call_id,
-            cseq,
-            from_tag: "f",
             to_tag: "",
-            branch: "b",
-            number: None,
+            ..SipText::sample(Start::Request("REGISTER"), (cseq, "REGISTER"))
         }
     }
 

@@ -197,15 +197,11 @@ mod tests {
     use super::*;
 
     fn message<'a>(method: &'a str, cseq: u32, branch: &'a str, from_tag: &'a str) -> SipText<'a> {
-        let start = Start::Request(method);
         SipText {
-            start,
-            call_id: "c",
-            cseq: (cseq, method),
             from_tag,
             to_tag: "",
             branch,
-            number: None,
+            ..SipText::sample(Start::Request(method), (cseq, method))
         }
     }
 

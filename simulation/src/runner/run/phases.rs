@@ -44,7 +44,7 @@ pub(super) async fn run_phases(
             .oracle
             .found(clock.now(), Clause::Recovery, problem);
     }
-    if injector.plan.has_calls_at_nodes() {
+    if injector.plan.has_calls_at_nodes() || injector.plan.has_hooks() {
         injector.run_until(injector.plan.calm + SETTLE).await;
     }
     if let Some(accounts) = &injector.plan.variety.accounts {
@@ -386,7 +386,7 @@ const LAST_BYE_MAX: Duration = Duration::from_secs(100);
 const REGISTERED: Duration = Duration::from_secs(3);
 /// Time for which ends send RTP before two-way audio is checked.
 const RTP_TIME: Duration = Duration::from_millis(2_500);
-/// Time for the peers of adopted calls to learn the new address.
+/// Time for the peers of adopted calls to learn the new address, and for a hook to run again.
 const SETTLE: Duration = Duration::from_millis(5_500);
 /// Long conversations may wait for one channel, one after another.
 const CONVERSATIONS_MAX: Duration = Duration::from_secs(360);

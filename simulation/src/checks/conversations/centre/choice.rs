@@ -19,12 +19,13 @@ pub(super) struct Rival {
     pub ordered_at: Instant,
 }
 
-/// Describes why the first member that a call has reached was the wrong one.
+/// Describes why the first member that a call has reached was the wrong one. Its last order has ended earlier rests.
 pub(super) fn judge(
     script: &CentreScript,
     calls: &Calls,
     call: &Call,
     rivals: &[Rival],
+    ordered_at: Instant,
 ) -> Option<String> {
     let leg = call.legs.first()?;
     let (chosen, at) = (leg.member, leg.phone.began);
@@ -34,6 +35,7 @@ pub(super) fn judge(
     }
     let own = &script.members[chosen];
     let is_failing = asked_for_rest(own, calls, chosen)
+        .filter(|rest| ordered_at < rest.start)
         .any(|rest| rest.start + IN_TRANSIT < at && at + IN_TRANSIT < rest.end);
     let strategy = script.groups[call.script.group];
     let is_preferred = |rival: &Rival| match strategy {

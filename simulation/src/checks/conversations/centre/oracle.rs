@@ -289,7 +289,8 @@ impl CentreOracle {
                 ordered_at: self.members[member].ordered_at.max(self.unsettled_at),
             })
             .collect();
-        if let Some(text) = choice::judge(script, calls, call, &rivals) {
+        let ordered_at = self.members[leg.member].ordered_at;
+        if let Some(text) = choice::judge(script, calls, call, &rivals, ordered_at) {
             self.verdict.fail(Clause::MemberChosen, text);
         }
     }

@@ -10,7 +10,7 @@ use super::{Context, Conversation, Leg};
 use crate::checks::Clause;
 use crate::parties::Ending;
 use crate::parties::agent::Message;
-use crate::world::fault::Exception;
+use crate::world::fault::{Exception, Kind};
 use crate::world::plan::script::Feature;
 use crate::world::plan::{Device, node_at};
 use crate::world::sip_text::number_in;
@@ -22,12 +22,15 @@ pub(in crate::checks::conversations) fn judge_source(
     message: &Message,
 ) {
     let began = conversation.began;
-    if conversation.stranded_at.is_some() && message.name() == "INVITE" && message.has_to_tag() {
+    let is_reinvite = message.name() == "INVITE" && message.has_to_tag();
+    if conversation.stranded_at.is_some() && is_reinvite {
         conversation.missed_move_at = Some(cx.now);
     }
     // An INVITE that gets no response is tried again from the call's own home.
     let may_be_retry = !message.is_response() && !message.has_to_tag();
-    let exception = if has_lost_flow(conversation, cx, began) {
+    // While a hook fails, a leg is offered the node's own address, which its peer may refuse.
+    let is_offer = is_reinvite && cx.conditions.had_fault(&[Kind::HookFails], cx.now, cx.now);
+    let exception = if is_offer || has_lost_flow(conversation, cx, began) {
         Some(Exception::FlowLost)
     } else if is_repeated_bye(conversation, cx, message) {
         Some(Exception::FixedHomeLost)

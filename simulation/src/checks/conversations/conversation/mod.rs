@@ -49,7 +49,7 @@ pub(super) use actions::steps_not_taken;
 pub(super) use audio::{add_stream, exchange_audio};
 pub(super) use flows::{COMMITTED_WITHIN, judge_source};
 pub(super) use records::judge_records;
-pub(super) use route::{channels, is_partner, may_use_channel};
+pub(super) use route::{channels, is_partner, may_claim_channel};
 
 /// The parts of its tenant and its world that a conversation uses.
 pub(super) struct Context<'a> {

@@ -96,6 +96,7 @@ impl Restriction {
                 (&[403], "only a leg of your own trunks"),
                 (&[409], "nothing identifies the caller"),
                 (&[403, 409], "has been deleted"),
+                (&[480], "no target is reachable"),
             ],
             Restriction::Unregistered => &[(&[409, 480], "delivery: no target")],
             Restriction::Cap => &[
@@ -227,6 +228,7 @@ pub(super) fn judge_failure(
             .any(|rule| rule.explains(*status, reason.as_deref())),
         None if restrictions.is_empty() => false,
         None if restrictions.contains(&Restriction::UnknownSource) => true,
+        None if restrictions.contains(&Restriction::OvertakenRefer) => true,
         None => {
             return conversation.silent_failures.push(SilentFailure {
                 route,

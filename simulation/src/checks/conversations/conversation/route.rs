@@ -178,10 +178,7 @@ impl Route {
 }
 
 /// Whether it may hold a channel of its trunk. A caller in a flow with a queue holds none until a target is called.
-pub(in crate::checks::conversations) fn may_use_channel(
-    conversation: &Conversation,
-    now: Instant,
-) -> bool {
+fn may_use_channel(conversation: &Conversation, now: Instant) -> bool {
     let is_waiting = conversation.route.as_ref().is_some_and(|route| {
         // The channel of its first attempt is taken before that INVITE arrives.
         let has_just_joined = now.since(route.stage().1) < Duration::from_secs(1);
@@ -218,6 +215,16 @@ pub(in crate::checks::conversations) fn may_use_channel(
             now < at.max(noticed) + Duration::from_secs(if is_disturbed { 40 } else { 1 })
         }
     }
+}
+
+/// The same, or it waits for a target that a rule forbids: the free channel is then kept for it.
+pub(in crate::checks::conversations) fn may_claim_channel(
+    conversation: &Conversation,
+    cx: &Context<'_>,
+) -> bool {
+    let is_queued = conversation.route.as_ref().is_some_and(Route::has_queue);
+    may_use_channel(conversation, cx.now)
+        || is_queued && !conversation.is_over() && cx.is_restricted(conversation.began)
 }
 
 /// The fewest and the most channels that it holds; `None` while that changes.
