@@ -37,6 +37,8 @@ pub struct CommitBeforeSend {
     admitted: BTreeMap<u32, Instant>,
     /// The most attempts that each record of a call has had. A conversation has several records.
     committed: BTreeMap<u32, BTreeMap<CallId, usize>>,
+    /// The INVITEs of each call whose records have no number.
+    uncounted: BTreeMap<u32, usize>,
     /// Calls that some callee has answered or refused: their CANCEL comes too late.
     decided: BTreeSet<u32>,
     /// The peers' re-INVITEs, by Call-ID and CSeq.
@@ -200,7 +202,7 @@ impl CommitBeforeSend {
         let of_call = self.committed.entry(number).or_default();
         let most = of_call.entry(record.id).or_default();
         *most = record.attempts.len().max(*most);
-        of_call.values().sum()
+        of_call.values().sum::<usize>() + self.uncounted.get(&number).unwrap_or(&0)
     }
 
     /// The commitment that a message implies, if any.
@@ -350,6 +352,10 @@ impl Invariant for CommitBeforeSend {
                 .map_or(0, |record| self.note(sent.at, record));
             let known = record.map_or(Known::Nothing, |record| known(&record, &message));
             if promise.is_allowed_by(known, attempts) {
+                // A later record of this call may have a number, and must not be blamed for this INVITE.
+                if attempts == usize::MAX && matches!(promise, Promise::Invite(_)) {
+                    *self.uncounted.entry(number).or_default() += 1;
+                }
                 return None;
             }
         }
