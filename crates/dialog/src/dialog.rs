@@ -280,6 +280,13 @@ impl Dialog {
             state.route_set.reverse();
         }
         let mut dialog = Dialog::with_state(state, settings);
+        // Our INVITE is still open, and its 2xx starts the session timer that it has asked for (RFC 4028 §7.2).
+        if dialog.ours.is_some() {
+            dialog.session_requested = dialog.session_request();
+        }
+        if planted("ringing-session-timer-forgotten") {
+            dialog.session_requested = None;
+        }
         if let Some(session) = dialog.state.session {
             let left = session_left
                 .unwrap_or(session.interval())

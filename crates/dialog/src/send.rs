@@ -595,6 +595,19 @@ mod tests {
     }
 
     #[test]
+    fn a_dialog_that_is_restored_while_it_rings_refreshes_its_session() {
+        // RFC 4028 §10: the refresher sends its request after half of the interval.
+        let settings = Settings::default();
+        let ringing = uac_by(180, "", false, settings).state().clone();
+        let mut dialog = Dialog::restore(at(3), ringing, settings, None);
+        assert_eq!(
+            answer(&mut dialog, at(5), 200, "INVITE", 10, TIMED),
+            Ok(Answered::Success)
+        );
+        assert_eq!(dialog.poll_timeout(), Some(at(905)));
+    }
+
+    #[test]
     fn a_2xx_without_session_expires_ends_the_session_timer() {
         // RFC 4028 §7.2.
         let mut dialog = uac(TIMED);

@@ -18,6 +18,7 @@ pub static PLANTS: &[Plant] = &[
     plant("former-legs-rollovers-kept", "after a takeover, a leg that replaces another continues its SRTP indices", "I-66")
         .by_test("a_leg_that_is_added_after_a_takeover_counts_its_rollovers_from_0"),
     plant("session-timer-restarts", "a session timer ignores the time since its commit", "I-17, I-98"),
+    plant("ringing-session-timer-forgotten", "a call that is restored while it rings gets no session timer", "I-98, I-99"),
     plant("ringing-forgotten", "a successor forgets that its caller has had an 18x", "I-26, I-98"),
     plant("old-remote-target-kept", "the record keeps a leg's former Contact", "I-43, I-98"),
     plant("former-contact-stays", "a successor does not unregister the former Contact", "I-22"),

@@ -67,11 +67,11 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".index .drawn .changes .has_written .origin .describes_audio .indication .is_costly .media.relay"),
     (Rule::Any, ".list.id .legs.added .bridge .last_cseq .last_caller_cseq .last_early_cseq .remote_cseq"),
     // Remains of a step that is over: an attempt, the set-up, a transfer, or the callee's side while a flow answers.
-    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .session_requested"),
+    (Rule::Any, ".abandoned.past .recording_forwarders .is_swapped_for_own .session_offered .retried"),
     (Rule::While("caller-retried"), ".dialer.invite"),
     (Rule::While("is_finished: true"), ".dialer .offers"),
     (Rule::While("state: Answered"), ".dialogs.early .offers.early .has_progressed .has_rung .profile.queue .asks_offer .invitation"),
-    (Rule::While("state: Answered"), ".provisional.received"),
+    (Rule::While("state: Answered"), ".provisional.received .session_requested"),
     (Rule::While("application: Some"), ".legs.egress .agreed.egress .has_progressed"),
     (Rule::While("deferred: Some"), ".legs.egress.interface .legs.egress.under_tls"),
     (Rule::While("transfers: Some"), ".marks .is_forwarded_outside .is_recoding"),
