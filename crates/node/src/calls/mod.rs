@@ -247,6 +247,25 @@ impl Calls {
         lock(&self.table).actor(id)
     }
 
+    /// Sends a message to a call, unless the call has ended or left this actor.
+    pub(crate) fn reply(&self, id: CallId, actor: ActorId, msg: Msg) {
+        if let Some((inbox, spare)) = lock(&self.table).inbox(id)
+            && inbox.actor().get_id() == actor
+        {
+            inbox.push(msg, spare);
+        }
+    }
+
+    /// Takes the oldest message of a call, unless the call has ended or left this actor.
+    fn next_message(&self, id: CallId, actor: ActorId) -> Option<Msg> {
+        let mut table = lock(&self.table);
+        let (inbox, spare) = table.inbox(id)?;
+        if inbox.actor().get_id() != actor {
+            return None;
+        }
+        inbox.pop(spare)
+    }
+
     /// Whether a call runs without a quorum, committed by this node alone.
     pub(crate) fn is_unrecorded(&self, id: CallId) -> bool {
         lock(&self.table)

@@ -11,9 +11,8 @@ use ractor::{ActorId, ActorRef};
 
 use crate::calls::Calls;
 use crate::calls::actor::call::Msg;
-use crate::lock;
 
-/// Tells a call's actor to handle the next message of its inbox.
+/// The message that makes a call's actor handle the next message of its inbox.
 pub(crate) struct Next;
 
 /// A call's actor and its messages.
@@ -55,7 +54,8 @@ impl Inbox {
         true
     }
 
-    fn pop(&mut self, spare: &mut SpareBuffers) -> Option<Msg> {
+    /// Takes the oldest message.
+    pub(crate) fn pop(&mut self, spare: &mut SpareBuffers) -> Option<Msg> {
         let msg = self.messages.pop_front()?;
         if self.messages.is_empty() {
             let buffer = std::mem::take(&mut self.messages);
@@ -77,27 +77,6 @@ pub(crate) struct ReplyTo {
 impl ReplyTo {
     pub(crate) fn send(&self, msg: Msg) {
         self.calls.reply(self.call, self.actor, msg);
-    }
-}
-
-impl Calls {
-    /// Sends a message to a call, unless the call has ended or left this actor.
-    pub(crate) fn reply(&self, id: CallId, actor: ActorId, msg: Msg) {
-        if let Some((inbox, spare)) = lock(&self.table).inbox(id)
-            && inbox.actor.get_id() == actor
-        {
-            inbox.push(msg, spare);
-        }
-    }
-
-    /// Takes the oldest message of a call, unless the call has ended or left this actor.
-    pub(super) fn next_message(&self, id: CallId, actor: ActorId) -> Option<Msg> {
-        let mut table = lock(&self.table);
-        let (inbox, spare) = table.inbox(id)?;
-        if inbox.actor.get_id() != actor {
-            return None;
-        }
-        inbox.pop(spare)
     }
 }
 
