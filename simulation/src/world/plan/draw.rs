@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use machine::{Instant, Rng};
-use peer::Mix;
+use peer::{Manner, Mix};
 
 use super::{CALM, Cut, FIRST, Placed, Plan, SALT, Spread, WorldKind, centre, script};
 use crate::world::deployment::Deployment;
@@ -200,8 +200,8 @@ impl Plan {
             return;
         }
         self.stray_rtp = true;
-        // Calls in shards need spare ports for a takeover.
-        if self.shard_size == 0 {
+        // Calls in shards need spare ports for a takeover, and a second stream needs its own.
+        if self.shard_size == 0 && !self.variety.manners.has(Manner::Streams) {
             let plain = self.calls.len().min(self.limit as usize);
             let conversations: usize = self
                 .tenants

@@ -391,10 +391,14 @@ fn send_pause_markers(conversation: &mut Conversation, cx: &mut Context<'_>) {
     conversation.note(Feature::Pause);
     conversation.events.push("recording-paused");
     conversation.orders.pause = Pause::Secret(cx.now + SECRET_TIME);
-    for index in [conversation.customer(), conversation.partner]
-        .into_iter()
-        .flatten()
-    {
+    // A stranded leg's REFER may not have arrived. The partner is then still in another call, which is not paused.
+    let is_joined = conversation.stranded_at.is_none();
+    let partner = if is_joined {
+        conversation.partner
+    } else {
+        None
+    };
+    for index in [conversation.customer(), partner].into_iter().flatten() {
         let phone = &mut conversation.legs[index].phone;
         if phone.is_up() {
             phone.tone = Tone::Voice(conversation.script.id, Speaker::Secret);
