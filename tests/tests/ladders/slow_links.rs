@@ -85,6 +85,23 @@ fn a_caller_whose_200_waits_for_a_lease_pays_only_if_it_joins_the_call() {
     }
 }
 
+#[test]
+fn a_callee_is_not_given_up_for_its_silence_while_the_node_has_no_lease() {
+    let ladder = cluster(1);
+    let [pbx, first, second] =
+        ["192.0.2.1", "198.51.100.1", "198.51.100.2"].map(|at| ladder.udp(at));
+    let caller = pbx.to((node_sip(ladder.idle_node()), 5060)).calls(NUMBER);
+    let callee = first.is_called();
+    ladder.set_round_trip(Duration::from_millis(140));
+    // Longer than `timers.no_response`.
+    ladder.wait(Duration::from_secs(12));
+    ladder.set_round_trip(Duration::from_millis(1));
+    ladder.wait(Duration::from_secs(1));
+    callee.responds(200);
+    caller.receives(200).sends("ACK");
+    second.is_not_called();
+}
+
 /// At some of these moments its boot is committed, and it learns of that together with its eviction.
 #[test]
 fn a_node_that_is_cut_off_while_it_starts_serves_afterwards() {

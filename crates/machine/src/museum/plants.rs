@@ -132,7 +132,7 @@ pub static PLANTS: &[Plant] = &[
         "signalwire/freeswitch#2403",
     ),
     plant("deadlines-while-mute", "a callee's time runs out while nobody can hear it", "I-41")
-        .within("--busy --manner slow"),
+        .by_test("a_callee_is_not_given_up_for_its_silence_while_the_node_has_no_lease"),
     plant("left-unasked", "a successor does not ask a peer whether it is still there", "I-8")
         .within("--busy"),
     plant("branch-drawn-anew", "a successor's copy of the INVITE has another branch", "I-41"),
