@@ -10,6 +10,8 @@ use crate::subject::{Candidate, Kind};
 pub struct AtRate {
     /// Calls a second.
     pub rate: f64,
+    /// The rate of its rounds, which is lower for a peer that `rate` overloads.
+    pub carried: f64,
     /// CPU seconds per thousand calls.
     pub cpu_s_per_thousand: f64,
     /// Median post-dial delay.
@@ -121,6 +123,10 @@ pub fn print(columns: &BTreeMap<Candidate, Column>) {
         let at = |column: &Column| column.rates.iter().find(|at| at.rate == rate).cloned();
         row(&format!("CPU s per 1,000 calls at {rate}/s"), &|column| {
             at(column).map(|at| format!("{:.3}", at.cpu_s_per_thousand))
+        });
+        row("overloaded, so measured at", &|column| {
+            let at = at(column).filter(|at| at.carried < rate)?;
+            Some(format!("{}/s", at.carried))
         });
         let kamailio = columns
             .iter()

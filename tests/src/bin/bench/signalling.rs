@@ -152,15 +152,13 @@ fn cost(
     for rate in &settings.rates {
         for candidate in settings.candidates() {
             let name = candidate.name();
-            let subject = Subject::start(&candidate, real_time)?;
-            println!("{name:>8} {rate}/s: warming up for {} s", settings.warm_up);
-            load::measure(&subject, Load::of(*rate, settings.warm_up), real_time)?;
+            let (subject, carried) = warmed_up(settings, &candidate, *rate, real_time)?;
             let mut outcomes = Vec::new();
             for round in 1..=settings.rounds {
                 let outcome =
-                    load::measure(&subject, Load::of(*rate, settings.seconds), real_time)?;
+                    load::measure(&subject, Load::of(carried, settings.seconds), real_time)?;
                 println!(
-                    "{name:>8} {rate}/s round {round}: {}",
+                    "{name:>8} {carried}/s round {round}: {}",
                     report::line(&outcome)
                 );
                 outcomes.push(outcome);
@@ -168,6 +166,7 @@ fn cost(
             let of = |figure: fn(&Outcome) -> f64| median(outcomes.iter().map(figure).collect());
             let at = report::AtRate {
                 rate: *rate,
+                carried,
                 cpu_s_per_thousand: of(Outcome::cpu_s_per_thousand),
                 pdd_p50_ms: of(|outcome| outcome.pdd_ms.0),
                 pdd_p99_ms: of(|outcome| outcome.pdd_ms.1),
@@ -184,6 +183,31 @@ fn cost(
         }
     }
     Ok(())
+}
+
+/// Starts a subject and warms it up. Gives the rate at which it is measured: the wanted one, or less for a Kamailio
+/// that can't carry that. It would not recover from the overload, and a call would have no cost to compare with.
+fn warmed_up(
+    settings: &Settings,
+    candidate: &Candidate,
+    mut rate: f64,
+    real_time: bool,
+) -> Result<(Subject, f64), BenchError> {
+    let name = candidate.name();
+    loop {
+        let subject = Subject::start(candidate, real_time)?;
+        println!("{name:>8} {rate}/s: warming up for {} s", settings.warm_up);
+        let outcome = load::measure(&subject, Load::of(rate, settings.warm_up), real_time)?;
+        let lost = outcome.placed - outcome.completed;
+        if !candidate.kind.is_kamailio() || lost <= outcome.placed / 100 {
+            return Ok((subject, rate));
+        }
+        if rate / 2.0 < RATE_MIN {
+            return Err(BenchError::LostCalls { lost, rate });
+        }
+        println!("{name:>8} {rate}/s: overloaded, {lost} calls lost");
+        rate /= 2.0;
+    }
 }
 
 /// The highest rate without a single lost call, found by halving; confirmed three times.
@@ -250,3 +274,6 @@ fn memory(candidate: &Candidate, real_time: bool) -> Result<(f64, f64), BenchErr
     );
     Ok((per_call(held), per_call(after)))
 }
+
+/// A Kamailio that can't carry this many calls a second is broken, not overloaded.
+const RATE_MIN: f64 = 100.0;
