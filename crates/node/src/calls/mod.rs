@@ -138,9 +138,12 @@ pub(crate) struct Calls {
 }
 
 /// Work that the main thread posts to another thread.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all jobs are messages, and a box would cost each an allocation"
+)]
 enum Job {
-    /// Boxed, because the queue keeps the room of its longest backlog.
-    Send(CallId, Box<Msg>),
+    Send(CallId, Msg),
     Do(Work),
 }
 
@@ -194,7 +197,7 @@ impl Calls {
         let calls = self.clone();
         inbox.open(&*world.spawn, &*self.thread, move |job| match job {
             Job::Send(id, msg) => {
-                calls.send(id, *msg);
+                calls.send(id, msg);
             }
             Job::Do(work) => work(&calls),
         });
@@ -227,7 +230,7 @@ impl Calls {
         } else {
             usize::MAX
         };
-        let is_posted = inbox.post_within(items_max, Job::Send(id, Box::new(msg)));
+        let is_posted = inbox.post_within(items_max, Job::Send(id, msg));
         if !is_posted {
             self.site.metrics.dropped(Drop::Ignored);
         }

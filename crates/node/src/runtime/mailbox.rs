@@ -31,6 +31,8 @@ pub(crate) struct Lag {
 
 /// The number of items taken before yielding to the tasks that they woke.
 const BURST: usize = 64;
+/// An empty queue keeps the memory for this many items.
+const ROOM_KEPT: usize = 4 * BURST;
 
 impl<T: Send + 'static> Mailbox<T> {
     /// Creates an empty mailbox without a reader.
@@ -104,6 +106,10 @@ impl<T: Send + 'static> Mailbox<T> {
                 let mut queue = lock(&self.queue);
                 let count = queue.len().min(BURST);
                 burst.extend(queue.drain(..count).map(|(_, item)| item));
+                if queue.is_empty() {
+                    // Items can be large, so the room of a backlog is given back.
+                    queue.shrink_to(ROOM_KEPT);
+                }
             }
             if burst.is_empty() {
                 self.wake_reader.notified().await;
@@ -144,6 +150,21 @@ mod tests {
                 assert_ne!(thread, std::thread::current().id());
             }
         }
+    }
+
+    #[tokio::test]
+    async fn the_memory_of_a_backlog_is_freed_once_it_is_read() {
+        let clock = Arc::new(SystemClock::start());
+        let mailbox = Mailbox::new(clock.clone());
+        for item in 0..10_000 {
+            mailbox.post(item);
+        }
+        let spawn = TokioSpawn::new(clock);
+        mailbox.open(&spawn, &spawn, drop);
+        while mailbox.lag().items > 0 {
+            tokio::task::yield_now().await;
+        }
+        assert!(lock(&mailbox.queue).capacity() < 1_000);
     }
 
     #[tokio::test(start_paused = true)]
