@@ -10,7 +10,7 @@
 //!
 //! #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 //! enum Timer { A, B }
-//! let mut timers = Timers::default();
+//! let mut timers = Timers::<_>::default();
 //! timers.set(Timer::B, Instant::ZERO + Duration::from_secs(32));
 //! timers.set(Timer::A, Instant::ZERO + Duration::from_millis(500));
 //! assert_eq!(timers.next(), Some(Instant::ZERO + Duration::from_millis(500)));

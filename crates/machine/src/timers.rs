@@ -5,12 +5,14 @@ use smallvec::SmallVec;
 use crate::Instant;
 
 /// A table of named deadlines. A name has at most one deadline; setting it again moves it.
+///
+/// Up to `INLINE` timers take no allocation.
 #[derive(Clone, Debug)]
-pub struct Timers<K> {
-    set: SmallVec<[(K, Instant); 2]>,
+pub struct Timers<K, const INLINE: usize = 2> {
+    set: SmallVec<[(K, Instant); INLINE]>,
 }
 
-impl<K> Default for Timers<K> {
+impl<K, const INLINE: usize> Default for Timers<K, INLINE> {
     fn default() -> Self {
         Timers {
             set: SmallVec::new(),
@@ -18,7 +20,7 @@ impl<K> Default for Timers<K> {
     }
 }
 
-impl<K: Copy + PartialEq> Timers<K> {
+impl<K: Copy + PartialEq, const INLINE: usize> Timers<K, INLINE> {
     /// Sets or moves a timer.
     pub fn set(&mut self, name: K, at: Instant) {
         match self.set.iter_mut().find(|(timer, _)| *timer == name) {
@@ -75,7 +77,7 @@ mod tests {
     #[test]
     fn timers_fire_in_order_once_and_move_when_set_again() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let mut timers = Timers::default();
+        let mut timers = Timers::<_>::default();
         timers.set('g', at(20));
         timers.set('h', at(10));
         timers.set('g', at(5));

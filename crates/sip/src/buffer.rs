@@ -40,16 +40,7 @@ impl DerefMut for Buffer {
 
 impl From<Buffer> for Bytes {
     fn from(buffer: Buffer) -> Bytes {
-        // `Bytes` keeps an array in the allocation of its reference count. A vector would need one of its own.
-        match buffer.len() {
-            0..=240 => in_array::<240>(&buffer),
-            241..=368 => in_array::<368>(&buffer),
-            369..=496 => in_array::<496>(&buffer),
-            497..=752 => in_array::<752>(&buffer),
-            753..=1008 => in_array::<1008>(&buffer),
-            1009..=1520 => in_array::<1520>(&buffer),
-            _ => Bytes::copy_from_slice(&buffer),
-        }
+        shared_copy(&buffer)
     }
 }
 
@@ -64,6 +55,20 @@ impl Drop for Buffer {
                 spare.push(memory);
             }
         });
+    }
+}
+
+/// A copy of a message or its body, which takes one allocation however often it is cloned or sliced.
+pub fn shared_copy(bytes: &[u8]) -> Bytes {
+    // `Bytes` keeps an array in the allocation of its reference count. A vector would need one of its own.
+    match bytes.len() {
+        0..=240 => in_array::<240>(bytes),
+        241..=368 => in_array::<368>(bytes),
+        369..=496 => in_array::<496>(bytes),
+        497..=752 => in_array::<752>(bytes),
+        753..=1008 => in_array::<1008>(bytes),
+        1009..=1520 => in_array::<1520>(bytes),
+        _ => Bytes::copy_from_slice(bytes),
     }
 }
 

@@ -49,7 +49,7 @@ mod writer;
 
 pub use address::NameAddr;
 pub use body::{Part, Parts};
-pub use buffer::Buffer;
+pub use buffer::{Buffer, shared_copy};
 pub use challenge::{Authorization, Challenge};
 pub use error::ParseError;
 pub use fields::{Contact, Credentials, MediaType, RAck, Refresher, SessionExpires};

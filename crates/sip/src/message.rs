@@ -9,7 +9,7 @@ use crate::grammar::{cut, rest, split_value, trim, trim_end};
 use crate::memo::Memo;
 use crate::salvage::salvage;
 use crate::scan::{Entry, Framing, Index, scan};
-use crate::{Method, Name, ParseError};
+use crate::{Method, Name, ParseError, shared_copy};
 
 /// The first line of a message (RFC 3261 §7.1, §7.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -245,7 +245,7 @@ impl<'a> Message<'a> {
     /// A copy of this message that owns its bytes.
     pub fn to_owned(&self) -> OwnedMessage {
         OwnedMessage {
-            bytes: Bytes::copy_from_slice(self.bytes),
+            bytes: shared_copy(self.bytes),
             index: self.index().clone(),
         }
     }

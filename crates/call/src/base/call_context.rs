@@ -128,6 +128,9 @@ pub(crate) enum CallTimer {
     Fallback,
 }
 
+/// An answered call has four timers: its duration, its media, and the check of each dialog.
+pub(crate) type CallTimers = Timers<CallTimer, 4>;
+
 /// What all parts of a call share, as `cx`. It dereferences to the call's profile.
 #[derive(Debug)]
 pub(crate) struct CallContext {
@@ -135,7 +138,7 @@ pub(crate) struct CallContext {
     wall: WallTime,
     profile: CallProfile,
     state: CallState,
-    timers: Timers<CallTimer>,
+    timers: CallTimers,
     outputs: VecDeque<Output>,
     /// The action waiting for each proposal in flight, oldest first.
     waiting: SmallVec<[Waiting; 3]>,
@@ -440,7 +443,7 @@ impl CallContext {
         self.output(Output::Ended(cached_responses));
     }
 
-    pub const fn timers(&mut self) -> &mut Timers<CallTimer> {
+    pub const fn timers(&mut self) -> &mut CallTimers {
         &mut self.timers
     }
 

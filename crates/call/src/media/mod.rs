@@ -505,7 +505,7 @@ impl Media {
         }
         // Copy the offer, so that the stored slice does not keep the whole INVITE alive.
         let ours = if ours.as_ptr() == offer.as_ptr() {
-            Bytes::copy_from_slice(&ours)
+            sip::shared_copy(&ours)
         } else {
             ours
         };
