@@ -182,6 +182,11 @@ impl Phone {
         self.wanted.front().copied()
     }
 
+    /// Whether the cluster has ended it.
+    pub const fn is_released(&self) -> bool {
+        matches!(self.ended, Some((_, Ending::Released)))
+    }
+
     /// Whether it is up, and no change of its session is outstanding.
     pub fn is_stable(&self) -> bool {
         self.is_up() && self.wanted.is_empty() && self.unacknowledged.is_none()

@@ -7,6 +7,8 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::OnceLock;
 use std::sync::mpsc::{self, Receiver, Sender};
 
+use super::report::abort;
+
 /// The result of a child process.
 #[derive(Default)]
 pub(super) struct Outcome {
@@ -97,10 +99,7 @@ impl<T> Children<T> {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(|error| {
-                eprintln!("cannot run {}: {error}", program().display());
-                ExitCode::from(2)
-            })?;
+            .map_err(|error| abort(&format!("cannot run {}: {error}", program().display())))?;
         let mut stdout = child.stdout.take().expect("it is piped");
         let sender = self.sender.clone();
         std::thread::spawn(move || {

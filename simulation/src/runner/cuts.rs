@@ -9,6 +9,7 @@ use anstream::println;
 use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
+use super::report::abort;
 use super::{groups, report};
 use crate::runner::variant::Variant;
 use crate::world::fault::Who;
@@ -81,7 +82,7 @@ impl<'a> Search<'a> {
             None => std::env::temp_dir().join(format!("banyan-cuts-{}", std::process::id())),
         };
         std::fs::create_dir_all(&folder)
-            .map_err(|error| refuse(&format!("cannot create {}: {error}", folder.display())))?;
+            .map_err(|error| abort(&format!("cannot create {}: {error}", folder.display())))?;
         Ok(Search {
             arguments,
             folder,
@@ -184,7 +185,7 @@ impl<'a> Search<'a> {
         };
         stored
             .write(&file)
-            .map_err(|error| refuse(&format!("cannot write {}: {error}", file.display())))?;
+            .map_err(|error| abort(&format!("cannot write {}: {error}", file.display())))?;
         Ok(file)
     }
 
@@ -273,27 +274,27 @@ fn select_flows(arguments: &Arguments) -> Result<Vec<(String, Stored)>, ExitCode
             ..Cut::default()
         })
     {
-        return Err(refuse(
+        return Err(abort(
             "select points by names of flows, --transport, --shard-size, --spread, --only and --share",
         ));
     }
     if only.is_some_and(|kind| !FAULTS.contains(&kind)) {
         let names = FAULTS.map(|kind| kind.name()).join(", ");
-        return Err(refuse(&format!("with cuts, --only is one of {names}")));
+        return Err(abort(&format!("with cuts, --only is one of {names}")));
     }
     if variants(arguments).is_empty() {
-        return Err(refuse(
+        return Err(abort(
             "with cuts, --transport is udp or tcp, --shard-size 0 or 3, and --spread off or nodes",
         ));
     }
-    let mut flows = Stored::call_flows().map_err(|error| refuse(&error.to_string()))?;
+    let mut flows = Stored::call_flows().map_err(|error| abort(&error.to_string()))?;
     let names: Vec<&str> = flows.iter().map(|(name, _)| name.as_str()).collect();
     if let Some(name) = arguments
         .names
         .iter()
         .find(|name| !names.contains(&name.as_str()))
     {
-        return Err(refuse(&format!(
+        return Err(abort(&format!(
             "unknown call flow `{name}`; valid: {}",
             names.join(" ")
         )));
@@ -329,11 +330,6 @@ fn replay(file: &Path) -> Vec<String> {
 
 fn command(file: &Path) -> Vec<String> {
     [replay(file), vec!["--digest".to_owned()]].concat()
-}
-
-fn refuse(cause: &str) -> ExitCode {
-    eprintln!("{cause}");
-    ExitCode::from(2)
 }
 
 /// `--share K/N`: every Nth point, beginning with the Kth.

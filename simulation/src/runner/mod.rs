@@ -105,8 +105,7 @@ fn list(rows: impl IntoIterator<Item = (&'static str, &'static str)>) {
 }
 
 fn refuse(why: &str) -> ExitCode {
-    eprintln!("{why}; see `banyan-sim --help`");
-    ExitCode::from(2)
+    report::abort(&format!("{why}; see `banyan-sim --help`"))
 }
 
 /// Stores the plan, if the command line names a file.
@@ -116,10 +115,7 @@ fn save(plan: Plan, arguments: &Arguments) -> Result<(), ExitCode> {
     };
     with_planted_bug(plan)
         .write(file.as_ref())
-        .map_err(|error| {
-            eprintln!("cannot write {file}: {error}");
-            ExitCode::from(2)
-        })
+        .map_err(|error| report::abort(&format!("cannot write {file}: {error}")))
 }
 
 /// A plan with the bug that is planted in this process, if any.
@@ -160,18 +156,16 @@ fn run(seed: u64, arguments: &Arguments, journal: Option<Journal>) -> ExitCode {
         .map(|file| (file, picture(seed, arguments, &run)));
     for (file, text) in traced.into_iter().chain(drawn) {
         if let Err(error) = std::fs::write(file, text) {
-            eprintln!("cannot write {file}: {error}");
-            return ExitCode::from(2);
+            return report::abort(&format!("cannot write {file}: {error}"));
         }
     }
     if let Some(journal) = &options.journal {
         match show::of(&plan, &run, &journal.entries(), arguments) {
             Ok(text) => print!("{text}"),
             Err(call) => {
-                eprintln!(
+                return report::abort(&format!(
                     "this world has no call #{call}; plain calls count from 0, and conversations from 9990000"
-                );
-                return ExitCode::from(2);
+                ));
             }
         }
     } else if !run.is_good() && !arguments.digest {

@@ -10,6 +10,7 @@ use machine::museum::{self, PLANTS, Plant};
 use super::arguments::Arguments;
 use super::children::{self, Outcome};
 use super::progress::Progress;
+use super::report::abort;
 use crate::world::plan::stored::Stored;
 
 /// A bug and the worlds in which it must be caught.
@@ -109,8 +110,9 @@ pub fn plant(name: Option<&str>) -> Result<(), ExitCode> {
     let Some(name) = name else { return Ok(()) };
     require_museum()?;
     if !museum::plant(name) {
-        eprintln!("unknown planted bug {name}; `banyan-sim plants` lists them");
-        return Err(ExitCode::from(2));
+        return Err(abort(&format!(
+            "unknown planted bug {name}; `banyan-sim plants` lists them"
+        )));
     }
     Ok(())
 }
@@ -130,10 +132,9 @@ fn require_museum() -> Result<(), ExitCode> {
     if museum::IS_OPEN {
         return Ok(());
     }
-    eprintln!(
-        "a release build holds no planted bugs; `cargo xtask museum` builds one that does, and runs it"
-    );
-    Err(ExitCode::from(2))
+    Err(abort(
+        "a release build holds no planted bugs; `cargo xtask museum` builds one that does, and runs it",
+    ))
 }
 
 /// Lists the mutants.
@@ -168,8 +169,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         .map(|name| museum::named(name))
         .collect();
     let Some(named) = known else {
-        eprintln!("there is no such bug; `banyan-sim plants` lists them");
-        return ExitCode::from(2);
+        return abort("there is no such bug; `banyan-sim plants` lists them");
     };
     let mut plants = if named.is_empty() {
         PLANTS.iter().collect()
@@ -185,10 +185,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     };
     let plans = match plans {
         Ok(plans) => plans,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::from(2);
-        }
+        Err(error) => return abort(&error.to_string()),
     };
     match search_all(&plants, &plans, arguments) {
         Ok(totals) => ExitCode::from(totals.exit_code()),

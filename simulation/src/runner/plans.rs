@@ -14,10 +14,7 @@ use crate::world::plan::stored::{Stored, StoredError};
 
 /// Plays the named plans, or a share of the stored ones. Fails if one has a violation that is no known failure.
 pub(super) fn run(arguments: &Arguments) -> Result<ExitCode, ExitCode> {
-    let names = names(arguments).map_err(|error| {
-        eprintln!("{error}");
-        ExitCode::from(2)
-    })?;
+    let names = names(arguments).map_err(|error| report::abort(&error.to_string()))?;
     let mut progress = Progress::start();
     let mut bad = Vec::new();
     let mut not_shown = BTreeSet::new();

@@ -2,11 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::process::ExitCode;
 
 use crate::checks::conversations::Played;
 use crate::world::fault::Kind;
 use crate::world::plan::script::{Feature, Features};
 use crate::{Plan, Run};
+
+/// Prints why a command can't go on, and returns its exit code.
+pub(super) fn abort(cause: &str) -> ExitCode {
+    eprintln!("{cause}");
+    ExitCode::from(2)
+}
 
 /// A run in a few lines.
 pub fn of_run(seed: u64, run: &Run) -> String {

@@ -14,6 +14,13 @@ use machine::{Instant, WallTime};
 
 use crate::world::process::Process;
 
+/// The builder of a runtime with one thread and a paused clock.
+pub(crate) fn paused_runtime() -> tokio::runtime::Builder {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_time().start_paused(true);
+    builder
+}
+
 /// The clock of a world: it does not advance while any task has work to do, and then jumps to the next deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualClock {

@@ -16,6 +16,8 @@ use crate::world::services::{Health, Service};
 pub(super) struct Conditions {
     faults: Vec<Fault>,
     outages: Vec<Outage>,
+    /// Whether a wall clock is set at some time.
+    pub has_wrong_clock: bool,
     /// The times in which a fault lasted, or the cluster changed or lacked a holder for a floating home, each with its recovery.
     disturbances: Vec<Range<Instant>>,
     /// The id and process number of each ready node, its leader, and the sum of the epochs of all homes.
@@ -29,6 +31,7 @@ impl Conditions {
         Conditions {
             faults: plan.faults.clone(),
             outages: plan.outages.clone(),
+            has_wrong_clock: plan.has_wrong_clock(),
             disturbances: Vec::new(),
             cluster: Vec::new(),
             changes: Vec::new(),
@@ -102,13 +105,6 @@ impl Conditions {
             .fold(at..at, |all, span| {
                 all.start.min(span.start)..span.end + RECOVERY
             })
-    }
-
-    /// Whether a wall clock is set at some time.
-    pub fn has_wrong_clock(&self) -> bool {
-        self.faults
-            .iter()
-            .any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
     }
 
     /// The health of a service; `None` stands for the recorders.

@@ -255,11 +255,7 @@ fn exception_for(end: &End, history: &CallHistory, cx: &Context<'_>) -> Option<E
         && is_calling_end(end, history)
         && !history.ends().any(has_complained);
     // Every timer of a party runs out in a long outage.
-    let mut outages = cx
-        .plan
-        .faults
-        .iter()
-        .filter(|fault| fault.kind == Kind::LongOutage);
+    let mut outages = cx.plan.long_outages();
     if cx.effects.is_corrupted(cx.number)
         || outages.any(|fault| fault.from <= *at && since <= fault.until)
     {

@@ -8,7 +8,7 @@ use machine::Instant;
 use super::legs::{Leg, Legs};
 use crate::checks::Clause;
 use crate::checks::oracle::{Circumstance, Oracle, Violation};
-use crate::world::fault::{Effects, Exception, Kind};
+use crate::world::fault::{Effects, Exception};
 use crate::world::plan::{Plan, node_at};
 use crate::world::time::TRANSACTION_TIMEOUT;
 
@@ -61,10 +61,7 @@ fn exception(
 ) -> Option<Exception> {
     let number = leg.number;
     // A party that has given up while all nodes were off will never say so again.
-    let mut outages = plan
-        .faults
-        .iter()
-        .filter(|fault| fault.kind == Kind::LongOutage);
+    let mut outages = plan.long_outages();
     let stranded = effects.stranded(number);
     if may_be_uncommitted(
         number,

@@ -6,7 +6,6 @@ use machine::{ClusterTime, Instant};
 use node::NodeHandle;
 
 use super::{Invariant, View};
-use crate::world::fault::Kind;
 use crate::world::plan::Plan;
 
 /// I-78, in a world with a long outage. Only wall clocks measure it, so a majority of them must be right.
@@ -18,15 +17,8 @@ pub(super) struct OutageCounts {
 
 impl OutageCounts {
     pub(super) fn new(plan: &Plan) -> Option<OutageCounts> {
-        let outage = plan
-            .faults
-            .iter()
-            .find(|fault| fault.kind == Kind::LongOutage)?;
-        let steps = plan
-            .faults
-            .iter()
-            .filter(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong));
-        (steps.count() == 0).then_some(OutageCounts {
+        let outage = plan.long_outages().next()?;
+        (!plan.has_wrong_clock()).then_some(OutageCounts {
             begins: outage.from,
             before: None,
         })

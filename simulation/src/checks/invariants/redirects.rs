@@ -276,15 +276,8 @@ impl Chain {
 impl Redirected {
     /// Watches the gateways of a plan. Skips calls whose bytes the network corrupted.
     pub fn new(plan: &Plan, effects: Arc<Effects>) -> Redirected {
-        let over = |index| {
-            if plan.variety.is_callee_over_tcp(index) {
-                ";transport=tcp"
-            } else {
-                ""
-            }
-        };
-        let gateways =
-            (0..plan.gateways()).map(|index| format!("{}{}", plan.host_of(index), over(index)));
+        let gateways = (0..plan.gateways())
+            .map(|index| plan.host_of(index) + plan.variety.transport_parameter(index));
         let is_to_desk = |number: &u32| {
             plan.desk().is_some() && is_for_desk(*number) && !plan.variety.is_emergency(*number)
         };
@@ -292,6 +285,7 @@ impl Redirected {
             .limits
             .gateway_per_second
             .or(plan.limits.gateway_per_minute);
+        let redirects = plan.variety.redirects;
         Redirected {
             effects,
             to_desk: plan
@@ -300,18 +294,9 @@ impl Redirected {
                 .map(|call| call.number)
                 .filter(is_to_desk)
                 .collect(),
-            max_hops: plan
-                .variety
-                .redirects
-                .map_or(0, |redirects| redirects.max_hops),
-            forwards: plan
-                .variety
-                .redirects
-                .is_some_and(|redirects| redirects.forwards),
-            signs: plan
-                .variety
-                .redirects
-                .is_some_and(|redirects| redirects.signs),
+            max_hops: redirects.map_or(0, |redirects| redirects.max_hops),
+            forwards: redirects.is_some_and(|redirects| redirects.forwards),
+            signs: redirects.is_some_and(|redirects| redirects.signs),
             limited_gateway: rate_limit.and(gateways.clone().next()),
             passed: BTreeSet::new(),
             gateways: gateways.collect(),

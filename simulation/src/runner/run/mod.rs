@@ -114,9 +114,7 @@ impl Run {
     /// The same, with further options.
     pub(crate) fn with(plan: &Plan, options: &RunOptions) -> Run {
         let panics = collect_panics();
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
+        let runtime = crate::world::time::paused_runtime()
             .on_thread_unpark(VirtualClock::note_jump)
             .build()
             .expect("a runtime without input and output needs nothing of the system");

@@ -68,9 +68,7 @@ impl Setup {
     /// If the cluster does not start, or refuses a call.
     pub fn measure(self, lines: bool) -> (Counts, String) {
         interpose(SEED);
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
+        let runtime = crate::world::time::paused_runtime()
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         runtime.block_on(async {

@@ -7,25 +7,20 @@ use anstream::println;
 
 use crate::runner::arguments::Arguments;
 use crate::runner::scale::{Counts, Load, Setup, Work};
-use crate::runner::{log, refuse};
+use crate::runner::{log, refuse, report};
 
 pub fn run(arguments: &Arguments) -> Result<ExitCode, ExitCode> {
     if !log::begin(arguments.log.as_deref()) {
         return Err(refuse(log::FILTER_HINT));
     }
-    let setups = setups(arguments).map_err(|error| {
-        eprintln!("{error}");
-        ExitCode::from(2)
-    })?;
+    let setups = setups(arguments).map_err(|error| report::abort(&error.to_string()))?;
     println!("{HEADING}");
     for (name, setup) in setups {
         let (counts, trace) = setup.measure(arguments.trace.is_some());
         println!("{name:8}{}", row(setup, &counts));
         if let Some(file) = &arguments.trace {
-            std::fs::write(file, trace).map_err(|error| {
-                eprintln!("cannot write {file}: {error}");
-                ExitCode::from(2)
-            })?;
+            std::fs::write(file, trace)
+                .map_err(|error| report::abort(&format!("cannot write {file}: {error}")))?;
         }
     }
     Ok(ExitCode::SUCCESS)

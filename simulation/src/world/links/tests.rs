@@ -6,9 +6,10 @@ use std::task::Poll;
 use env::{FRAME_MAX, Frames};
 
 use super::*;
+use crate::world::DETECT;
 use crate::world::guards::Guards;
+use crate::world::time::paused_runtime;
 
-const DETECT: Duration = Duration::from_millis(500);
 const IDLE: Duration = Duration::from_secs(1);
 
 struct Net {
@@ -75,11 +76,7 @@ impl Net {
 /// Runs in virtual time, for several seeds.
 fn worlds<F: Future<Output = ()>>(test: impl Fn(u64) -> F) {
     for seed in 1..=20 {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .unwrap();
+        let runtime = paused_runtime().build().unwrap();
         runtime.block_on(test(seed));
     }
 }
@@ -365,11 +362,7 @@ fn unread_frames_are_bounded() {
 #[test]
 fn a_seed_gives_one_trace() {
     let run = |seed| {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .unwrap();
+        let runtime = paused_runtime().build().unwrap();
         runtime.block_on(async {
             let net = Net::new(seed);
             let mut nodes = net.linked(3).await;

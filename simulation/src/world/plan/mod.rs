@@ -322,6 +322,12 @@ impl Plan {
         faults.any(|fault| matches!(fault.kind, Kind::ClockJump | Kind::ClockWrong))
     }
 
+    /// The outages of all nodes in which every timer of a party runs out.
+    pub fn long_outages(&self) -> impl Iterator<Item = &Fault> {
+        let faults = self.faults.iter();
+        faults.filter(|fault| fault.kind == Kind::LongOutage)
+    }
+
     /// Whether hooks move the floating addresses.
     pub fn has_hooks(&self) -> bool {
         self.faults

@@ -133,13 +133,7 @@ fn callees(plan: &Plan) -> usize {
 
 /// The lists of Contacts of which a callee draws.
 fn contacts(plan: &Plan, own_index: usize) -> Vec<String> {
-    let over = |index| {
-        if plan.variety.is_callee_over_tcp(index) {
-            ";transport=tcp"
-        } else {
-            ""
-        }
-    };
+    let over = |index| plan.variety.transport_parameter(index);
     let at = |host: &str, more: &str, q: &str| format!("<sip:{{user}}@{host}{more}>;q={q}");
     let callee = |index: usize, more: &str, q: &str| {
         at(

@@ -108,11 +108,7 @@ impl Plan {
     fn gateway(&self, index: usize) -> Resource {
         let mut carrier = Gateway::new(Name::new(&format!("carrier{index}")).expect("a name"));
         let host = self.host_of(index);
-        let transport = if self.variety.is_callee_over_tcp(index) {
-            ";transport=tcp"
-        } else {
-            ""
-        };
+        let transport = self.variety.transport_parameter(index);
         carrier.settings.media = self.variety.gateway_media();
         if let Some(seconds) = self.limits.ring_s {
             carrier.settings.timers.ring = Duration::from_secs(seconds.into());

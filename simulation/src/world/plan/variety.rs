@@ -168,6 +168,15 @@ impl Variety {
         index < 4 && self.tcp >> (4 + index) & 1 == 1
     }
 
+    /// The parameter that names a callee's transport in a URI, if it needs one.
+    pub const fn transport_parameter(&self, index: usize) -> &'static str {
+        if self.is_callee_over_tcp(index) {
+            ";transport=tcp"
+        } else {
+            ""
+        }
+    }
+
     /// The media settings of the trunk.
     pub fn trunk_media(&self) -> Media {
         self.media_settings(self.trunk_forbids, "10.0.1.128/25")

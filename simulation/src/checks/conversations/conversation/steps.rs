@@ -28,7 +28,7 @@ pub(super) fn judge_steps(conversation: &mut Conversation, cx: &Context<'_>, rec
         return;
     };
     // Steps are ordered by their times.
-    if cx.conditions.has_wrong_clock() {
+    if cx.conditions.has_wrong_clock {
         return;
     }
     let record = api::with_steps(Value::clone(first));

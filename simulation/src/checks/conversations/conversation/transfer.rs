@@ -16,7 +16,7 @@ use crate::checks::Clause;
 use crate::checks::conversations::oracle::Endpoint;
 use crate::checks::conversations::resources::Delivery;
 use crate::parties::tone::Tone;
-use crate::parties::{Change, Ending, Event};
+use crate::parties::{Change, Event};
 use crate::world::fault::Exception;
 use crate::world::plan::numbers::Party;
 use crate::world::plan::script::{Feature, Step};
@@ -200,12 +200,7 @@ pub(super) fn follow_transfer(
         return;
     };
     let Some(route) = &transfer.route else { return };
-    let is_released = |leg: usize| {
-        matches!(
-            conversation.legs[leg].phone.ended,
-            Some((_, Ending::Released))
-        )
-    };
+    let is_released = |leg: usize| conversation.legs[leg].phone.is_released();
     let is_in_flow = transfer.transferor.is_some()
         && (route.stage().0 == Stage::Bot
             || matches!(received_tone, Some(Tone::Menu(_) | Tone::Music))
@@ -499,7 +494,7 @@ fn transfer_restrictions(
     // A fault may delay either of the consultation's BYEs.
     let is_released = conversation.legs.iter().enumerate().any(|(index, leg)| {
         (transfer.consultation == Some(index) || leg.role == Role::Staff(route.index))
-            && matches!(leg.phone.ended, Some((_, Ending::Released)))
+            && leg.phone.is_released()
     });
     if restrictions.contains(&Restriction::SuspensionHangUp)
         && transfer.consultation.is_some()
@@ -654,12 +649,9 @@ fn conclude_transfer(conversation: &mut Conversation, cx: &Context<'_>) {
     let Some(transfer) = conversation.transfer.take_if(has_left) else {
         return;
     };
-    let has_waited = transfer.transferor.is_some_and(|leg| {
-        matches!(
-            conversation.legs[leg].phone.ended,
-            Some((_, Ending::Released))
-        )
-    });
+    let has_waited = transfer
+        .transferor
+        .is_some_and(|leg| conversation.legs[leg].phone.is_released());
     if transfer.refer.is_some() && has_waited && !transfer.is_success_reported {
         let found = "it is done, and no result was reported".to_owned();
         conversation.verdict.fail_unless(
