@@ -14,6 +14,7 @@ use peer::{
 use crate::parties::rtp::{RtpNetwork, RtpSenders};
 use crate::world::plan::{Placed, sip_of};
 use crate::world::sip_text::{PREFIX, number_in};
+use crate::world::time::TRANSACTION_TIMEOUT;
 
 /// One end of a call.
 #[derive(Clone, Debug)]
@@ -69,6 +70,15 @@ impl CallHistories {
     /// Whether every end of every call is over.
     pub fn are_over(&self) -> bool {
         self.calls.values().all(CallHistory::is_over)
+    }
+
+    /// When an end of a call first began a BYE that has timed out. No trace has one whose connection was refused.
+    pub fn unanswered_bye(&self, number: u32) -> Option<Instant> {
+        let ends = self.calls.get(&number)?.ends();
+        ends.filter_map(|end| end.ended.as_ref())
+            .filter(|(_, outcome)| *outcome == Outcome::TimedOut("answer to BYE"))
+            .map(|(at, _)| *at - TRANSACTION_TIMEOUT)
+            .min()
     }
 
     fn note(

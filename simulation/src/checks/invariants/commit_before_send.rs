@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use call::{CallId, CallRecord, Phase};
+use call::{CallId, CallRecord, Phase, Side};
 use machine::Instant;
 use machine::museum::planted;
 use node::NodeHandle;
@@ -49,6 +49,8 @@ pub struct CommitBeforeSend {
     early_acks: BTreeMap<(String, String), EarlyAck>,
     /// The dialogs that have had our BYE. Each copy of their 2xx still gets an ACK (RFC 3261 §13.2.2.4).
     released: BTreeSet<(String, String)>,
+    /// When each node last had no lease.
+    unleased_at: BTreeMap<u64, Instant>,
 }
 
 /// An ACK that is a violation unless a BYE follows.
@@ -390,7 +392,12 @@ impl Invariant for CommitBeforeSend {
                 return None;
             }
             let is_forwarded = holder.is_some_and(|holder| holder.0 != node);
-            let bye_due = if is_forwarded {
+            // Without a lease, an ACK over UDP waits, and its BYE is left to retransmissions that a further lapse drops too.
+            let was_held = sent.connection.is_none()
+                && self.unleased_at.get(&node) >= Some(&(sent.at - RELEASED_WITHIN));
+            let bye_due = if was_held {
+                sent.at + OVERDUE
+            } else if is_forwarded {
                 sent.at + FORWARDED_APART_MAX
             } else {
                 sent.at
@@ -405,6 +412,9 @@ impl Invariant for CommitBeforeSend {
     }
 
     fn inspect(&mut self, view: &View<'_>) -> Option<String> {
+        for node in view.nodes.iter().filter(|node| !node.cluster().may_send()) {
+            self.unleased_at.insert(node.cluster().node().0, view.at);
+        }
         let overdue = self
             .early_acks
             .extract_if(.., |_, ack| ack.bye_due <= view.at)
@@ -414,6 +424,14 @@ impl Invariant for CommitBeforeSend {
         }
         for record in view.changed.iter().flat_map(records) {
             self.note(view.at, &record);
+            // A callee that becomes a leg was not given up, whenever its BYE follows.
+            if let Phase::Answered { confirm, .. } = &record.phase {
+                let dialog = &confirm.leg(Side::Egress).dialog;
+                let key = (dialog.call_id.to_string(), dialog.remote_tag.to_string());
+                if let Some(ack) = self.early_acks.remove(&key) {
+                    return Some(ack.violation);
+                }
+            }
         }
         None
     }
@@ -421,6 +439,8 @@ impl Invariant for CommitBeforeSend {
 
 /// Two messages that a call sends at once may leave another node this far apart.
 const FORWARDED_APART_MAX: Duration = Duration::from_millis(100);
+/// A node sends a held ACK within this time after its lease has returned.
+const RELEASED_WITHIN: Duration = Duration::from_millis(100);
 /// A little less than 64·T1.
 const OVERDUE: Duration = Duration::from_secs(31);
 

@@ -12,6 +12,7 @@ use super::legs::{Leg, Legs};
 use super::one_sided_calls::may_be_uncommitted;
 use crate::checks::Clause;
 use crate::checks::oracle::Oracle;
+use crate::parties::peers::CallHistories;
 use crate::world::fault::{Effects, Exception};
 use crate::world::plan::Plan;
 use crate::world::time::TRANSACTION_TIMEOUT;
@@ -22,6 +23,7 @@ pub fn judge(
     at: Instant,
     node: &NodeHandle,
     legs: &Legs,
+    histories: &CallHistories,
     effects: &Effects,
     plan: &Plan,
 ) {
@@ -30,7 +32,7 @@ pub fn judge(
         .cdrs(&CdrFilter::default())
         .unwrap_or_default()
     {
-        let Some((number, bounds)) = bounds(&cdr, legs, effects, plan) else {
+        let Some((number, bounds)) = bounds(&cdr, legs, histories, effects, plan) else {
             continue;
         };
         let billed = Duration::from_millis(cdr["duration_ms"].as_u64().expect("it is answered"));
@@ -53,6 +55,7 @@ pub fn judge(
 fn bounds(
     cdr: &Value,
     legs: &Legs,
+    histories: &CallHistories,
     effects: &Effects,
     plan: &Plan,
 ) -> Option<(u32, RangeInclusive<Duration>)> {
@@ -102,6 +105,7 @@ fn bounds(
     let left = hang_ups
         .map(|end| end.at)
         .chain(lost_bye)
+        .chain(histories.unanswered_bye(number))
         .chain(effects.stranded(number).map(|time| time.start));
     let left = left.fold(last_seen, Instant::min) - effects.delay(number);
     // A hang-up in the last retransmission time after a failure is heard at once.

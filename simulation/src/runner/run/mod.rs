@@ -362,14 +362,14 @@ async fn play(plan: &Plan, options: &RunOptions) -> Run {
         *figures.branches.entry(event).or_default() += 1;
     }
     let histories = peer_state.histories.into_inner();
-    judge(&oracle, clock.now(), &histories, &effects, plan);
+    let at = clock.now();
+    judge(&oracle, at, &histories, &effects, plan);
     if let Some(node) = nodes.first() {
-        durations::judge(&oracle, clock.now(), node, &lock(&legs), &effects, plan);
+        durations::judge(&oracle, at, node, &lock(&legs), &histories, &effects, plan);
     }
     logged_errors::judge(&oracle, plan);
-    one_sided_calls::judge(&oracle, clock.now(), &lock(&legs), &effects, plan);
-    deadlines::judge(&oracle, clock.now(), &lock(&legs), &effects, plan);
-    let at = clock.now();
+    one_sided_calls::judge(&oracle, at, &lock(&legs), &effects, plan);
+    deadlines::judge(&oracle, at, &lock(&legs), &effects, plan);
     let up = members.up();
     let waiting = members.waiting();
     let links = &*world.links;

@@ -393,17 +393,21 @@ impl Effects {
 
     /// Records that no node can reach a majority now.
     pub fn no_quorum(&self, at: Instant) {
-        extend(&mut self.lock().no_quorum, at);
+        extend(&mut self.lock().no_quorum, at, GAP);
     }
 
     /// Records that no node has a lease now.
     pub fn record_outage(&self, at: Instant) {
-        extend(&mut self.lock().outages, at);
+        extend(&mut self.lock().outages, at, GAP);
     }
 
     /// Records that a node takes no calls now: it is down, paused or drained, or has no lease.
     pub fn record_unavailable(&self, node: u64, at: Instant) {
-        extend(self.lock().unavailable.entry(node).or_default(), at);
+        let mut state = self.lock();
+        // Outside a storm only the beginning of an interval counts, so each loss of a node needs its own.
+        let is_storm = state.storm_start.is_some_and(|start| start <= at);
+        let gap = if is_storm { GAP } else { FLAP };
+        extend(state.unavailable.entry(node).or_default(), at, gap);
     }
 
     /// Whether at some time between these a node took no calls, or had just begun to.
@@ -529,9 +533,9 @@ impl Effects {
     }
 }
 
-fn extend(times: &mut Vec<(Instant, Instant)>, at: Instant) {
+fn extend(times: &mut Vec<(Instant, Instant)>, at: Instant, gap: Duration) {
     match times.last_mut() {
-        Some((_, until)) if at.since(*until) < GAP => *until = at,
+        Some((_, until)) if at.since(*until) < gap => *until = at,
         _ => times.push((at, at)),
     }
 }
@@ -546,6 +550,8 @@ fn overlaps(times: &[(Instant, Instant)], from: Instant, until: Instant) -> bool
 const CLOCKS_COMPARED: Duration = Duration::from_secs(3);
 /// An election, and the first lease after it.
 const GAP: Duration = Duration::from_secs(3);
+/// A node that serves for less than this has not recovered.
+const FLAP: Duration = Duration::from_millis(100);
 
 #[cfg(test)]
 mod tests {

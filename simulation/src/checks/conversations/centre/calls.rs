@@ -247,6 +247,14 @@ impl Call {
         has_no_queue && self.caller.is_up() && !self.has_live_leg()
     }
 
+    /// Whether its caller has left since a time, before a member rang. No telephone sees the member that it may have had.
+    pub fn was_abandoned(&self, since: Instant) -> bool {
+        let has_left = matches!(self.caller.ended, Some((at, Ending::Left)) if at >= since);
+        has_left
+            && self.legs.is_empty()
+            && matches!(self.script.route, Route::Direct | Route::Connect)
+    }
+
     /// Whether the caller needs a member, and none rings for it.
     pub fn is_waiting(&self) -> bool {
         let needs_member =

@@ -152,7 +152,10 @@ impl CentreOracle {
         let at_members: usize = (0..script.members.len()).map(count).sum();
         // A flow without a queue takes a channel of its own.
         let in_menus = calls.all.iter().filter(|call| call.is_in_menu()).count();
-        let used = at_members + in_menus;
+        // A call keeps its channel and its member until its end is committed.
+        let all = calls.all.iter();
+        let abandoned = all.filter(|call| call.was_abandoned(now - IN_TRANSIT));
+        let used = at_members + in_menus + abandoned.clone().count();
         let mut limits = script.channels.into_iter().chain(script.tenant_channels);
         let is_trunk_full = limits.any(|channels| used >= channels);
         for (index, member) in script.members.iter().enumerate() {
@@ -170,6 +173,8 @@ impl CentreOracle {
                 rests_until =
                     rests_until.max(ended_at(&call.caller).unwrap_or(now) + member.wrap_up);
             }
+            let is_own = |call: &&Call| member.groups.contains(&call.script.group);
+            let unseen = abandoned.clone().filter(is_own).count();
             let view = &mut self.members[index];
             if member.agent && now <= rests_until {
                 view.resting_at = now;
@@ -178,7 +183,7 @@ impl CentreOracle {
                 || self.unsettled_at == now
                 || is_trunk_full
                 || member.pause_after > 0
-                || count(index) >= member.limit()
+                || count(index) + unseen >= member.limit()
             {
                 view.unavailable_at = now;
             }
