@@ -35,8 +35,10 @@ pub(crate) struct CallProfile {
     legs: Sides<LegParty>,
     /// The tenant in whose shares of the node's pools the call counts.
     admitted_tenant: Option<Name>,
-    /// Whether the callee may not learn the caller's number.
-    is_withheld: bool,
+    /// Whether the caller has asked for privacy.
+    is_private: bool,
+    /// Whether the dialog with the present callee has an anonymous From, as also for a number that it can't be shown.
+    has_anonymous_from: bool,
     /// The number of attempts started.
     attempts: u16,
     /// The header lines of a BYE, or the Reason of a CANCEL (RFC 3326), for the far leg.
@@ -93,7 +95,8 @@ impl CallProfile {
                 egress: LegParty::default(),
             },
             admitted_tenant: None,
-            is_withheld: false,
+            is_private: false,
+            has_anonymous_from: false,
             attempts: 0,
             bye_reason: Vec::new(),
             digests: Vec::new(),
@@ -445,14 +448,15 @@ impl CallProfile {
         WallTime(i64::from(self.day) * DAY_MS)
     }
 
+    /// Whether the callee may not learn the caller's number.
     pub const fn is_withheld(&self) -> bool {
-        self.is_withheld
+        self.is_private || self.has_anonymous_from
     }
 
     /// Notes whether the original callee was sent an anonymous From (RFC 3323 §4.1.1.3).
     pub fn note_callee_dialog(&mut self, dialog: &DialogState) {
         if self.added(Side::Egress).is_none() {
-            self.is_withheld |= dialog.local.contains("@anonymous.invalid");
+            self.has_anonymous_from = dialog.local.contains("@anonymous.invalid");
         }
     }
 
@@ -501,7 +505,7 @@ impl CallProfile {
         self.legs.ingress.set_number(caller);
         self.legs.ingress.has_changed_ports = admit.has_changed_ports == Some(true);
         self.legs.egress.set_number(admit.plan.called.as_str());
-        self.is_withheld = admit.caller.private;
+        self.is_private = admit.caller.private;
         self.admitted_tenant.clone_from(&admit.plan.tenant);
         self.is_chosen =
             admit.party.trunk().is_some() && admit.plan.direction == trunk::Direction::In;
@@ -516,6 +520,10 @@ impl CallProfile {
     /// Another leg has a side from now on.
     pub fn replace_leg(&mut self, side: Side, added: AddedLeg) {
         *self.legs.of_mut(side) = self.leg(side).replaced_by(added);
+        if side == Side::Egress {
+            // The record loses the former callee's dialog, so a successor could not know its From.
+            self.has_anonymous_from = false;
+        }
     }
 
     /// The number of the party of a side; empty if it is not known.
