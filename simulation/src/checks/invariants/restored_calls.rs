@@ -41,6 +41,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     (Rule::Any, ".recorders.state .recorders.request .retry_acks .recorders.challenges .is_proceeding .subscription.status"),
     (Rule::While("state: Over"), ".notifiers"),
     (Rule::While("Some(Pending {|rehoming: Some|update_ours: Some"), ".dialog .early .agreed"),
+    (Rule::While("not-rehomed"), ".agreed.ingress.ours .agreed.egress.ours"),
     (Rule::While("acknowledged: true"), ".early"),
     (Rule::While(" invite: None|may_be_on_udp: true|Some(Fallback"), ".dialer .offers .is_recoding"),
     // A successor finds its own way to each peer, checks that the peer is there, and repeats what may have been lost.
@@ -53,6 +54,7 @@ const ALLOWED: &[(Rule, &str)] = &[
     // Its numbers are above any that its predecessor may have used, and it signs an INVITE anew.
     (Rule::Higher, ".cseq.next .reserved_to .version .cseq .uncommitted .transfers_before .attempts"),
     (Rule::Without("o=- |Date: |Identity: |Via: |Contact: "), ".bytes .ingress.ours .egress.ours .offers.sent .to_caller .to_callee"),
+    (Rule::While("state: Due("), ".recorders.uncommitted"),
     (Rule::While("dialer: Some"), ".version .cseq.next .latches"),
     // It does not wait for a queue, a look-up or a cancelled callee. It obeys the resources as they are now.
     (Rule::Any, ".playback .played .round .review_at .retry_at .wait.queue .was_limited .is_silent .ivr.answered .missed"),
