@@ -202,9 +202,11 @@ impl Invites {
         pass.shed = self
             .shed_reason(incoming, &key)
             .filter(|_| !self.is_exempt(incoming, &key, &admission));
+        let readiness = &self.site.readiness;
+        // The transferred call is about to move, or was restored while the node starts. It sends this INVITE again.
+        let is_repeated = !key.is_placed() && (readiness.is_closing() || !readiness.has_started());
         match pass.shed {
-            // The transferred call is about to move, and its successor sends this INVITE again.
-            Some(ShedReason::Stopping) if !key.is_placed() && self.site.readiness.is_closing() => {
+            Some(ShedReason::Stopping) if is_repeated => {
                 self.site.metrics.dropped(Drop::Ignored);
             }
             Some(why) if !(key.is_placed() && self.may_spread(incoming, &key, why)) => {
