@@ -122,10 +122,13 @@ fn bounds(
     if is_cut_off(bye_loss) && cdr["packets_a"].is_null() && cdr["packets_b"].is_null() {
         earliest = earliest - PROBED_WITHIN;
     }
-    // A caller that has lost its connection, and so its answer, pays for no time.
+    // A caller that has lost its answer, with its connection or otherwise, pays for no time.
+    let history = histories.calls.get(&number);
+    let own_end = history.and_then(|history| history.caller.as_ref());
     let is_in_time = |at| at < gone.unwrap_or(last_seen).min(began + TRANSACTION_TIMEOUT);
     if caller.is_some_and(|leg| !leg.answered.is_some_and(is_in_time))
-        && is_cut_off(effects.lost_message(number, began, last_seen))
+        && (is_cut_off(effects.lost_message(number, began, last_seen))
+            || own_end.is_some_and(|end| end.answered.is_none()))
     {
         earliest = answered;
     }
