@@ -296,6 +296,19 @@ impl CommitBeforeSend {
             _ => false,
         }
     }
+
+    /// When the BYE after an early ACK is due. Without a lease, an ACK over UDP waits, and its BYE is retransmitted.
+    fn bye_due(&self, sent: &Sent<'_>, node: u64, is_forwarded: bool) -> Instant {
+        let was_held = sent.connection.is_none()
+            && self.unleased_at.get(&node) >= Some(&(sent.at - RELEASED_WITHIN));
+        if was_held {
+            sent.at + OVERDUE
+        } else if is_forwarded {
+            sent.at + FORWARDED_APART_MAX
+        } else {
+            sent.at
+        }
+    }
 }
 
 impl Invariant for CommitBeforeSend {
@@ -392,16 +405,7 @@ impl Invariant for CommitBeforeSend {
                 return None;
             }
             let is_forwarded = holder.is_some_and(|holder| holder.0 != node);
-            // Without a lease, an ACK over UDP waits, and its BYE is left to retransmissions that a further lapse drops too.
-            let was_held = sent.connection.is_none()
-                && self.unleased_at.get(&node) >= Some(&(sent.at - RELEASED_WITHIN));
-            let bye_due = if was_held {
-                sent.at + OVERDUE
-            } else if is_forwarded {
-                sent.at + FORWARDED_APART_MAX
-            } else {
-                sent.at
-            };
+            let bye_due = self.bye_due(sent, node, is_forwarded);
             self.early_acks.entry(dialog()).or_insert(EarlyAck {
                 violation: found,
                 bye_due,
