@@ -5,10 +5,12 @@
 
 use memchr::memmem;
 
+use crate::mask::head_end;
+
 /// Rewrites a message that describes SRTP as plain RTP: profiles lose their `S` (RFC 3711 §12), and key lines get an
 /// unknown attribute name. The length is preserved, so Content-Length stays valid.
 pub fn in_clear(message: &[u8]) -> Option<Vec<u8>> {
-    let head = memmem::find(message, b"\r\n\r\n").or_else(|| memmem::find(message, b"\n\n"))?;
+    let head = head_end(message)?;
     memmem::find(message.get(head..)?, b"a=crypto:")?;
     let (head, body) = message.split_at_checked(head)?;
     let mut out = head.to_vec();

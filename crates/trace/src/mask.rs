@@ -7,8 +7,7 @@ const MASK: u8 = b'*';
 
 /// Masks the secrets of a message.
 pub fn mask(message: &mut [u8]) {
-    let head = memmem::find(message, b"\r\n\r\n").or_else(|| memmem::find(message, b"\n\n"));
-    let (head, body) = message.split_at_mut(head.unwrap_or(message.len()));
+    let (head, body) = message.split_at_mut(head_end(message).unwrap_or(message.len()));
     // Parts of a body have fields of their own.
     let mut has_dtmf = DTMF_TYPES.iter().any(|word| contains(body, word));
     let mut is_credential = false;
@@ -41,6 +40,14 @@ pub fn mask(message: &mut [u8]) {
             mask_after(line, b"signal=", |byte| byte == b'\r');
         }
     }
+}
+
+/// The offset of the line ends between a message's header fields and its body.
+pub(crate) fn head_end(message: &[u8]) -> Option<usize> {
+    // Empty lines before the start line end nothing.
+    let rest = message.trim_ascii_start();
+    let end = memmem::find(rest, b"\r\n\r\n").or_else(|| memmem::find(rest, b"\n\n"))?;
+    Some(message.len() - rest.len() + end)
 }
 
 /// Substrings of the content types that carry DTMF: `application/dtmf-relay`, `application/vnd.nortelnetworks.digits`,
@@ -200,7 +207,11 @@ mod tests {
             ),
             ("Subject: response=abc", "Subject: response=abc"),
         ] {
-            assert_eq!(masked(&head(line)), head(expected));
+            // Empty lines may precede the start line (RFC 3261 §7.5).
+            for before in ["", "\r\n", "\r\n\r\n\r\n"] {
+                let whole = |line| format!("{before}{}", head(line));
+                assert_eq!(masked(&whole(line)), whole(expected));
+            }
         }
     }
 
