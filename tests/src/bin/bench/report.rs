@@ -139,6 +139,10 @@ pub fn print(columns: &BTreeMap<Candidate, Column>) {
                 return Some("none: calls lost".to_owned());
             }
             let ratio = own.cpu_s_per_thousand / kamailio.cpu_s_per_thousand;
+            // Calls cost more at a lower rate, so such a ratio is too kind.
+            if kamailio.carried < own.carried {
+                return Some(format!("{ratio:.2} of that at {}/s", kamailio.carried));
+            }
             Some(format!("{ratio:.2}"))
         });
         row(
