@@ -37,7 +37,7 @@ use crate::services::lease_service::{LeaseService, LeaseStatus};
 use crate::shard::{Listeners, MainGroup, ShardId, Shards};
 use crate::state::State;
 use dispatch::{Dispatch, FrameSink};
-use startup::{Recovered, Retries, boot, recover};
+use startup::{Recovered, Retries, boot, propose_boot, recover};
 
 /// The health of a node's membership.
 #[derive(Clone, Debug)]
@@ -184,14 +184,15 @@ impl Cluster {
             supports,
             ..
         } = config;
-        let asked = proposer.ask(Command::Boot(Boot {
+        let own = Boot {
             nonce,
             name,
             homes,
             floating,
             region,
             supports,
-        }));
+        };
+        let asked = propose_boot(&raft, &proposer, own);
         let failed = removal::start_failed(node, &raft, &log, waiting.clone(), &seams);
         let removed = || waiting.set(removal::own(node, &raft, &seams).to_string());
         let booted = match boot(node, asked, failed, removed).await {

@@ -9,12 +9,12 @@ use machine::Rng;
 use record::NodeId;
 
 use super::upkeep::UPKEEP;
-use crate::command::{Booted, Outcome, Refused};
+use crate::command::{Boot, Booted, Command, Outcome, Refused};
 use crate::config::Config;
 use crate::log::Log;
 use crate::projection::{Projection, Series};
 use crate::raft::{
-    OpenError, RaftError, RecoveredSnapshot, find_snapshot, read_divergence, read_older_copy,
+    OpenError, Raft, RaftError, RecoveredSnapshot, find_snapshot, read_divergence, read_older_copy,
 };
 use crate::replica::proposer::Proposer;
 use crate::replica::{Applied, Replica};
@@ -74,6 +74,13 @@ pub(super) async fn recover(
         projection,
         replica,
     })
+}
+
+/// Proposes a process's `Boot` once it has caught up.
+pub(super) async fn propose_boot(raft: &Raft, proposer: &Proposer, boot: Boot) -> Option<Outcome> {
+    // From its `Boot` on, a node is given homes. They would be silent while it fetches a snapshot.
+    raft.caught_up().await;
+    proposer.ask(Command::Boot(boot)).await
 }
 
 /// Waits until a node is part of the cluster, or can't be.

@@ -278,6 +278,21 @@ impl Raft {
         self.group.ambient.scope(elect).await
     }
 
+    /// Waits until this node has applied all that was committed when it first heard of a leader's commit. Never ends if
+    /// Raft stops first.
+    pub(crate) async fn caught_up(&self) {
+        // openraft's `wait_for_recovery` also waits for a moment without uncommitted entries, which a busy log may not have.
+        let wait = self.group.raft.wait(None);
+        let applied = async {
+            let told = wait.metrics(|now| now.cluster_committed.is_some(), "a commit is known");
+            let target = told.await?.cluster_committed.map(|at| at.index);
+            wait.applied_index_at_least(target, "it is applied").await
+        };
+        if self.group.scope(applied).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
     /// Asks the node that leads for a lease.
     pub(crate) fn ask_lease(&self, leader: NodeId, ask: lease::Ask) {
         self.group

@@ -281,6 +281,34 @@ fn a_node_that_is_too_far_behind_gets_a_snapshot_and_then_follows() {
     });
 }
 
+#[test]
+fn a_restarted_node_is_not_alive_while_it_reads_a_snapshot() {
+    virtually(|| async {
+        let mut nodes = Nodes::found_with(72, 3, |config| config.snapshot_every = 32 << 10).await;
+        let leader = nodes.leader().await;
+        let behind = leader % 3 + 1;
+        nodes.kill(behind);
+        let cluster = nodes.node(leader).clone();
+        // A thousand entries stay in the log behind a snapshot.
+        for _ in 0..1300 {
+            cluster.proposer().ask(Command::Tick).await.unwrap();
+        }
+        pause(2000).await;
+        let is_alive = || cluster.read(|state| state.node(NodeId(behind)).unwrap().alive);
+        assert!(!is_alive());
+
+        crate::support::ASIDE_MS.set(5000);
+        let coming = nodes.begin(behind, |_| {});
+        for _ in 0..40 {
+            pause(100).await;
+            assert!(!is_alive());
+        }
+        assert!(!coming.is_finished(), "it was sent a snapshot");
+        nodes.up.insert(behind, coming.await.unwrap());
+        assert!(is_alive());
+    });
+}
+
 /// A call from admission to end, at the home of a node.
 async fn one_call(cluster: &Cluster, n: u64) {
     let booted = cluster.booted();
