@@ -327,6 +327,8 @@ impl Timekeeper {
                 let lived = readings.now.since(at);
                 lived.saturating_sub(readings.elapsed.since(elapsed))
             }
+            // As with a calendar, an outage is not billed if the clocks disagree about it.
+            _ if self.majority.is_some() && !self.is_agreed => Duration::ZERO,
             _ => Duration::MAX,
         };
         let error = passed * SLEW_PERCENT_MAX / 100 + Duration::from_millis(AGREEMENT_MS);
@@ -464,6 +466,28 @@ mod tests {
                 report.map(|report| (report.lost_ms, report.is_billed)),
                 Some((9_000, true))
             );
+        }
+    }
+
+    #[test]
+    fn an_outage_before_the_first_report_is_billed_only_if_the_clocks_agree() {
+        // 5 s have elapsed since the answer at 100 s, and the clocks show 700 s more.
+        for (is_agreed, expected) in [(true, 805_000), (false, 105_000)] {
+            let median = WallTime(805_000);
+            let mut timekeeper = Timekeeper::default();
+            timekeeper.follow(at(0), Majority::At { median, is_agreed });
+            let readings = Readings {
+                now: at(0),
+                own: median,
+                elapsed: ClusterTime(105_000),
+                calendar: &Calendar::default(),
+                is_settled: false,
+                term: 2,
+                has_lease: true,
+            };
+            let (answered, committed) = (WallTime(100_000), ClusterTime(100_000));
+            let time = timekeeper.continued_without_calendar(readings, answered, committed);
+            assert_eq!(time, WallTime(expected));
         }
     }
 
