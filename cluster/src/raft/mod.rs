@@ -278,8 +278,8 @@ impl Raft {
         self.group.ambient.scope(elect).await
     }
 
-    /// Waits until this node has applied all that was committed when it first heard of a leader's commit. Never ends if
-    /// Raft stops first.
+    /// Waits until this node has applied the first commit index that it receives from a leader. If Raft stops first,
+    /// the future never completes.
     pub(crate) async fn caught_up(&self) {
         // openraft's `wait_for_recovery` also waits for a moment without uncommitted entries, which a busy log may not have.
         let wait = self.group.raft.wait(None);
