@@ -17,6 +17,7 @@ const TARGET: &str = "Banyan-Target";
 const CONNECT: &str = "Banyan-Connect";
 const PLACED_BY: &str = "Banyan-Placed-By";
 const PASSES_PAUSE: &str = "Banyan-Passes-Pause";
+const TENANT: &str = "Banyan-Tenant";
 const HOST: &str = "placed.invalid";
 
 /// A call to place.
@@ -44,6 +45,14 @@ impl Placing {
     /// Whether its trunk has left its tenant.
     pub fn has_lost_trunk(&self, resources: &Resources) -> bool {
         self.tenant.is_some() && resources.tenant_id_of_trunk(self.party.name()) != self.tenant
+    }
+
+    /// Whether another node has placed this internal INVITE for a tenant that does not have the trunk.
+    pub fn is_for_other_tenant(invite: &Message<'_>, party: &Party, resources: &Resources) -> bool {
+        invite.find(TENANT.as_bytes()).is_some_and(|named| {
+            let owner = resources.tenant_id_of_trunk(party.name());
+            owner.is_none_or(|owner| owner.to_string().as_bytes() != named)
+        })
     }
 
     /// Its INVITE, for a home with this media address. `placed_by` is this node, if another holds that home.
@@ -109,6 +118,12 @@ impl Placing {
             writer.named(PASSES_PAUSE.as_bytes(), &[b"yes"]);
         }
         push_placed_by(writer.buffer(), placed_by);
+        // This node may lag, and the other one know the trunk's next tenant already.
+        if placed_by.is_some()
+            && let Some(tenant) = &self.tenant
+        {
+            writer.named(TENANT.as_bytes(), &[tenant.to_string().as_bytes()]);
+        }
         writer.body(b"application/sdp", offer(media).as_bytes());
         let invite = PartyAssertion::new(self.party.clone(), None).attach(
             &context.secret,

@@ -190,6 +190,10 @@ impl Invites {
         else {
             return;
         };
+        let resources = &incoming.context.resources;
+        if call::Placing::is_for_other_tenant(&incoming.message, &party, resources) {
+            return self.site.metrics.dropped(Drop::Ignored);
+        }
         let admission = Admission {
             party,
             strip: 0,
