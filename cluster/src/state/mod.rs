@@ -20,6 +20,7 @@ mod closing;
 mod connections;
 mod consistency;
 mod deleted_parties;
+mod delta;
 mod digest;
 mod emergency_callers;
 mod health;
@@ -70,13 +71,13 @@ use std::sync::Arc;
 
 use machine::ClusterTime;
 use machine::museum::planted;
-use record::{CallId, CallRecord, Cdr, Epoch, HomeId, InviteKey, NodeId};
+use record::{CallId, CallRecord, Cdr, HomeId, InviteKey, NodeId};
 use trunk::{Name, Resources, Scope, Side};
 
 use crate::model::access::{Deed, NotedDeed, Principal, Right, Token};
 use crate::model::balance::Balance;
 use crate::model::certificate::SharedCertificate;
-use crate::model::shard::{CallSummary, Decision, QueuedCaller};
+use crate::model::shard::{CallSummary, QueuedCaller};
 use crate::model::sink::SinkProgress;
 use crate::model::skipped::{Sequence, Skipped};
 use crate::model::version::SECOND;
@@ -93,6 +94,7 @@ pub use backup::Restore;
 pub use calendar::Calendar;
 pub use call_counts::LiveCallCounts;
 pub use closing::ClosingCalls;
+pub use delta::Delta;
 pub use invites::Placement;
 pub use join_tokens::{ClaimError, JoinTokens};
 pub use live::{LiveCall, LiveCalls};
@@ -161,61 +163,6 @@ pub struct State {
     term: u64,
     /// The sum of a digest for each CDR, each change of the resources and each call that was counted in a window.
     history: u64,
-}
-
-/// A change that a batch made, for metrics, CDR files and the simulation's invariants.
-#[derive(Clone, Debug)]
-pub enum Delta {
-    /// A call was admitted or changed.
-    Call(Arc<CallRecord>),
-    /// A call of a shard was admitted or answered, or has another status.
-    Summary(Arc<CallSummary>),
-    /// A shard's request was decided.
-    Decided(Decision),
-    /// A call has come from a shard, since its home has changed hands.
-    HandedOver(Arc<CallRecord>),
-    /// A shard was founded or removed, or has received or answered an order. Some node may be waiting for that.
-    Shards,
-    /// A call has ended; this is its last record.
-    CallEnded(Arc<CallRecord>),
-    /// A closing call has come to this home, from a shard or from a lost home.
-    ClosingMoved(HomeId),
-    /// A CDR was made, with its number.
-    Cdr(u64, Arc<Cdr>),
-    /// A member has another presence, or an agent another activity.
-    Presence(Arc<crate::PresenceChanged>),
-    /// The resources changed.
-    Resources(Arc<Resources>),
-    /// Resources that are not used any more. They may take long to free.
-    Retired(Arc<Resources>),
-    /// A node booted; its homes have new epochs.
-    Booted(NodeId),
-    /// A node was evicted or has left. Its homes have moved.
-    Evicted(NodeId),
-    /// A node was drained or resumed, or returned.
-    Availability(NodeId),
-    /// A drained node was given options.
-    DrainOptions(NodeId, crate::command::DrainOptions),
-    /// A node was removed from the cluster.
-    Removed(NodeId),
-    /// A home changed hands, with all its calls.
-    HomeMoved {
-        /// Which home.
-        home: HomeId,
-        /// The previous holder.
-        from: Option<NodeId>,
-        /// The new holder.
-        to: Option<NodeId>,
-        /// The home's new epoch.
-        epoch: Epoch,
-    },
-    /// A call whose home is lost belongs to another now, whose holder re-homes it.
-    Adopted {
-        /// The call, with its new home.
-        record: Arc<CallRecord>,
-        /// The home that it had.
-        from: HomeId,
-    },
 }
 
 /// The usage of a trunk's or gateway's limits.
