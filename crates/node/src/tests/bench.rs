@@ -119,7 +119,13 @@ impl Bench {
         let at = |ip: [u8; 4]| SocketAddr::new(IpAddr::from(ip), 0);
         let listen =
             [Transport::Udp, Transport::Tcp, Transport::Udp].map(|over| (over, at([127, 0, 0, 1])));
+        let caller = Peer::bind(at([127, 0, 0, 2])).await;
+        let callee = Peer::bind(at([127, 0, 0, 3])).await;
+        // All nodes have the same range of media ports, and a restored call needs the very ports that it has closed.
+        // So each has an address of its own, named after a port that no other running test has.
+        let [high, low] = caller.at.port().to_be_bytes();
         let config = NodeConfig {
+            media: IpAddr::from([127, 200, high, low]),
             even_threads: true,
             passivate_after: passivate_after.unwrap_or(Duration::from_secs(3_600)),
             overload: OverloadLimits {
@@ -131,8 +137,6 @@ impl Bench {
         let node = Node::start(world, config)
             .await
             .expect("a node on free ports");
-        let caller = Peer::bind(at([127, 0, 0, 2])).await;
-        let callee = Peer::bind(at([127, 0, 0, 3])).await;
         let addresses = node.addresses();
         let [(_, sip), _, (_, second)] = addresses[..] else {
             panic!("{addresses:?}")
