@@ -440,7 +440,11 @@ pub(crate) fn connection_to(target: &trunk::Target) -> Connection {
 /// A peer that sends on a new connection has lost the old one, even if we have not noticed. Our requests use the
 /// new connection from now on (OpenSIPS/opensips#3903).
 pub(crate) fn follow_connection(known: &mut Flow, received: Flow) {
-    if known.has_same_ends(received) {
+    // `Inbound` finds its connection by the peer's port, so with another port it would name none. The node that has the
+    // connection moves our requests to it.
+    let is_misleading =
+        received.connection == Connection::Inbound && known.remote != received.remote;
+    if known.has_same_ends(received) && !is_misleading {
         known.connection = received.connection;
     }
 }
@@ -472,6 +476,22 @@ mod tests {
         }
         .dialled(&message)
         .to_string()
+    }
+
+    /// A PBX is called at its listener, and sends a re-INVITE over the connection of its registration.
+    #[test]
+    fn a_leg_at_a_listener_does_not_take_that_port_for_a_registration() {
+        let local = ([203, 0, 113, 1], 5061).into();
+        let flow = |port| Flow::new(Transport::Tls, local, ([192, 0, 2, 9], port).into());
+        let registered = flow(40_000).on(Connection::Inbound);
+
+        let mut at_listener = flow(5061);
+        follow_connection(&mut at_listener, registered);
+        assert_eq!(at_listener, flow(5061));
+
+        let mut at_source = flow(40_000);
+        follow_connection(&mut at_source, registered);
+        assert_eq!(at_source, registered);
     }
 
     const TO: &str = "To: <sip:b@x>;tag=2\r\n";
