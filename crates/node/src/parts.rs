@@ -296,6 +296,7 @@ impl Base {
                 homes: self.homes.clone(),
                 candidates,
                 handed: Mutex::default(),
+                returned: Mutex::default(),
             },
             registrations: Arc::new(AccountRegistrations::new(
                 self.site.clone(),

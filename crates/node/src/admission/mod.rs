@@ -8,7 +8,7 @@ pub(crate) mod gate;
 pub(crate) mod inquiries;
 pub(crate) mod overload;
 pub(crate) mod port_checks;
-mod recent_invites;
+pub(crate) mod recent_invites;
 pub(crate) mod refusals;
 pub(crate) mod relay_room;
 mod replacing_invites;

@@ -218,7 +218,7 @@ impl Overload {
     }
 
     /// Records the rejection, so that a retransmission gets the same response.
-    pub(crate) fn note(&self, incoming: &Incoming<'_>) {
+    fn note(&self, incoming: &Incoming<'_>) {
         if let Some(key) = route::invite_key(&incoming.context.secret, &incoming.message) {
             lock(&self.refused).insert(self.site.now(), self.site.config.times.give_up(), key);
         }

@@ -15,6 +15,7 @@ use crate::admission::authenticator::{Admission, Authenticator, Identification, 
 use crate::admission::candidates::{Candidates, is_callback};
 use crate::admission::inquiries::Inquiries;
 use crate::admission::overload::Overload;
+use crate::admission::recent_invites::RecentInvites;
 use crate::admission::responder::Responder;
 use crate::calls::NewCall;
 use crate::calls::actor::call::Msg;
@@ -48,6 +49,8 @@ pub(crate) struct Invites {
     pub(crate) homes: Arc<Homes>,
     pub(crate) candidates: Arc<Candidates>,
     pub(crate) handed: Mutex<HandedInvites>,
+    /// The INVITEs that this node has returned to their entry.
+    pub(crate) returned: Mutex<RecentInvites>,
 }
 
 /// What is known of an INVITE on its way through the checks. One that a call or another node returns passes them again.

@@ -245,6 +245,7 @@ impl Invites {
         let takes_call = !is_full
             && context.resources.version == call.resources
             && !self.overload.has_refused(&key)
+            && !lock(&self.returned).has(&key)
             && self
                 .flood_reason(&incoming, &caller.party, caller.strip)
                 .is_none();
@@ -252,8 +253,9 @@ impl Invites {
             let spread = Some(context.clone());
             return self.start(&incoming, key, caller, home.clone(), spread, false);
         }
-        // A late copy of the frame must be returned too, because the entry chooses again.
-        self.overload.note(&incoming);
+        // A late copy of the frame must be returned too, because the entry chooses again. The caller has not been refused,
+        // so its own copy is a new call if this node takes over the entry.
+        lock(&self.returned).insert(self.site.now(), self.site.config.times.give_up(), key);
         let frame = Forwarded::Returned { key, is_full }.encode();
         self.site.cluster.forward(from, frame);
     }
