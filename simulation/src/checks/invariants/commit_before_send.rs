@@ -393,8 +393,9 @@ impl Invariant for CommitBeforeSend {
             "call #{number}: node {node} promises {} {promise:?}: {known:?}",
             sent.to
         );
-        // A flow gives up a target when its time to ring is over.
-        let may_be_given_up = record.is_some_and(|record| record.ivr.is_some())
+        // A flow gives up a target when its time to ring is over. A dismissal shows that another call has done so.
+        let may_be_given_up = record
+            .is_some_and(|call| call.ivr.is_some() || !call.dismissals.is_empty())
             || self
                 .effects
                 .lost_message(number, sent.at, sent.at)

@@ -72,18 +72,13 @@ impl Conversation {
         self.note_timeouts(cx);
         let leg = &self.legs[index];
         let (_, ending) = leg.phone.ended.clone().expect("it has ended");
-        // The INVITE of a deleted trunk gets no response (I-36), and may time out after its conversation has ended.
+        // The INVITE of a deleted trunk gets no response (I-36).
         let is_unanswered =
             leg.phone.device == Device::Pbx && leg.phone.is_caller && leg.phone.answered.is_none();
-        if is_unanswered
-            && self.phase != Phase::Running
-            && matches!(ending, Ending::TimedOut(_))
+        let is_ignored = is_unanswered
             && cx
                 .operator
-                .may_have_applied(&[Feature::Delete], leg.phone.began)
-        {
-            return;
-        }
+                .may_have_applied(&[Feature::Delete], leg.phone.began);
         let description = format!("{} ends with {ending:?}", leg.role);
         let failure = match &ending {
             // A flow that is left without a target names no rule, so its record must.
@@ -125,7 +120,7 @@ impl Conversation {
             }
             role => is_pending(role) && leg.phone.is_caller,
         };
-        if let Ending::TimedOut(_) = ending {
+        if matches!(ending, Ending::TimedOut(_)) && !is_ignored {
             let sent = cx.now - TRANSACTION_TIMEOUT;
             // A request outlasts a storm, so recovery must bring its response.
             let exception = if leg.phone.is_confirmed && self.outage_end.is_none() {

@@ -97,6 +97,8 @@ impl Restriction {
                 (&[409], "nothing identifies the caller"),
                 (&[403, 409], "has been deleted"),
                 (&[480], "no target is reachable"),
+                // The trunk is back, and its agents have not signed in yet.
+                (&[480], "member: none is available"),
             ],
             Restriction::Unregistered => &[(&[409, 480], "delivery: no target")],
             Restriction::Cap => &[
